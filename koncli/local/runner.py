@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from koncli.local.containers import isolation
 from koncli.local.containers.process import Exit, Launch, Process, allowed_mode
 from koncli.local.containers.provided import Provided
-from koncli.local.control.conditions import PodConditions
+from koncli.local.control.conditions import LocalWaitForTracker
 from koncli.local.control.controller import LocalController
 from koncli.local.control.gates import GateLoop
 from koncli.local.control.guests import GuestLists
@@ -192,7 +192,7 @@ class Runner:
         controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=keep)
         self.cluster = cluster = LocalCluster(self.documents, hosts, self, controller.run, controller.arrivals.report)
         controller.arrivals.jobs = cluster.jobs
-        self._gates = gates = GateLoop(k, cluster, objects.existing, PodConditions(k, cluster, self.say))
+        self._gates = gates = GateLoop(k, cluster, objects.existing, LocalWaitForTracker(k, cluster, self.say))
         self._standstill = Standstill(k, lambda: cluster.pods, self.say, self.documents.namespaces.names[1:])
         loop = asyncio.get_running_loop()
         self._origin = time.monotonic()

@@ -1,1 +1,1 @@
-"""Gates: their conditions evaluated from facts, and dependency cycles. Pure."""
+"""Gates: their conditions evaluated from states, and dependency cycles. Pure."""

@@ -1,6 +1,6 @@
-"""Decides whether a gate opens, from facts about other objects. Pure.
+"""Decides whether a gate opens, from observed states of other objects. Pure.
 
-The controller and the local runner supply the facts. A condition on a missing object is not met yet. One that can
+The controller and the local runner supply the states. A condition on a missing object is not met yet. One that can
 no longer be met fails the gate.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.conditions.facts import Fact
+from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.models import Check
 from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.legacy import ABSENT
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "GATES_FROM",
-    "Verdict",
+    "ConditionsVerdict",
     "check_condition",
     "forbidden",
     "is_news",
@@ -37,7 +37,7 @@ NAMED: Final = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class ConditionsVerdict:
     """The result of evaluating conditions. `reason` names unmet conditions, or the cause of the failure."""
 
     phase: GateVerdict
@@ -63,8 +63,10 @@ def references(spec: GateSpec, namespace: str) -> tuple[ObjectRef, ...]:
     return tuple(dict.fromkeys(reference_of(condition, namespace) for condition in spec.conditions))
 
 
-def judge(spec: GateSpec, namespace: str, facts: Mapping[ObjectRef, Fact], before: Sequence[Check] = ()) -> Verdict:
-    """Return the verdict on a gate in `namespace`. An object without a fact counts as missing.
+def judge(
+    spec: GateSpec, namespace: str, observed_states: Mapping[ObjectRef, ObservedState], before: Sequence[Check] = ()
+) -> ConditionsVerdict:
+    """Return the verdict on a gate in `namespace`. An object without a state counts as missing.
 
     A gate without conditions waits until it is opened manually. Work that the checks `before` show as superseded stays
     so after its deletion.
@@ -76,8 +78,10 @@ def judge(spec: GateSpec, namespace: str, facts: Mapping[ObjectRef, Fact], befor
     needs_action = False
     for condition in spec.conditions:
         reference = reference_of(condition, namespace)
-        check, hopeless = check_condition(condition, reference, facts.get(reference), namespace)
-        is_superseded = facts[reference].is_superseded if reference in facts else reference in superseded
+        check, hopeless = check_condition(condition, reference, observed_states.get(reference), namespace)
+        is_superseded = (
+            observed_states[reference].is_superseded if reference in observed_states else reference in superseded
+        )
         checks.append(replace(check, is_superseded=is_superseded and not check.met))
         needs_action |= hopeless and not is_superseded
         if not check.met:
@@ -85,11 +89,13 @@ def judge(spec: GateSpec, namespace: str, facts: Mapping[ObjectRef, Fact], befor
     met = len(checks) - len(failed) - len(missing)
     is_superseded = not needs_action and any(check.is_superseded for check in checks)
     if failed:
-        return Verdict("Failed", met, _listed(failed), tuple(checks), is_superseded)
-    return Verdict("Waiting" if missing or not checks else "Open", met, _listed(missing), tuple(checks), is_superseded)
+        return ConditionsVerdict("Failed", met, _listed(failed), tuple(checks), is_superseded)
+    return ConditionsVerdict(
+        "Waiting" if missing or not checks else "Open", met, _listed(missing), tuple(checks), is_superseded
+    )
 
 
-def is_news(status: GateStatus, verdict: Verdict) -> bool:
+def is_news(status: GateStatus, verdict: ConditionsVerdict) -> bool:
     """True if the verdict differs from the gate's status, or a waiter has requested an evaluation."""
     shown = (status.verdict, status.met, status.reason or "", status.checks)
     return status.asked_ms is not None or shown != (verdict.phase, verdict.met, verdict.reason, verdict.checks)
@@ -103,21 +109,26 @@ def present_state(gate: GateStatus) -> str:
     return _listed([f"{check.ref.relative_to(gate.namespace)}: {check.message}" for check in checks])
 
 
-def check_condition(condition: Condition, reference: ObjectRef, fact: Fact | None, home: str) -> tuple[Check, bool]:
+def check_condition(
+    condition: Condition, reference: ObjectRef, observed_state: ObservedState | None, home: str
+) -> tuple[Check, bool]:
     """Return the state of a condition, and whether it can no longer be met."""
     met, hopeless, message = False, False, ABSENT
-    if fact is not None:
-        fact = fact.about(condition.wanted)
+    if observed_state is not None:
+        observed_state = observed_state.about(condition.wanted)
         if condition.value is None:
-            met, hopeless = condition.wanted in fact.states, condition.wanted in fact.never
+            met, hopeless = (
+                condition.wanted in observed_state.states,
+                condition.wanted in observed_state.unreachable_states,
+            )
         else:
-            met, hopeless = fact.amount >= condition.value, fact.spent
-        shows_all = fact.detail and reference.namespace == home
-        message = f"{fact.word}, {fact.detail}" if shows_all else fact.word
+            met, hopeless = observed_state.amount >= condition.value, observed_state.is_final
+        shows_all = observed_state.detail and reference.namespace == home
+        message = f"{observed_state.summary}, {observed_state.detail}" if shows_all else observed_state.summary
     kind, namespace, name, key = reference
     check = Check(kind, name, namespace, condition.wanted, condition.value, key=key or None, met=met, message=message)
-    if fact is not None and fact.remedy:
-        check = replace(check, message=f"{message}: {fact.remedy}", remedy=fact.remedy)
+    if observed_state is not None and observed_state.remedy:
+        check = replace(check, message=f"{message}: {observed_state.remedy}", remedy=observed_state.remedy)
     return check, hopeless and not met
 
 
@@ -141,6 +152,6 @@ def may_look(allowed: str | None, namespace: str) -> bool:
     return not {namespace, "*"}.isdisjoint(each.strip() for each in (allowed or "").split(","))
 
 
-def forbidden(reference: ObjectRef, home: str) -> Fact:
-    """Return the fact for an object that gates of the namespace `home` may not refer to."""
-    return Fact(f"namespace {reference.namespace} does not name {home} in {GATES_FROM}")
+def forbidden(reference: ObjectRef, home: str) -> ObservedState:
+    """Return the state for an object that gates of the namespace `home` may not refer to."""
+    return ObservedState(f"namespace {reference.namespace} does not name {home} in {GATES_FROM}")

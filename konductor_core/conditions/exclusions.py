@@ -13,7 +13,7 @@ _COMPATIBLE: Final = {
     "Barrier": ({"Open", "Waiting"},),  # a cyclic barrier after its first round
     "Semaphore": ({"Full", "Paused"},),
 }
-"""The states that an object can have together. `facts.py` gives it only one of the others at a time."""
+"""The states that an object can have together. `observed_states.py` gives it only one of the others at a time."""
 
 
 def exclude_each_other(first: Condition, second: Condition) -> bool:

@@ -3,12 +3,12 @@
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from konductor_core.conditions.facts import Fact
+from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.models import Condition
 from konductor_core.models.wait_conditions import FINISHED
 from konductor_core.values.selectors import is_selector, selects
 
-__all__ = ["ANY_JOB", "NAMED", "KnownJob", "is_of_run", "is_wanted_end", "lacking_jobs", "selection_fact"]
+__all__ = ["ANY_JOB", "NAMED", "KnownJob", "is_of_run", "is_wanted_end", "lacking_jobs", "selection_state"]
 
 NAMED: Final = 3
 """The number of Jobs that a message names."""
@@ -17,15 +17,16 @@ ANY_JOB: Final = "[]"
 
 
 class KnownJob(NamedTuple):
-    """A Job that exists, or the outcome of a deleted one. Its `fact` is from before its deletion began.
+    """A Job that exists, or the outcome of a deleted one. Its `observed_state` is from before its deletion began.
 
-    Jobs with the same `work` are attempts at one thing. That is the Job's name, unless the Job has a `cron_job`.
+    Jobs with the same `attempt_group` are attempts at one thing. That is the Job's name, unless the Job has a
+    `cron_job`.
     """
 
     name: str
     uid: str
-    fact: Fact
-    work: str
+    observed_state: ObservedState
+    attempt_group: str
     labels: Mapping[str, str]
     cron_job: str = ""
     created_ms: int = 0
@@ -51,7 +52,7 @@ class KnownJob(NamedTuple):
 
     def counts_for(self, name: str, run: str) -> bool:
         """Tell the same for a pod of this run."""
-        return self.matches(name) and is_of_run(self.fact.run, run, is_selected=name != self.name)
+        return self.matches(name) and is_of_run(self.observed_state.run, run, is_selected=name != self.name)
 
 
 def is_of_run(job_run: str, run: str, *, is_selected: bool) -> bool:
@@ -62,23 +63,23 @@ def is_of_run(job_run: str, run: str, *, is_selected: bool) -> bool:
     return not job_run and not is_selected
 
 
-def selection_fact(jobs: Mapping[str, Fact], run: str) -> Fact:
-    """Return the fact of the Jobs that count for a pod of this run."""
-    return Fact("selected", jobs=jobs, run=run, is_unverified=any(job.is_unverified for job in jobs.values()))
+def selection_state(jobs: Mapping[str, ObservedState], run: str) -> ObservedState:
+    """Return the state of the Jobs that count for a pod of this run."""
+    return ObservedState("selected", jobs=jobs, run=run, is_unverified=any(job.is_unverified for job in jobs.values()))
 
 
-def is_wanted_end(selector: Condition, job: Fact) -> bool:
+def is_wanted_end(selector: Condition, job: ObservedState) -> bool:
     """Tell if a Job has ended as a selector asks."""
-    return job.spent and (selector.wanted == FINISHED or selector.wanted in job.states)
+    return job.is_final and (selector.wanted == FINISHED or selector.wanted in job.states)
 
 
-def lacking_jobs(condition: Condition, jobs: Mapping[str, Fact]) -> tuple[list[str], list[str]]:
+def lacking_jobs(condition: Condition, jobs: Mapping[str, ObservedState]) -> tuple[list[str], list[str]]:
     """Return the names of the Jobs that can no longer meet a condition, and of those that may yet."""
     failed, unfinished = [], []
     for name, job in sorted(jobs.items()):
         if job.is_deleted:
             failed.append(name)
-        elif job.is_deleting or not job.spent:
+        elif job.is_deleting or not job.is_final:
             unfinished.append(name)
         elif not is_wanted_end(condition, job):
             failed.append(name)

@@ -6,7 +6,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Self
 
-from konductor_core.conditions.facts import NO_ENDPOINTS, Fact, endpoints_fact
+from konductor_core.conditions.observed_states import NO_ENDPOINTS, ObservedState, endpoints_state
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import Json, items, mapping
@@ -50,12 +50,12 @@ def _is_ready(endpoint: Json) -> bool:
     return False not in (conditions.get("ready"), conditions.get("serving")) and not conditions.get("terminating")
 
 
-def with_endpoints(service: Fact, uid: str, slices: Iterable[EndpointSlice]) -> Fact:
-    """Complete the `service_fact` of the Service with this uid. A pod with an IPv4 and an IPv6 address counts once."""
+def with_endpoints(service: ObservedState, uid: str, slices: Iterable[EndpointSlice]) -> ObservedState:
+    """Complete the `service_state` of the Service with this uid. A pod with an IPv4 and an IPv6 address counts once."""
     if service != NO_ENDPOINTS:
         return service
     by_family: defaultdict[str, set[str]] = defaultdict(set)
     for endpoints in slices:
         if endpoints.service_uid in {"", uid}:
             by_family[endpoints.family] |= endpoints.ready
-    return endpoints_fact(max(map(len, by_family.values()), default=0))
+    return endpoints_state(max(map(len, by_family.values()), default=0))

@@ -11,8 +11,15 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from konductor_core.conditions.evaluate import GATES_FROM, check_condition, forbidden, reference_of
-from konductor_core.conditions.facts import QUOTED, Fact
-from konductor_core.conditions.selections import NAMED, KnownJob, is_of_run, is_wanted_end, lacking_jobs, selection_fact
+from konductor_core.conditions.observed_states import QUOTED, ObservedState
+from konductor_core.conditions.selections import (
+    NAMED,
+    KnownJob,
+    is_of_run,
+    is_wanted_end,
+    lacking_jobs,
+    selection_state,
+)
 from konductor_core.models import Check
 from konductor_core.models.gate import AMOUNTS, REPLICATED
 from konductor_core.models.wait_conditions import JobEnd, StatusField
@@ -28,9 +35,9 @@ if TYPE_CHECKING:
 __all__ = [
     "PASSED",
     "Outlook",
-    "Standing",
+    "PodContext",
     "Unmet",
-    "deciding_fact",
+    "deciding_state",
     "ended_waits",
     "has_changed",
     "is_remembered",
@@ -40,25 +47,26 @@ __all__ = [
 
 Outlook = Literal["pending", "absent", "failed"]
 
-PASSED: Final = Fact("passed")
+PASSED: Final = ObservedState("passed")
 """Stands for Jobs that a pod no longer needs. It meets the condition."""
-_LINGERING: Final = Fact("Terminating", detail="a corrected Job may follow", is_unverified=True)
+_IN_REPLACEMENT_GRACE: Final = ObservedState("Terminating", detail="a corrected Job may follow", is_unverified=True)
 """Stands for a Job without a success that was deleted just now. Else a pod would start before the Job's correction."""
 _CORRECT_JOB: Final = "apply a corrected Job in place of the deleted one"
 _REPEAT_JOB: Final = "apply the deleted Job again; if it has a ttlSecondsAfterFinished, make that at least 600"
 
 
-class Standing(NamedTuple):
+class PodContext(NamedTuple):
     """What decides which Jobs count for a pod.
 
     The pod `has_passed` earlier Jobs if a WaitRecord lists the condition for it. `proven` has the uids of the deleted
-    Jobs whose outcomes count for the pod, finished or not, and `own_work` is the `work` of the pod's own Job.
+    Jobs whose outcomes count for the pod, finished or not, and `own_attempt_group` is the `attempt_group` of the pod's
+    own Job.
     """
 
     run: str = ""
     has_passed: bool = False
     proven: frozenset[str] = frozenset()
-    own_work: str = ""
+    own_attempt_group: str = ""
 
 
 class Unmet(NamedTuple):
@@ -69,11 +77,16 @@ class Unmet(NamedTuple):
     outlook: Outlook
     """`pending` if the object may yet meet it; `absent` or `failed` if someone must create or replace the object."""
     word: str = ""
-    """The object's state without its counts, such as `Running`. It is empty for a missing object."""
+    """Another name for `summary`."""
     jobs: tuple[str, ...] = ()
     """Of a selector: the first Jobs that have failed, or else that are unfinished."""
     has_pods: bool | None = None
     """Of a failed Job: whether pods of it are left. None if that is unknown."""
+
+    @property
+    def summary(self) -> str:
+        """The object's state without its counts, such as `Running`. It is empty for a missing object."""
+        return self.word
 
     @property
     def subjects(self) -> list[ObjectRef]:
@@ -98,7 +111,7 @@ def has_changed(before: Sequence[Unmet], after: Sequence[Unmet]) -> bool:
     """Tell if a wait is worth another report. One more completion of a large Job is not."""
     if [*map(subject_of, before)] != [*map(subject_of, after)]:
         return True
-    steps = {(old.word, new.word) for old, new in zip(before, after, strict=True) if old.word != new.word}
+    steps = {(old.summary, new.summary) for old, new in zip(before, after, strict=True) if old.summary != new.summary}
     # Between the end of its last pod and its outcome, a Job is Pending for a moment.
     return bool(steps - {("Running", "Pending")})
 
@@ -126,8 +139,8 @@ def is_remembered(condition: Condition) -> bool:
     return condition.type == "Job" and condition.wanted != "Running"
 
 
-def deciding_fact(condition: Condition, jobs: Sequence[KnownJob], pod: Standing) -> Fact | None:
-    """Return the fact that decides a condition on Jobs, or None if no Job counts.
+def deciding_state(condition: Condition, jobs: Sequence[KnownJob], pod: PodContext) -> ObservedState | None:
+    """Return the state that decides a condition on Jobs, or None if no Job counts.
 
     `jobs` are those that the condition matches, and their other attempts. The pod of a revision that has met all its
     conditions needs no Job, and does not get here.
@@ -137,171 +150,190 @@ def deciding_fact(condition: Condition, jobs: Sequence[KnownJob], pod: Standing)
     valid: set[str] = set()
     repeated: set[str] = set()
     for job in newest_first:
-        if not is_of_run(job.fact.run, pod.run, is_selected=False):
+        if not is_of_run(job.observed_state.run, pod.run, is_selected=False):
             continue
-        if job.uid in pod.proven and job.name not in repeated and job.work not in repeated:
+        if job.uid in pod.proven and job.name not in repeated and job.attempt_group not in repeated:
             valid.add(job.uid)
-        repeated.update((job.name, job.work))
+        repeated.update((job.name, job.attempt_group))
     if not is_selector(condition.name):
         return _named_job(condition, [job for job in newest_first if job.name == condition.name], valid, pod)
 
-    works = defaultdict(list)
+    attempt_groups = defaultdict(list)
     for job in newest_first:
-        if job.counts_for(condition.name, pod.run) and job.work != pod.own_work:
-            works[job.work].append(job)
-    counted = dict(filter(None, (_selected_job(condition, attempts, valid) for attempts in works.values())))
+        if job.counts_for(condition.name, pod.run) and job.attempt_group != pod.own_attempt_group:
+            attempt_groups[job.attempt_group].append(job)
+    counted = dict(filter(None, (_selected_job(condition, attempts, valid) for attempts in attempt_groups.values())))
     # For a pod that has passed earlier Jobs, it does not matter how many of them are left.
     if pod.has_passed and all(job.is_deleting or is_wanted_end(condition, job) for job in counted.values()):
         return PASSED
     if not pod.has_passed:
-        counted |= _explain_missing_jobs(condition, works.values(), valid, counted=len(counted))
-    return selection_fact(counted, pod.run)
+        counted |= _explain_missing_jobs(condition, attempt_groups.values(), valid, counted=len(counted))
+    return selection_state(counted, pod.run)
 
 
-def _named_job(condition: Condition, jobs: Sequence[KnownJob], valid: Container[str], pod: Standing) -> Fact | None:
+def _named_job(
+    condition: Condition, jobs: Sequence[KnownJob], valid: Container[str], pod: PodContext
+) -> ObservedState | None:
     """The table for a named Job. The first row that fits decides."""
     attempts = [job for job in jobs if job.counts_for(condition.name, pod.run)]
     # 1. The Job exists.
     for job in attempts:
         if not job.is_deleted:
-            return job.fact
+            return job.observed_state
     # 2. Its outcome counts for the pod, and meets the condition.
     for job in attempts:
-        has_outcome = job.uid in valid and job.fact.spent
-        if has_outcome and not _unmet_object(condition, reference_of(condition, ""), job.fact, "", pod.run):
-            return job.fact
+        has_outcome = job.uid in valid and job.observed_state.is_final
+        if has_outcome and not _unmet_object(condition, reference_of(condition, ""), job.observed_state, "", pod.run):
+            return job.observed_state
     # 3. The pod has passed an earlier Job, but an unsuccessful one was deleted just now.
-    if pod.has_passed and attempts and _lingers(attempts[0]):
-        return _LINGERING
+    if pod.has_passed and attempts and _is_in_replacement_grace(attempts[0]):
+        return _IN_REPLACEMENT_GRACE
     # 4. The pod has passed an earlier Job.
     if pod.has_passed:
         return PASSED
     # 5. The pod waits. A Job of another run, or one that is being deleted, only explains why.
     for job in jobs:
         if job.is_terminating or not job.is_deleted:
-            return replace(job.fact, is_deleting=job.is_terminating)
+            return replace(job.observed_state, is_deleting=job.is_terminating)
     # So does an outcome that does not meet the condition. Without it, the Job would be reported as misspelt.
     return next((_explain_deleted_job(condition, job) for job in attempts if job.uid in valid), None)
 
 
-def _selected_job(condition: Condition, attempts: Sequence[KnownJob], valid: Container[str]) -> tuple[str, Fact] | None:
-    """The table for the attempts at one work, the newest first. Return the name and the fact with which they count."""
+def _selected_job(
+    condition: Condition, attempts: Sequence[KnownJob], valid: Container[str]
+) -> tuple[str, ObservedState] | None:
+    """The table for the attempts at one work, the newest first. Return the name and the state with which they count."""
     existing = [job for job in attempts if not job.is_deleted]
     latest = attempts[0]
     # 1. An attempt is unfinished.
     for job in existing:
-        if not job.fact.spent:
-            return job.name, job.fact
+        if not job.observed_state.is_final:
+            return job.name, job.observed_state
     # 2. The latest attempt exists, or its outcome counts for the pod and meets the condition.
-    if not latest.is_deleted or (latest.uid in valid and is_wanted_end(condition, latest.fact)):
-        return latest.name, latest.fact
+    if not latest.is_deleted or (latest.uid in valid and is_wanted_end(condition, latest.observed_state)):
+        return latest.name, latest.observed_state
     # 3. The latest attempt was deleted just now, without a success.
-    if _lingers(latest):
-        return latest.name, _LINGERING
+    if _is_in_replacement_grace(latest):
+        return latest.name, _IN_REPLACEMENT_GRACE
     # 4. The latest attempt is being deleted.
     if latest.is_terminating:
-        return latest.name, replace(latest.fact, is_deleting=True)
+        return latest.name, replace(latest.observed_state, is_deleting=True)
     # 5. An earlier attempt exists.
     if existing:
-        return existing[0].name, existing[0].fact
+        return existing[0].name, existing[0].observed_state
     # 6. The work neither counts nor blocks.
     return None
 
 
 def _explain_missing_jobs(
-    condition: Condition, works: Iterable[Sequence[KnownJob]], valid: Container[str], *, counted: int
-) -> dict[str, Fact]:
-    """Return the names and facts of the deleted Jobs that explain why a selector has `counted` too few Jobs.
+    condition: Condition, attempt_groups: Iterable[Sequence[KnownJob]], valid: Container[str], *, counted: int
+) -> dict[str, ObservedState]:
+    """Return the names and states of the deleted Jobs that explain why a selector has `counted` too few Jobs.
 
     The result has at most as many Jobs as are missing, so it holds back no pod that could start.
     """
     missing = (condition.value or 1) - counted
-    facts: dict[str, Fact] = {}
-    for attempts in works:
-        if len(facts) >= missing:
+    observed_states: dict[str, ObservedState] = {}
+    for attempts in attempt_groups:
+        if len(observed_states) >= missing:
             break
         latest = attempts[0]
         if latest.uid in valid and _selected_job(condition, attempts, valid) is None:
-            facts[latest.name] = _explain_deleted_job(condition, latest)
-    return facts
+            observed_states[latest.name] = _explain_deleted_job(condition, latest)
+    return observed_states
 
 
-def _explain_deleted_job(condition: Condition, job: KnownJob) -> Fact:
-    """Return the fact of a deleted Job whose outcome does not meet the condition. The fact does not meet it either."""
-    if not job.fact.spent:
-        if _lingers(job):
-            return _LINGERING
-        never = frozenset({condition.wanted})
-        return Fact(
-            "Deleted", never=never, detail="before a controller saw its end", remedy=_REPEAT_JOB, is_deleted=True
+def _explain_deleted_job(condition: Condition, job: KnownJob) -> ObservedState:
+    """Return the state of a deleted Job whose outcome does not meet the condition. Neither does that state."""
+    if not job.observed_state.is_final:
+        if _is_in_replacement_grace(job):
+            return _IN_REPLACEMENT_GRACE
+        unreachable_states = frozenset({condition.wanted})
+        return ObservedState(
+            "Deleted",
+            unreachable_states=unreachable_states,
+            detail="before a controller saw its end",
+            remedy=_REPEAT_JOB,
+            is_deleted=True,
         )
     # A superseded Job needs no repair, and an unverified Job may turn out to be superseded.
-    if job.fact.is_superseded or job.fact.is_unverified:
-        return job.fact
+    if job.observed_state.is_superseded or job.observed_state.is_unverified:
+        return job.observed_state
     # Neither does a Job that has not failed, if the pod would only have handled its failure.
     remedy = "" if condition.wanted == "Failed" else _CORRECT_JOB
-    return replace(job.fact, detail="and deleted since", remedy=remedy, is_deleted=True)
+    return replace(job.observed_state, detail="and deleted since", remedy=remedy, is_deleted=True)
 
 
-def _lingers(deleted: KnownJob) -> bool:
-    is_end_unknown = deleted.fact.is_unverified and not deleted.fact.spent
-    return is_end_unknown or (deleted.is_recent and "Complete" not in deleted.fact.states)
+def _is_in_replacement_grace(deleted: KnownJob) -> bool:
+    is_end_unknown = deleted.observed_state.is_unverified and not deleted.observed_state.is_final
+    return is_end_unknown or (deleted.is_recent and "Complete" not in deleted.observed_state.states)
 
 
 def unmet_conditions(
-    conditions: Iterable[Condition], namespace: str, run: str, facts: Mapping[ObjectRef, Fact]
+    conditions: Iterable[Condition], namespace: str, run: str, observed_states: Mapping[ObjectRef, ObservedState]
 ) -> list[Unmet]:
     """Return the conditions for which a pod of this namespace and run has to wait."""
     unmet = []
     for condition in conditions:
         target = reference_of(condition, namespace)
-        fact = facts.get(target)
-        if fact is PASSED:
+        observed_state = observed_states.get(target)
+        if observed_state is PASSED:
             continue
-        if fact and fact.jobs is not None:
-            unmet.append(_unmet_selector(condition, target, fact.jobs, namespace, run))
+        if observed_state and observed_state.jobs is not None:
+            unmet.append(_unmet_selector(condition, target, observed_state.jobs, namespace, run))
         else:
-            unmet.append(_unmet_object(condition, target, fact, namespace, run))
+            unmet.append(_unmet_object(condition, target, observed_state, namespace, run))
     return [*filter(None, unmet)]
 
 
-def _unmet_object(condition: Condition, target: ObjectRef, fact: Fact | None, home: str, run: str) -> Unmet | None:
+def _unmet_object(
+    condition: Condition, target: ObjectRef, observed_state: ObservedState | None, home: str, run: str
+) -> Unmet | None:
     outlook: Outlook = "pending"
-    if fact is None:
+    if observed_state is None:
         outlook = "absent"
-    elif fact.is_deleting:
-        fact = Fact("Terminating")
-    elif not is_of_run(fact.run, run, is_selected=False):
-        fact, outlook = Fact(f"not of run {run}", detail=f"but of run {fact.run}"), "absent"
-    elif isinstance(condition, JobEnd) and fact.spent:
+    elif observed_state.is_deleting:
+        observed_state = ObservedState("Terminating")
+    elif not is_of_run(observed_state.run, run, is_selected=False):
+        observed_state, outlook = (
+            ObservedState(f"not of run {run}", detail=f"but of run {observed_state.run}"),
+            "absent",
+        )
+    elif isinstance(condition, JobEnd) and observed_state.is_final:
         return None
     elif isinstance(condition, StatusField):
-        fact = _field_fact(condition, fact)
-    elif condition.type in REPLICATED and fact.states and not fact.amount:
-        fact = Fact("scaled to zero")
-    check, is_hopeless = check_condition(condition, target, fact, home)
+        observed_state = _field_state(condition, observed_state)
+    elif condition.type in REPLICATED and observed_state.states and not observed_state.amount:
+        observed_state = ObservedState("scaled to zero")
+    check, is_hopeless = check_condition(condition, target, observed_state, home)
     if check.met:
         return None
-    if fact == forbidden(target, home):
+    if observed_state == forbidden(target, home):
         check = replace(check, remedy=f"add {home} to the annotation {GATES_FROM} of namespace {target.namespace}")
-    check = replace(check, is_superseded=bool(fact and fact.is_superseded))
-    return Unmet(check, "failed" if is_hopeless else outlook, fact.about(condition.wanted).word if fact else "")
+    check = replace(check, is_superseded=bool(observed_state and observed_state.is_superseded))
+    return Unmet(
+        check,
+        "failed" if is_hopeless else outlook,
+        observed_state.about(condition.wanted).summary if observed_state else "",
+    )
 
 
-def _field_fact(condition: StatusField, subject: Fact) -> Fact:
+def _field_state(condition: StatusField, subject: ObservedState) -> ObservedState:
     if subject.fields is None:  # it cannot be read, and says why
         return subject
     if subject.is_outdated:
-        return Fact("its status is of an older generation")
+        return ObservedState("its status is of an older generation")
     path, wanted = condition.path_and_value
     value = subject.fields.get(path)
     if value == wanted:
-        return Fact(wanted, frozenset({condition.wanted}))
-    return Fact(f"{path} is {value[:QUOTED]}" if value else f"{path} has no plain value", detail=f"not {wanted}")
+        return ObservedState(wanted, frozenset({condition.wanted}))
+    return ObservedState(
+        f"{path} is {value[:QUOTED]}" if value else f"{path} has no plain value", detail=f"not {wanted}"
+    )
 
 
 def _unmet_selector(
-    condition: Condition, target: ObjectRef, jobs: Mapping[str, Fact], home: str, run: str
+    condition: Condition, target: ObjectRef, jobs: Mapping[str, ObservedState], home: str, run: str
 ) -> Unmet | None:
     failed, unfinished = lacking_jobs(condition, jobs)
     needed, lacking = max(condition.value or 1, len(jobs)), failed or unfinished
@@ -312,23 +344,23 @@ def _unmet_selector(
     if not lacking:
         found = f"only {len(jobs)} of {needed} Jobs" if jobs and is_home else "too few Jobs" if jobs else "no Job"
         return Unmet(replace(check, message=f"matches {found} of run {run}" if run else f"matches {found}"), "absent")
-    word = "Running" if any("Running" in job.states for job in jobs.values()) else "Pending"
+    summary = "Running" if any("Running" in job.states for job in jobs.values()) else "Pending"
     if failed:
-        word = jobs[failed[0]].word
-    elif all(jobs[name].word == "Suspended" for name in unfinished):
-        word = "Suspended"
-    states = [f"{name} is {_word_of(jobs[name])}" for name in (*failed, *unfinished)[:NAMED]]
+        summary = jobs[failed[0]].summary
+    elif all(jobs[name].summary == "Suspended" for name in unfinished):
+        summary = "Suspended"
+    states = [f"{name} is {_summary_of(jobs[name])}" for name in (*failed, *unfinished)[:NAMED]]
     done = f"{len(jobs) - len(failed) - len(unfinished)}/{needed} Jobs {condition.wanted.lower()}"
     is_superseded = bool(failed) and all(jobs[name].is_superseded for name in failed)
-    check = replace(check, message=", ".join([*states, done]) if is_home else word, is_superseded=is_superseded)
+    check = replace(check, message=", ".join([*states, done]) if is_home else summary, is_superseded=is_superseded)
     if failed and (remedy := jobs[failed[0]].remedy):
         check = replace(check, message=f"{check.message}: {remedy}", remedy=remedy)
-    return Unmet(check, "failed" if failed else "pending", word, tuple(lacking[:NAMED]) if is_home else ())
+    return Unmet(check, "failed" if failed else "pending", summary, tuple(lacking[:NAMED]) if is_home else ())
 
 
-def _word_of(job: Fact) -> str:
+def _summary_of(job: ObservedState) -> str:
     if job.is_deleting:
         return "Terminating"
     if job.is_deleted:
-        return f"{job.word}, {job.detail}"
-    return job.word
+        return f"{job.summary}, {job.detail}"
+    return job.summary

@@ -21,9 +21,9 @@ from konductor_core.controller.datastore.store import Store
 from konductor_core.controller.datastore.usage import Usage
 from konductor_core.controller.installation.claim import Claim
 from konductor_core.controller.leader import Leader
-from konductor_core.controller.objects.fact_reader import FactReader
 from konductor_core.controller.objects.gates import GateController
 from konductor_core.controller.objects.limits import ObjectLimit
+from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
 from konductor_core.controller.objects.projection import EVICTS
 from konductor_core.controller.objects.reconcile import Reconciler
 from konductor_core.controller.objects.restore import Restore
@@ -58,7 +58,7 @@ from konductor_core.controller.pods.reporting.start_progress import StartProgres
 from konductor_core.controller.pods.stopping.start_timeout import UnstartedHolders
 from konductor_core.controller.pods.stopping.stop_requests import StopRequests
 from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGates
-from konductor_core.controller.pods.waiting.wait_for.conditions import PodConditions
+from konductor_core.controller.pods.waiting.wait_for.tracker import WaitForTracker
 from konductor_core.controller.tenants.disabled_users import DisabledUsers
 from konductor_core.controller.tenants.guests import Guests
 from konductor_core.controller.tenants.network import RedisPolicy
@@ -154,8 +154,10 @@ class Controller:
         )
         self.events = EventWriter(api, store, settings.instance)
         self.ledger = Ledger(view, api, store.system, self._is_redis_down)
-        self.facts = FactReader(view, api, store, self.ledger.pods_of, settings.gate_kinds, is_down=self._is_redis_down)
-        self.gates = GateController(view, store, self.facts, add=add, notices=notices)
+        self.state_reader = ObservedStateReader(
+            view, api, store, self.ledger.pods_of, settings.gate_kinds, is_down=self._is_redis_down
+        )
+        self.gates = GateController(view, store, self.state_reader, add=add, notices=notices)
         self.object_limit = ObjectLimit(settings.object_quota, notices, add)
         self.reconciler = Reconciler(
             view,
@@ -194,7 +196,9 @@ class Controller:
         self.pod_failures = PodFailures(view, store, notices)
         self.start_progress = StartProgress(view, self.stalls)
         self.pod_origins = PodOrigins(view, store)
-        self.conditions = PodConditions(view, api, store, notices, self.facts, on_end=self.pod_origins.note_waits)
+        self.conditions = WaitForTracker(
+            view, api, store, notices, self.state_reader, on_end=self.pod_origins.note_waits
+        )
         self.scheduling_gates = SchedulingGates(
             view, api, store, notices, self.metrics.gated, nodes=self._nodes, conditions=self.conditions
         )
@@ -253,7 +257,7 @@ class Controller:
     async def _work_without_redis(self) -> None:
         """Run the parts that look after pods while Redis is away or no replica leads, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
-            for part in (self.facts, self.conditions, self.redis_outage, self.ready_pods):
+            for part in (self.state_reader, self.conditions, self.redis_outage, self.ready_pods):
                 tasks.create_task(keep_running(part.run, type(part).__name__))
             tasks.create_task(keep_running(self.scheduling_gates.run_without_redis, "removing scheduling gates"))
 

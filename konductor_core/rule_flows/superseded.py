@@ -15,7 +15,7 @@ from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.rules.arrivals.jobs import Job
 from konductor_core.rules.arrivals.outcomes import fatal_waits, is_job_superseded, real_successes
-from konductor_core.rules.wait_for.subjects import subject_fact
+from konductor_core.rules.wait_for.awaited_objects import awaited_state
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubeObject
@@ -24,7 +24,7 @@ from konductor_core.values.names import unescaped
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
 
-    from konductor_core.conditions.facts import Fact
+    from konductor_core.conditions.observed_states import ObservedState
     from konductor_core.flows.maintenance.upkeep import Expected
     from konductor_core.flows.protocol.steps import Flow
     from konductor_core.models import Failure, Status
@@ -35,11 +35,11 @@ if TYPE_CHECKING:
 
 __all__ = [
     "are_superseded",
-    "fact_and_fatal_waits",
-    "job_fact_and_fatal_waits",
+    "job_state_and_fatal_waits",
     "judge_hold",
+    "state_and_fatal_waits",
     "with_followers",
-    "workload_fact",
+    "workload_state",
 ]
 
 
@@ -156,36 +156,38 @@ def judge_hold(hold: TendedHold, barrier: ObjectRef) -> Flow[Verdict]:
     return verdict
 
 
-def workload_fact(kind: str, body: Json, pods: Sequence[Attempt] = ()) -> Flow[Fact]:
+def workload_state(kind: str, body: Json, pods: Sequence[Attempt] = ()) -> Flow[ObservedState]:
     """Return the state of a Pod, a Deployment, or a Job with its `pods`. What Konductor has stopped is no success."""
-    fact, waits = fact_and_fatal_waits(kind, body, pods)
+    observed_state, waits = state_and_fatal_waits(kind, body, pods)
     if waits and (yield from are_superseded(KubeObject(body).namespace, waits)):
-        return fact.superseded()
-    return fact
+        return observed_state.superseded()
+    return observed_state
 
 
-def fact_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tuple[Fact, tuple[str, ...]]:
-    """Return what `workload_fact` knows without Redis, and the waits that may yet show a failure as superseded."""
-    fact = subject_fact(kind, body)
+def state_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tuple[ObservedState, tuple[str, ...]]:
+    """Return what `workload_state` knows without Redis, and the waits that may yet show a failure as superseded."""
+    observed_state = awaited_state(kind, body)
     if kind == "Job" and pods:
-        return job_fact_and_fatal_waits(fact, Job.progress_of(KubeJob(body)), pods)
+        return job_state_and_fatal_waits(observed_state, Job.progress_of(KubeJob(body)), pods)
     if kind == "Pod" and (pod := Attempt.read(body)):
         pods = [pod]
         if pod.is_superseded:
-            return fact.superseded(), ()
+            return observed_state.superseded(), ()
         if pod.is_false_success:
-            return fact.stopped(), ()
-    return fact, fatal_waits(pods) if "Failed" in fact.states else ()
+            return observed_state.stopped(), ()
+    return observed_state, fatal_waits(pods) if "Failed" in observed_state.states else ()
 
 
-def job_fact_and_fatal_waits(fact: Fact, job: Job, pods: Sequence[Attempt]) -> tuple[Fact, tuple[str, ...]]:
-    """Return the same for a Job, from the `fact` in its status."""
+def job_state_and_fatal_waits(
+    observed_state: ObservedState, job: Job, pods: Sequence[Attempt]
+) -> tuple[ObservedState, tuple[str, ...]]:
+    """Return the same for a Job, from the `observed_state` in its status."""
     done = real_successes(job, pods)
-    fact = replace(fact, amount=done)
+    observed_state = replace(observed_state, amount=done)
     if job.outcome == "Complete" and done == job.succeeded:
-        return fact, ()
+        return observed_state, ()
     if is_job_superseded(job, pods):
-        return fact.superseded(), ()
+        return observed_state.superseded(), ()
     if job.outcome == "Complete":
-        return fact.stopped(), ()
-    return fact, fatal_waits(pods) if "Failed" in fact.states else ()
+        return observed_state.stopped(), ()
+    return observed_state, fatal_waits(pods) if "Failed" in observed_state.states else ()

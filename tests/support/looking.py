@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from konductor_core.conditions.evaluate import judge, references
-from konductor_core.conditions.facts import Fact, fact_of
+from konductor_core.conditions.observed_states import ObservedState, state_from_status
 from konductor_core.flows.opening import gates
 from konductor_core.flows.reading import snapshots
 from konductor_core.storage.keys import ObjectKeys
@@ -26,24 +26,24 @@ def look(k: Konductor, name: str, key: str | None = None, /, **jobs: str) -> boo
     Returns whether that was news.
     """
     status = k.gate(name, key=key).status()
-    return _note(k, status, {ObjectRef("Job", k.namespace, job): _fact(s) for job, s in jobs.items()})
+    return _note(k, status, {ObjectRef("Job", k.namespace, job): _observed_state(s) for job, s in jobs.items()})
 
 
 def look_at_ours(k: Konductor, name: str) -> bool:
     """Look at a gate whose conditions are all about objects of ours that exist."""
-    status, facts = k.gate(name).status(), {}
+    status, observed_states = k.gate(name).status(), {}
     for each in references(status.spec, k.namespace):
         found: Status = k.driver.run(snapshots.glance(ObjectKeys(each.namespace, Kind(each.kind), each.name)))
-        facts[each] = fact_of(found)
-    return _note(k, status, facts)
+        observed_states[each] = state_from_status(found)
+    return _note(k, status, observed_states)
 
 
-def _note(k: Konductor, status: GateStatus, facts: dict[ObjectRef, Fact]) -> bool:
+def _note(k: Konductor, status: GateStatus, observed_states: dict[ObjectRef, ObservedState]) -> bool:
     keys = ObjectKeys(k.namespace, Kind.GATE, status.name, status.key)
-    verdict = judge(status.spec, k.namespace, facts)
+    verdict = judge(status.spec, k.namespace, observed_states)
     return k.driver.run(gates.evaluate(keys, status.epoch, status.spec, verdict))
 
 
-def _fact(state: str) -> Fact:
+def _observed_state(state: str) -> ObservedState:
     never = {"Complete", "Failed", "Running"} - {state} if state in FINAL else set()
-    return Fact(state, frozenset({state}), never=frozenset(never))
+    return ObservedState(state, frozenset({state}), never=frozenset(never))

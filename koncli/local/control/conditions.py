@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.evaluate import reference_of
-from konductor_core.conditions.facts import Fact
+from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.conditions.wait_for import ended_waits, has_changed, unmet_conditions
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.reading import gated_pods
@@ -17,7 +17,7 @@ from konductor_core.values.identity import ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from koncli.local.control.facts import RunFacts
+    from koncli.local.control.observed_states import LocalStateReader
     from koncli.local.pipeline import LocalCluster
     from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 _UNJUDGED: Final = "leave this condition out of local runs"
 
 
-class PodConditions:
+class LocalWaitForTracker:
     """Lets each pod go on once its conditions are met, and says what the others wait for."""
 
     def __init__(self, k: AsyncKonductor, cluster: LocalCluster, say: Callable[[str], None]) -> None:
@@ -37,13 +37,13 @@ class PodConditions:
         self._noted: set[str] = set()
         """The namespaces whose note for `koncli explain` lists pods of this run."""
 
-    async def judge(self, facts: RunFacts) -> None:
+    async def judge(self, state_reader: LocalStateReader) -> None:
         """Judge all waiting pods once. Call it every heartbeat, or the notes expire. Raises `KonductorError`."""
         notes: dict[str, list[GatedPod]] = {namespace: [] for namespace in self._noted}
         for pod in list(self._cluster.pods):
             if pod.conditions_met.is_set() or pod.stopping:
                 continue
-            namespace, before, unmet = pod.identity.namespace, pod.unmet, await self._unmet(pod, facts)
+            namespace, before, unmet = pod.identity.namespace, pod.unmet, await self._unmet(pod, state_reader)
             if has_changed(before, unmet):
                 now_ms = await self._k.driver.run(upkeep.now_ms(namespace))
                 pod.waited += ended_waits(before, unmet, namespace, now_ms)
@@ -60,7 +60,7 @@ class PodConditions:
         self._noted = {namespace for namespace, pods in notes.items() if pods}
         self._cluster.end_if_hopeless()
 
-    async def _unmet(self, pod: Pod, facts: RunFacts) -> list[Unmet]:
+    async def _unmet(self, pod: Pod, state_reader: LocalStateReader) -> list[Unmet]:
         namespace, wanted = pod.identity.namespace, pod.spec.coordination
         key = ObjectRef("Pod", namespace, pod.name)
         conditions = await self._k.driver.run(
@@ -70,10 +70,10 @@ class PodConditions:
         for condition in conditions:
             target = reference_of(condition, namespace)
             if isinstance(condition, JobSelector):
-                known = {target: await facts.of_selector(target, pod)}
+                known = {target: await state_reader.of_selector(target, pod)}
             elif isinstance(condition, StatusField):
-                known = {target: Fact("a local run cannot judge a status field", remedy=_UNJUDGED)}
+                known = {target: ObservedState("a local run cannot judge a status field", remedy=_UNJUDGED)}
             else:
-                known = await facts.of([target], _UNJUDGED)
+                known = await state_reader.of([target], _UNJUDGED)
             unmet += unmet_conditions([condition], namespace, wanted.run, known)
         return unmet

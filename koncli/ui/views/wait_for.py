@@ -51,7 +51,7 @@ def running_jobs(state: State, job_of: Callable[[str], str]) -> set[str]:
     jobs = {job_of(pod) for pod, origin in pods if origin.kind == "Job" and origin.started_ms and origin.is_live}
     unmet = ((wait.ref, wait.condition) for wait in state.graph.waits() if wait.condition)
     unmet = ((ref, each) for ref, each in unmet if not is_selector(ref.name))  # the box of a selector is no Job
-    awaited = {_box_name(ref.id) for ref, each in unmet if (each.check.type, each.word) == ("Job", "Running")}
+    awaited = {_box_name(ref.id) for ref, each in unmet if (each.check.type, each.summary) == ("Job", "Running")}
     return jobs | (awaited - set(map(job_of, waiting)))
 
 

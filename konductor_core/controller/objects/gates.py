@@ -1,4 +1,4 @@
-"""Evaluation of gates: judges the facts about the objects that conditions name, and writes the verdict to Redis.
+"""Evaluation of gates: judges the observed states of the objects that conditions name, and writes the verdict to Redis.
 
 Only news is written, or an answer that a waiter has asked for. A verdict other than Waiting is final, so the API is
 asked for the present state of everything that it is based on.
@@ -22,9 +22,9 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_core.conditions.facts import Fact
+    from konductor_core.conditions.observed_states import ObservedState
     from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.objects.fact_reader import FactReader
+    from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.watches.view import View
     from konductor_core.models import GateSpec
@@ -45,18 +45,24 @@ class GateController:
     """
 
     def __init__(
-        self, view: View, store: Store, facts: FactReader, *, add: Callable[[ObjectRef], None], notices: Notices
+        self,
+        view: View,
+        store: Store,
+        state_reader: ObservedStateReader,
+        *,
+        add: Callable[[ObjectRef], None],
+        notices: Notices,
     ) -> None:
         self._view = view
         self._store = store
-        self._facts = facts
+        self._state_reader = state_reader
         self._add = add
         self._targets: dict[ObjectRef, tuple[ObjectRef, ...]] = {}
         self._notices = notices
         self._reported: dict[ObjectRef, set[tuple[str, str]]] = {}
         """The remedies that Events have told about each undecided gate, with the uid of its resource."""
         self._queue = object_queue(self._work)
-        facts.listeners.append(self._target_changed)
+        state_reader.listeners.append(self._target_changed)
 
     async def run(self) -> None:
         """Evaluate until cancelled."""
@@ -66,7 +72,7 @@ class GateController:
             await self._queue.run()
         finally:  # the first check of the next leader starts these watches again
             for gate in self._targets:
-                self._facts.watch(gate, ())
+                self._state_reader.watch(gate, ())
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Queue the gates that refer to an object, and the object itself if it is a gate."""
@@ -74,14 +80,14 @@ class GateController:
             named = gates.references(status.spec, key.namespace) if isinstance(status, GateStatus) else ()
             self._set_targets(key, tuple(dict.fromkeys(target.parent for target in named)))
             is_over = not isinstance(status, GateStatus) or not (_is_followed(status) or status.spec.keyed)
-            self._facts.watch(key, () if is_over else named)
+            self._state_reader.watch(key, () if is_over else named)
             if is_over:
                 self._reported.pop(key, None)
             if status is None:
                 self._queue.forget(key)
             else:
                 self._queue.add(key)
-        self._facts.changed(key)
+        self._state_reader.changed(key)
 
     def problem(self, status: Status) -> Problem | None:
         """Return the dependency cycle that keeps a gate from opening, or None."""
@@ -101,7 +107,7 @@ class GateController:
         before = self._targets.get(gate, ())
         if targets == before:
             return
-        self._facts.follow(gate, targets)
+        self._state_reader.follow(gate, targets)
         affected = self._all_behind(gate)
         if targets:
             self._targets[gate] = targets
@@ -149,15 +155,15 @@ class GateController:
 
     async def _recheck(self, statuses: tuple[GateStatus, ...]) -> None:
         """Store the present state of the conditions of a failed gate, or of the failed keys of one gate."""
-        facts: dict[ObjectRef, Fact] = {}
+        observed_states: dict[ObjectRef, ObservedState] = {}
         read: set[ObjectRef] = set()  # a failed Job costs a call of the API, so the keys share what is read
         for status in statuses:
             if status.verdict == "Failed" and _is_followed(status):
                 spec = await self._store.run(in_run(status))
                 targets = set(gates.references(spec, status.namespace))
-                facts |= await self._facts.read(targets - read, status.namespace, fresh=False)
+                observed_states |= await self._state_reader.read(targets - read, status.namespace, fresh=False)
                 read |= targets
-                present = gates.judge(spec, status.namespace, facts)
+                present = gates.judge(spec, status.namespace, observed_states)
                 await self._store.run(recheck(keys_of(status.ref), status, present.checks))
 
     async def _evaluate(self, status: GateStatus) -> None:
@@ -174,7 +180,7 @@ class GateController:
         if written and verdict.phase != "Waiting":
             log.info("%s: %s", status.ref, verdict.reason or "all conditions are met")
 
-    async def _report_remedies(self, gate: ObjectRef, verdict: gates.Verdict) -> None:
+    async def _report_remedies(self, gate: ObjectRef, verdict: gates.ConditionsVerdict) -> None:
         """Write an Event for each kind that cannot be read."""
         resource = self._view.resource(gate)
         if resource is None or gate not in self._targets:
@@ -186,10 +192,10 @@ class GateController:
                 await self._notices.tell(gate, resource.uid, "UnreadableKind", message)
                 reported.add((resource.uid, check.remedy))
 
-    async def _judge(self, spec: GateSpec, status: GateStatus, *, fresh: bool) -> gates.Verdict:
+    async def _judge(self, spec: GateSpec, status: GateStatus, *, fresh: bool) -> gates.ConditionsVerdict:
         namespace = status.namespace
-        facts = await self._facts.read(gates.references(spec, namespace), namespace, fresh=fresh)
-        return gates.judge(spec, namespace, facts, status.checks)
+        observed_states = await self._state_reader.read(gates.references(spec, namespace), namespace, fresh=fresh)
+        return gates.judge(spec, namespace, observed_states, status.checks)
 
 
 def _is_followed(gate: GateStatus) -> bool:

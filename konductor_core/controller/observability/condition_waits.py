@@ -64,7 +64,7 @@ def _state(unmet: Unmet, chains: _Chains) -> State:
         return "failed"
     if check.type in {*REPLICATED, "Service"} or (check.type, check.state) == ("Pod", "Ready"):
         return "stalled"
-    if check.type in {"Job", "Pod"} and unmet.word == "Pending" and chains.queued.isdisjoint(unmet.subjects):
+    if check.type in {"Job", "Pod"} and unmet.summary == "Pending" and chains.queued.isdisjoint(unmet.subjects):
         return "stalled"
     # A Job that runs or is suspended, a barrier, an approval or a workflow may rightly take hours.
     return "ordinary"

@@ -7,7 +7,7 @@ import logging
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.conditions.facts import Fact
+from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.errors import did_you_mean
 from konductor_core.kube_client import ApiError, Forbidden
 from konductor_core.values.api_kinds import ApiKind
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from konductor_core.kube_client import KubernetesClient, ServedKind
 
-__all__ = ["GateKinds", "resolve"]
+__all__ = ["KindDiscovery", "resolve"]
 
 log = logging.getLogger(__name__)
 
@@ -29,31 +29,31 @@ REST: Final = 0.5
 """The least seconds between two discoveries."""
 
 
-def resolve(kind: ApiKind, served: Sequence[ServedKind], listed: Collection[ApiKind]) -> ApiKind | Fact:
+def resolve(kind: ApiKind, served: Sequence[ServedKind], listed: Collection[ApiKind]) -> ApiKind | ObservedState:
     """Return the resource that a name means among those `served` in its group, or why gates cannot read it."""
     versions = [candidate for candidate in served if kind.name.lower() in candidate.names]
     if not versions:
         remedy = f"install the CRD of {kind}, and list it in {CHART_VALUE} as PLURAL.GROUP"
         if guess := did_you_mean(kind.name.lower(), [name for candidate in served for name in candidate.names]):
             remedy = f"name the kind {guess} in the gate, or {remedy}"
-        return Fact("its kind is not installed", remedy=remedy)
+        return ObservedState("its kind is not installed", remedy=remedy)
     if not versions[0].is_namespaced:
-        return Fact("its kind has no namespace", remedy="name a namespaced resource in the gate")
+        return ObservedState("its kind has no namespace", remedy="name a namespaced resource in the gate")
     preferred = versions[0].resource
     entry = preferred._replace(version="")
     if entry not in listed:
-        return Fact("its kind is not listed", remedy=f"add {entry} to {CHART_VALUE}")
+        return ObservedState("its kind is not listed", remedy=f"add {entry} to {CHART_VALUE}")
     for candidate in versions:
         if kind.version in {"", candidate.resource.version}:
             return candidate.resource
-    return Fact("its version is not served", remedy=f"name the apiVersion {preferred.api_version} in the gate")
+    return ObservedState("its version is not served", remedy=f"name the apiVersion {preferred.api_version} in the gate")
 
 
-def _silent(kind: ApiKind) -> Fact:
-    return Fact("its API does not answer", remedy=f"see why kubectl get {kind} fails")
+def _silent(kind: ApiKind) -> ObservedState:
+    return ObservedState("its API does not answer", remedy=f"see why kubectl get {kind} fails")
 
 
-class GateKinds:
+class KindDiscovery:
     """Discovers the wanted kinds, and calls `changed` with each one whose entry in `known` is new."""
 
     def __init__(self, api: KubernetesClient, listed: Collection[ApiKind], changed: Callable[[str], None]) -> None:
@@ -62,7 +62,7 @@ class GateKinds:
         self._changed = changed
         self._wanted: set[str] = set()
         self._due = asyncio.Event()
-        self.known: dict[str, ApiKind | Fact] = {}
+        self.known: dict[str, ApiKind | ObservedState] = {}
         """The resource of each kind as a gate spells it, or why it cannot be read."""
 
     def want(self, kinds: set[str]) -> None:
@@ -70,7 +70,7 @@ class GateKinds:
         if kinds - self._wanted:
             self.refresh()
         for kind in self.known.keys() - kinds:
-            if isinstance(self.known[kind], Fact):
+            if isinstance(self.known[kind], ObservedState):
                 del self.known[kind]
         self._wanted = kinds
 
@@ -98,7 +98,7 @@ class GateKinds:
         except ApiError as error:
             log.warning("%s; retrying until it works", error)
             return
-        tried: dict[ApiKind, ApiKind | Fact] = {}
+        tried: dict[ApiKind, ApiKind | ObservedState] = {}
         for name, kind in kinds.items():
             result = resolve(kind, served[kind.group], self._listed) if kind.group in served else _silent(kind)
             if isinstance(result, ApiKind):
@@ -109,13 +109,15 @@ class GateKinds:
                 self.known[name] = result
                 self._changed(name)
 
-    async def _try(self, resource: ApiKind) -> ApiKind | Fact:
+    async def _try(self, resource: ApiKind) -> ApiKind | ObservedState:
         """Return the resource, or why a list of it fails. Without Helm, a kind may be listed but not granted."""
         try:
             await self._api.has_any(str(resource))
         except Forbidden:
             rights = f"get, list and watch on {resource._replace(version='')}"
-            return Fact("its kind is forbidden", remedy=f"add {rights} to the ClusterRole konductor-controller")
+            return ObservedState(
+                "its kind is forbidden", remedy=f"add {rights} to the ClusterRole konductor-controller"
+            )
         except ApiError as error:
             log.debug("%s", error)
             return _silent(resource)

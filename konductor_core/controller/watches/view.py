@@ -14,20 +14,20 @@ from konductor_core.models import SPECS
 from konductor_core.models.gate import REPLICATED
 from konductor_core.pods.annotations import CONTROLLER, FALSE, MIRROR_LABEL, TRUE, Annotation
 from konductor_core.rules.lifecycle.pods import Pod
+from konductor_core.rules.wait_for.awaited_objects import awaited_state
+from konductor_core.rules.wait_for.dependents import Template
 from konductor_core.rules.wait_for.jobs import SeenJob
 from konductor_core.rules.wait_for.revisions import template_of
-from konductor_core.rules.wait_for.subjects import subject_fact
-from konductor_core.rules.wait_for.waiters import Template
 from konductor_core.values.guests import SHARED_WITH, listed
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import ID_NAMESPACE
 from konductor_core.values.kube_objects import KubeObject, moment_ms
 
 if TYPE_CHECKING:
-    from konductor_core.conditions.facts import Fact
+    from konductor_core.conditions.observed_states import ObservedState
     from konductor_core.models import Spec
 
-__all__ = ["GateSubject", "Namespace", "Pod", "Resource", "Table", "View", "moment_ms"]
+__all__ = ["AwaitedObject", "Namespace", "Pod", "Resource", "Table", "View", "moment_ms"]
 
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
@@ -110,12 +110,12 @@ class Resource:
 
 
 @dataclass(frozen=True, slots=True)
-class GateSubject:
+class AwaitedObject:
     """An object of Kubernetes that a gate may name: only the state that its conditions can name."""
 
     key: ObjectRef
     version: str
-    fact: Fact
+    observed_state: ObservedState
     uid: str = ""
     waiting_generation: int = 0
     """Of a workload whose pods have `wait-for`: the generation for which its controller has made a revision."""
@@ -123,20 +123,22 @@ class GateSubject:
     template: Template | None = None
 
     @classmethod
-    def of(cls, kind: str, body: Mapping[str, Any]) -> GateSubject:
+    def of(cls, kind: str, body: Mapping[str, Any]) -> AwaitedObject:
         """Return the object in an answer of the API."""
         subject = KubeObject({"metadata": body.get("metadata")})  # the rest of a further kind may have any form
         key = subject.ref(kind)
         if kind == "Job":
             job = SeenJob.of(body)
-            return cls(key, subject.version, job.known.fact, subject.uid, job=job, template=Template.of(kind, body))
+            return cls(
+                key, subject.version, job.known.observed_state, subject.uid, job=job, template=Template.of(kind, body)
+            )
         generation, template = 0, None
         if kind in REPLICATED and Annotation.WAIT_FOR in template_of(kind, body).annotations:
             generation, template = KubeObject(body).count("observedGeneration"), Template.of(kind, body)
-        return cls(key, subject.version, subject_fact(kind, body), subject.uid, generation, template=template)
+        return cls(key, subject.version, awaited_state(kind, body), subject.uid, generation, template=template)
 
 
-Workload = GateSubject
+Workload = AwaitedObject
 """Its name in earlier releases."""
 
 
@@ -294,7 +296,7 @@ class View:
 
     resources: Resources = field(default_factory=Resources)
     pods: Pods = field(default_factory=Pods)
-    workloads: Table[ObjectRef, GateSubject] = field(default_factory=Table)
+    workloads: Table[ObjectRef, AwaitedObject] = field(default_factory=Table)
     namespaces: Namespaces = field(default_factory=Namespaces)
     synced: bool = False
 

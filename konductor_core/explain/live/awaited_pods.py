@@ -31,7 +31,7 @@ def targets_with_pods(snapshot: NamespaceSnapshot) -> list[ObjectRef]:
 
 def _targets(condition: Unmet) -> list[ObjectRef]:
     # The pods of another run's Job explain nothing, and neither do the failed attempts of a Job that has succeeded.
-    is_up_to_pods = condition.outlook == "pending" or condition.word == "Failed"
+    is_up_to_pods = condition.outlook == "pending" or condition.summary == "Failed"
     if condition.check.type in WITH_PODS and is_up_to_pods and not condition.check.remedy:
         return condition.subjects
     return []

@@ -362,7 +362,7 @@ def not_met(condition: Unmet) -> str:
     if check.remedy:  # the message may end with it for the pod's Event, but here it has a line of its own
         state = state.removesuffix(check.remedy).rstrip(":; ")
     if condition.outlook == "absent":
-        return f"is {state}" if condition.word else state
+        return f"is {state}" if condition.summary else state
     if check.value and not is_selector(check.name):
         return f"has fewer than {check.value} {AMOUNTS.get(check.type, '')} ({state})"
     return f"is not {check.state} ({state})"

@@ -19,7 +19,7 @@ from konductor_core.values.process import new_request_id
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from konductor_core.conditions.evaluate import Verdict
+    from konductor_core.conditions.evaluate import ConditionsVerdict
     from konductor_core.flows.opening.latches import LatchState
     from konductor_core.flows.protocol.objects import Defined
     from konductor_core.models import Check, GateSpec, GateStatus
@@ -163,7 +163,7 @@ def override(keys: ObjectKeys, to: Literal["Open", "Closed", ""]) -> Flow[Overri
     return Overridden(changed=code == Code.UPDATED, phase=phase, epoch=epoch)
 
 
-def evaluate(keys: ObjectKeys, epoch: str, spec: GateSpec, verdict: Verdict) -> Flow[bool]:
+def evaluate(keys: ObjectKeys, epoch: str, spec: GateSpec, verdict: ConditionsVerdict) -> Flow[bool]:
     """Store the verdict on the conditions of `spec`; return whether that changed the gate.
 
     It does not if the gate has had a new epoch, new conditions or a verdict since.

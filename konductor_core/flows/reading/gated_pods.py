@@ -63,7 +63,7 @@ def read(namespace: str) -> Flow[tuple[GatedPod, ...]]:
 def _encode(unmet: Unmet) -> dict[str, object]:
     check = unmet.check
     texts = {name: getattr(check, name) or "" for name in _TEXTS}
-    texts |= {"outlook": unmet.outlook, "word": unmet.word}
+    texts |= {"outlook": unmet.outlook, "word": unmet.summary}
     facts = {"value": check.value or 0, "superseded": check.is_superseded, "jobs": unmet.jobs, "pods": unmet.has_pods}
     return {**texts, **facts}
 

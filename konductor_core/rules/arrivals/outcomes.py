@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "REPLACEMENT_MS",
-    "Outcome",
+    "ParticipantOutcome",
     "fatal_waits",
     "first_failure",
     "has_ended",
@@ -35,7 +35,7 @@ REPLACEMENT_MS: Final = 10 * SECOND
 """The time in which a new Job may take the place of a deleted one, or of a failed one that has a controller."""
 
 
-class Outcome(Enum):
+class ParticipantOutcome(Enum):
     """The state of a participant. `FAILED` stands for every final end without success."""
 
     RUNNING = "running"
@@ -43,20 +43,24 @@ class Outcome(Enum):
     FAILED = "failed"
 
 
-def outcome_of(pods: Sequence[Attempt], job: Job | None, index: str, now_ms: int) -> Outcome:
+def outcome_of(pods: Sequence[Attempt], job: Job | None, index: str, now_ms: int) -> ParticipantOutcome:
     """Return the outcome of the participant that has had these pods. `job` is None if it has none, or is not known."""
     if any(pod.has_succeeded for pod in pods):
-        return Outcome.SUCCEEDED
+        return ParticipantOutcome.SUCCEEDED
     active = [pod for pod in pods if not pod.is_over]
     if job is None:
         is_retried = any(pod.job_uid or (pod.restarts and not pod.ended) for pod in pods)
-        return Outcome.RUNNING if active or is_retried else Outcome.FAILED
+        return ParticipantOutcome.RUNNING if active or is_retried else ParticipantOutcome.FAILED
     if job.counts(pods, index):
         if active:  # only its last status tells whether Konductor has stopped it
-            return Outcome.RUNNING
+            return ParticipantOutcome.RUNNING
         is_trusted = not any(pod.stops_on_loss for pod in pods) or any(pod.has_exited_cleanly for pod in pods)
-        return Outcome.SUCCEEDED if is_trusted else Outcome.FAILED
-    return Outcome.FAILED if job.has_failed(index) or has_ended(job, pods, now_ms) else Outcome.RUNNING
+        return ParticipantOutcome.SUCCEEDED if is_trusted else ParticipantOutcome.FAILED
+    return (
+        ParticipantOutcome.FAILED
+        if job.has_failed(index) or has_ended(job, pods, now_ms)
+        else ParticipantOutcome.RUNNING
+    )
 
 
 def has_ended(job: Job, pods: Sequence[Attempt], now_ms: int) -> bool:

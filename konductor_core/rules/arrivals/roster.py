@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from konductor_core.flows.maintenance.upkeep import EXPECTED, Expected, Repeat
 from konductor_core.rules.arrivals.attempts import UNKNOWN
 from konductor_core.rules.arrivals.outcomes import (
-    Outcome,
+    ParticipantOutcome,
     fatal_waits,
     first_failure,
     has_ended,
@@ -161,11 +161,11 @@ class _Count:
             epoch_ms += SECOND
         return not 0 < (job.ended_ms if job else self._group.model.pod.over_ms) < epoch_ms
 
-    def _outcome(self, entries: list[Entry]) -> Outcome:
+    def _outcome(self, entries: list[Entry]) -> ParticipantOutcome:
         """Decide about the participant of these pods, and note those of them that arrive or have left."""
         pods = [entry.pod for entry in entries]
         outcome = outcome_of(pods, self._job, pods[-1].index, self._times.now_ms)
-        if outcome is Outcome.SUCCEEDED:
+        if outcome is ParticipantOutcome.SUCCEEDED:
             best = max(reversed(entries), key=lambda entry: (entry.pod.has_succeeded, entry.pod.phase != "Failed"))
             self.roster.done.append(best._replace(pod=replace(best.pod, phase="Succeeded")))
             entries = [entry for entry in entries if entry is not best]
@@ -179,11 +179,11 @@ class _Count:
         for entries in self._group.by_participant().values():
             outcome, last = self._outcome(entries), entries[-1]
             is_over = all(entry.pod.is_over for entry in entries)
-            if outcome is Outcome.SUCCEEDED:
+            if outcome is ParticipantOutcome.SUCCEEDED:
                 roster.expected[last.participant.id] = Expected(last.participant.id, is_listed=False)
-            elif outcome is Outcome.FAILED and self._on_completion and is_over:
+            elif outcome is ParticipantOutcome.FAILED and self._on_completion and is_over:
                 roster.done.append(self._ended(last))
-            elif outcome is Outcome.FAILED and not self._on_completion:
+            elif outcome is ParticipantOutcome.FAILED and not self._on_completion:
                 is_end_known = last.pod.ended or last.pod.is_gone_unstarted
                 failed += [last] if job or (is_end_known and not last.pod.restarts) else []
             elif job or not is_over:
@@ -191,8 +191,8 @@ class _Count:
         succeeded = len(roster.done)
         for entry in islice(self._group.without_pods(with_completed=False), EXPECTED):
             outcome = outcome_of((), job, entry.pod.index, self._times.now_ms)
-            if outcome is not Outcome.SUCCEEDED and not (self._on_completion and self._has_ended):
-                (running if outcome is Outcome.RUNNING or self._on_completion else failed).append(entry)
+            if outcome is not ParticipantOutcome.SUCCEEDED and not (self._on_completion and self._has_ended):
+                (running if outcome is ParticipantOutcome.RUNNING or self._on_completion else failed).append(entry)
         further = 0
         if job and self._group.model.pod.index and not job.by_index and len(running) + len(failed) >= EXPECTED:
             further = max(0, job.size - max(job.succeeded, succeeded) - len(running) - len(failed))
@@ -221,7 +221,7 @@ class _Count:
         """Count a Job whose pods cannot be told apart. It is one participant that owes several arrivals."""
         roster, group = self.roster, self._group
         model, pods = group.model, group.pods
-        others = [entry for entry in pods if self._outcome([entry]) is not Outcome.SUCCEEDED]
+        others = [entry for entry in pods if self._outcome([entry]) is not ParticipantOutcome.SUCCEEDED]
         active = [entry for entry in others if not entry.pod.is_over]
         false = sum(pod.is_false_success and (pod.finished or job.counts([pod], "")) for pod in self._pods)
         succeeded = max(job.succeeded - false, len(roster.done))

@@ -100,7 +100,7 @@ class FailedStart(NamedTuple):
     has_pulled: bool = False
 
 
-class Verdict(NamedTuple):
+class StartVerdict(NamedTuple):
     """A `cause` continues a sentence that begins with the pod. `left` is the time to its timeout, in seconds."""
 
     action: Literal["keep", "give back", "delete"]
@@ -120,7 +120,7 @@ def follow_start(known: FailedStart | None, pod: Pod, now: float) -> FailedStart
 
 def judge_start(
     start: FailedStart, held: Sequence[PermitStatus], now: float, *, is_node_ready: bool = True
-) -> tuple[FailedStart, Verdict]:
+) -> tuple[FailedStart, StartVerdict]:
     """Decide about a pod that has the `held` objects. Also return `start` for the next decision.
 
     The kubelet starts a container as soon as it can, whatever has become of the lease. So permits can go to others
@@ -129,14 +129,14 @@ def judge_start(
     pod, (start, is_needed) = start.pod, _note_demand(start, held)
     can_give_back = pod.plan.custody is Custody.PARKED and not start.container
     if can_give_back and not is_node_ready:
-        return start, Verdict("give back", f"is on node {pod.node}, which is not ready")
+        return start, StartVerdict("give back", f"is on node {pod.node}, which is not ready")
     if _makes_progress(start):
-        return start, Verdict("keep")
+        return start, StartVerdict("keep")
     timeout_ms = pod.wanted.start_timeout_ms if pod.node or start.container else pod.wanted.schedule_timeout_ms
     left = max(0.0, timeout_ms / SECOND - (now - start.since))
     if left or not (can_give_back or is_needed):
-        return start, Verdict("keep", left=left)
-    return start, Verdict("give back" if can_give_back else "delete", _cause(start, about(timeout_ms)), left)
+        return start, StartVerdict("keep", left=left)
+    return start, StartVerdict("give back" if can_give_back else "delete", _cause(start, about(timeout_ms)), left)
 
 
 def _makes_progress(start: FailedStart) -> bool:

@@ -4,34 +4,36 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final, NamedTuple, Self
 
-from konductor_core.conditions.facts import Fact
+from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.conditions.selections import KnownJob
 from konductor_core.pods.annotations import ACQUIRES, PREFIX, Annotation
 from konductor_core.pods.variables import Variables
 from konductor_core.rules.arrivals.jobs import Job
 from konductor_core.rules.repeats import time_and_work
 from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of
-from konductor_core.rules.wait_for.subjects import subject_fact, template_value
+from konductor_core.rules.wait_for.awaited_objects import awaited_state, template_value
 from konductor_core.values.kube_objects import KubeJob
 from konductor_core.values.shapes import Json, mapping
 
-__all__ = ["Schedule", "SeenJob", "version_number"]
+__all__ = ["CronJobMetadata", "SeenJob", "version_number"]
 
 _STOPPABLE: Final = frozenset({*ACQUIRES.values(), Annotation.ON_LOST})
 
 
-class Schedule(NamedTuple):
+class CronJobMetadata(NamedTuple):
     """The metadata of a CronJob's Job and of its pod template, as far as the Job's run and work follow from them."""
 
     job: Json
     pod: Json
 
     def run_and_work(self, cron_job: Json | None, others: Iterable[Self]) -> tuple[str, str]:
-        """Return the run that the webhook gives to the Job's pods, and the `work` of the Job."""
-        scheduled, work = time_and_work(self.job, self.pod, cron_job, (other.job for other in others))
+        """Return the run that the webhook gives to the Job's pods, and the `attempt_group` of the Job."""
+        scheduled, attempt_group = time_and_work(self.job, self.pod, cron_job, (other.job for other in others))
         variables = Variables(self.pod["labels"], self.pod["annotations"], scheduled)
         # The slash keeps the work apart from all names of Jobs.
-        return template_value(variables, Annotation.RUN), f"{work}/{template_value(variables, Annotation.ARRIVAL_ID)}"
+        return template_value(
+            variables, Annotation.RUN
+        ), f"{attempt_group}/{template_value(variables, Annotation.ARRIVAL_ID)}"
 
 
 class SeenJob(NamedTuple):
@@ -41,7 +43,7 @@ class SeenJob(NamedTuple):
     progress: Job
     pod_selector: str
     needs_pods: bool
-    schedule: Schedule | None
+    schedule: CronJobMetadata | None
 
     @classmethod
     def of(cls, body: Json) -> Self:
@@ -50,8 +52,8 @@ class SeenJob(NamedTuple):
         known = KnownJob(
             job.name,
             job.uid,
-            subject_fact("Job", body),
-            work=job.name,
+            awaited_state("Job", body),
+            attempt_group=job.name,
             labels=job.labels,
             cron_job=cron_job_of(job.metadata),
             created_ms=job.created_ms,
@@ -66,8 +68,10 @@ class SeenJob(NamedTuple):
 
     def unfinished(self) -> Self:
         """Return the Job without its end. An end during its deletion may count pods that the deletion stopped."""
-        fact = Fact("Terminating", run=self.known.fact.run, is_deleting=True)
-        return self._replace(known=self.known._replace(fact=fact), progress=replace(self.progress, outcome=""))
+        observed_state = ObservedState("Terminating", run=self.known.observed_state.run, is_deleting=True)
+        return self._replace(
+            known=self.known._replace(observed_state=observed_state), progress=replace(self.progress, outcome="")
+        )
 
 
 def version_number(version: str) -> int:
@@ -75,8 +79,8 @@ def version_number(version: str) -> int:
     return int(version) if version.isdecimal() else 0
 
 
-def _schedule(job: KubeJob) -> Schedule:
+def _schedule(job: KubeJob) -> CronJobMetadata:
     metadata = {name: job.metadata.get(name) for name in ("name", "creationTimestamp", "ownerReferences")}
     times = {name: text for name, text in job.annotations.items() if name in {SCHEDULED, BY_HAND, FIRST_CREATED}}
     pod = {"labels": job.template.labels, "annotations": job.template.annotations}
-    return Schedule({**metadata, "annotations": times}, pod)
+    return CronJobMetadata({**metadata, "annotations": times}, pod)

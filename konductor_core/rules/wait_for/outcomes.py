@@ -11,64 +11,68 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Final, NamedTuple, Self
 
-from konductor_core.conditions.facts import Fact
+from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.conditions.selections import KnownJob, is_of_run
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.kube_objects import moment_ms
 from konductor_core.values.shapes import Json
 
-__all__ = ["KEPT_OF_CRON_JOB", "Outcome", "Proof", "certainty", "needed_outcomes"]
+__all__ = ["KEPT_OF_CRON_JOB", "JobOutcome", "Proof", "certainty", "needed_outcomes"]
 
 KEPT_OF_CRON_JOB: Final = 1_000
 """The most outcomes of one CronJob and run. A run that is an app's version never ends, and neither would its Jobs."""
 
 _ENDS: Final = frozenset({"Complete", "Failed", "Running"})
-_COMPLETE: Final = Fact("Complete", frozenset({"Complete"}), never=_ENDS - {"Complete"}, spent=True)
-_FAILED: Final = Fact("Failed", frozenset({"Failed"}), never=_ENDS - {"Failed"}, spent=True)
-_FACTS: Final = {
-    "Unfinished": Fact("Unfinished"),
+_COMPLETE: Final = ObservedState(
+    "Complete", frozenset({"Complete"}), unreachable_states=_ENDS - {"Complete"}, is_final=True
+)
+_FAILED: Final = ObservedState("Failed", frozenset({"Failed"}), unreachable_states=_ENDS - {"Failed"}, is_final=True)
+_OBSERVED_STATES: Final = {
+    "Unfinished": ObservedState("Unfinished"),
     "Finished": _FAILED.unverified("but it was deleted before Redis could tell if it was superseded"),
     "Complete": _COMPLETE,
     "Failed": _FAILED,
     "Stopped": _COMPLETE.stopped(),
     "Superseded": _FAILED.superseded(),
 }
-"""The fact of each stored state."""
+"""The state of each stored state."""
 _CERTAINTY: Final = {"Unfinished": 0, "Finished": 1, "Complete": 2, "Failed": 2, "Stopped": 3, "Superseded": 4}
 """What is known of one Job only ever grows: its status shows the end, and then its pods may show the cause."""
 
 
-def _state_of(fact: Fact) -> str:
-    if not fact.spent:
+def _state_of(observed_state: ObservedState) -> str:
+    if not observed_state.is_final:
         return "Unfinished"
-    if fact.is_unverified:
+    if observed_state.is_unverified:
         return "Finished"
-    if fact.is_superseded:
+    if observed_state.is_superseded:
         return "Superseded"
-    return next(iter(fact.states), "Stopped")
+    return next(iter(observed_state.states), "Stopped")
 
 
 def certainty(job: KnownJob) -> tuple[int, int]:
     """Return a value that is greater for the better of two reports of one Job, so that a lagging replica loses."""
-    return _CERTAINTY[_state_of(job.fact)], job.version
+    return _CERTAINTY[_state_of(job.observed_state)], job.version
 
 
-class Outcome(NamedTuple):
-    """What one Job did, and the IDs of the `witnesses` that were known when that was stored."""
+class JobOutcome(NamedTuple):
+    """What one Job did, and the IDs of the `dependent_ids` that were known when that was stored."""
 
     job: KnownJob
-    witnesses: frozenset[str] = frozenset()
+    dependent_ids: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, stored: Json, run: str) -> Self:
         """Return the outcome in the spec of a record."""
         ended_ms = moment_ms(stored.get("endedAt"))
-        fact = replace(_FACTS[stored["state"]], amount=stored.get("succeeded", 0), run=run, ended_ms=ended_ms)
+        observed_state = replace(
+            _OBSERVED_STATES[stored["state"]], amount=stored.get("succeeded", 0), run=run, ended_ms=ended_ms
+        )
         job = KnownJob(
             stored["job"],
             stored["uid"],
-            fact,
-            work=stored["work"],
+            observed_state,
+            attempt_group=stored["work"],
             labels=stored.get("labels", {}),
             cron_job=stored.get("cronJob", ""),
             created_ms=moment_ms(stored["createdAt"]),
@@ -82,16 +86,16 @@ class Outcome(NamedTuple):
         stored: dict[str, object] = {
             "job": job.name,
             "uid": job.uid,
-            "state": _state_of(job.fact),
-            "work": job.work,
+            "state": _state_of(job.observed_state),
+            "work": job.attempt_group,
             "labels": dict(job.labels),
             "cronJob": job.cron_job,
             "createdAt": rfc3339(job.created_ms),
             "version": job.version,
-            "witnesses": sorted(self.witnesses),
+            "witnesses": sorted(self.dependent_ids),
         }
-        if job.fact.spent:
-            stored |= {"endedAt": rfc3339(job.fact.ended_ms), "succeeded": job.fact.amount}
+        if job.observed_state.is_final:
+            stored |= {"endedAt": rfc3339(job.observed_state.ended_ms), "succeeded": job.observed_state.amount}
         return stored
 
     def adds_to(self, earlier: Self) -> bool:
@@ -100,13 +104,13 @@ class Outcome(NamedTuple):
 
 
 class Proof(NamedTuple):
-    """Gives its owner, which is of this `kind`, the ID `witness`, and lists the uids of earlier `jobs` that count.
+    """Gives its owner, which is of this `kind`, the ID `dependent_id`, and lists the uids of earlier `jobs` that count.
 
     Outcomes name that ID instead of the owner's uid, which a restore would change.
     """
 
     kind: str
-    witness: str
+    dependent_id: str
     jobs: frozenset[str] = frozenset()
 
     @classmethod
@@ -116,11 +120,11 @@ class Proof(NamedTuple):
 
     def stored(self) -> dict[str, object]:
         """Return what `of` reads."""
-        return {"kind": self.kind, "witness": self.witness, "jobs": sorted(self.jobs)}
+        return {"kind": self.kind, "witness": self.dependent_id, "jobs": sorted(self.jobs)}
 
-    def covers(self, outcome: Outcome) -> bool:
+    def covers(self, outcome: JobOutcome) -> bool:
         """Tell if an outcome counts for the owner."""
-        return self.witness in outcome.witnesses or outcome.job.uid in self.jobs
+        return self.dependent_id in outcome.dependent_ids or outcome.job.uid in self.jobs
 
 
 def _shared(names: Iterable[str]) -> frozenset[str]:
@@ -133,7 +137,7 @@ def _first_equal(names: frozenset[str]) -> frozenset[str]:
     return names
 
 
-def needed_outcomes(outcomes: Iterable[Outcome], runs_of: Callable[[Outcome], Collection[str]]) -> set[str]:
+def needed_outcomes(outcomes: Iterable[JobOutcome], runs_of: Callable[[JobOutcome], Collection[str]]) -> set[str]:
     """Return the uids of the Jobs of one namespace whose outcomes must be stored.
 
     `runs_of` returns the runs of the waiters for which an outcome counts. Such an outcome is needed, and so is the
@@ -146,18 +150,20 @@ def needed_outcomes(outcomes: Iterable[Outcome], runs_of: Callable[[Outcome], Co
     for outcome in sorted(outcomes, key=lambda outcome: outcome.job.order, reverse=True):
         job = outcome.job
         if job.cron_job and job.is_deleted:
-            of_cron_jobs[job.cron_job, job.fact.run] += 1
-            if of_cron_jobs[job.cron_job, job.fact.run] > KEPT_OF_CRON_JOB:
+            of_cron_jobs[job.cron_job, job.observed_state.run] += 1
+            if of_cron_jobs[job.cron_job, job.observed_state.run] > KEPT_OF_CRON_JOB:
                 continue
         for run in runs_of(outcome):
             counting.add(job.uid)
-            attempts = (*newer[job.name], *newer[job.work])
-            repeat = next((other for other in attempts if is_of_run(other.fact.run, run, is_selected=False)), None)
+            attempts = (*newer[job.name], *newer[job.attempt_group])
+            repeat = next(
+                (other for other in attempts if is_of_run(other.observed_state.run, run, is_selected=False)), None
+            )
             if repeat:
                 needed.add(repeat.uid)
             # A void outcome stays as the reason to keep its repeat, unless the repeat has a reason of its own.
             if not (repeat and repeat.name == job.name and repeat.uid in counting):
                 needed.add(job.uid)
-        for name in {job.name, job.work}:
+        for name in {job.name, job.attempt_group}:
             newer[name].append(job)
     return needed

@@ -16,14 +16,14 @@ from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.models import Condition
 from konductor_core.models.wait_record import HOME_ANNOTATION, KIND, WORKLOAD_LABEL
 from konductor_core.pods.annotations import CONTROLLER
-from konductor_core.rules.wait_for.outcomes import Outcome, Proof
+from konductor_core.rules.wait_for.outcomes import JobOutcome, Proof
 from konductor_core.rules.wait_for.revisions import OF_WORKLOADS, Revision, RevisionRef
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject, moment_ms
 from konductor_core.values.shapes import Json
 
-__all__ = ["WaitRecord", "family_of", "outcome_key", "record_key", "record_spec", "spelling", "witness_of"]
+__all__ = ["WaitRecord", "dependent_id_of", "family_of", "outcome_key", "record_key", "record_spec", "spelling"]
 
 _ADMISSION_MS: Final = 2 * SECOND
 """The API server dates an object's first field manager before admission, and its creation afterwards."""
@@ -47,7 +47,7 @@ class WaitRecord(NamedTuple):
     home: str
     uid: str
     created_ms: int
-    outcome: Outcome | None
+    outcome: JobOutcome | None
     proof: Proof | None
 
     @classmethod
@@ -71,7 +71,7 @@ class WaitRecord(NamedTuple):
             home=record.annotations.get(HOME_ANNOTATION, ""),
             uid=record.uid,
             created_ms=record.created_ms,
-            outcome=Outcome.of(outcome, run) if outcome else None,
+            outcome=JobOutcome.of(outcome, run) if outcome else None,
             proof=Proof.of(proof) if proof else None,
         )
 
@@ -141,7 +141,7 @@ def record_key(revision: Revision, spec: Json, *, is_complete: bool) -> ObjectRe
     return ObjectRef(KIND, revision.ref.namespace, f"{revision.ref.name[:200].rstrip('.')}-{digest}")
 
 
-def witness_of(complete_record: ObjectRef) -> str:
+def dependent_id_of(complete_record: ObjectRef) -> str:
     """Return the ID of the waiter that would get this complete record: the hash of its uid, run and conditions."""
     return complete_record.name.rpartition("-")[2]
 

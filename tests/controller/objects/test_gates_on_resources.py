@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.conditions.evaluate import GATES_FROM
-from konductor_core.conditions.facts import Fact, resource_fact
+from konductor_core.conditions.observed_states import ObservedState, resource_state
 from konductor_core.controller import settings
 from konductor_core.controller.watches import gate_kinds
 from konductor_core.errors import InvalidInput
@@ -102,8 +102,8 @@ async def test_a_watch_that_lags_opens_no_gate(any_server: Server) -> None:
             table = controller.view.workloads
             await eventually(lambda: table.items, "it is watched")
             (seen,) = table.items.values()
-            stale = resource_fact({"status": {"conditions": [{"type": "Ready", "status": "True"}]}})
-            table.put(seen.key, replace(seen, fact=stale))
+            stale = resource_state({"status": {"conditions": [{"type": "Ready", "status": "True"}]}})
+            table.put(seen.key, replace(seen, observed_state=stale))
             await says(stage, "g", "Ready is True", "does not exist")
             await stage.konductor.mutex("m").define()
             await says(stage, "g", "has no condition Ready", "Unlocked")
@@ -125,7 +125,7 @@ def test_a_name_means_the_preferred_version_of_a_namespaced_kind(name: str, resu
         for kind, version in (("database", "v2"), ("database", "v1"), ("region", "v1"))
     ]
     resolved = gate_kinds.resolve(ApiKind.parse(name), served, LISTED)
-    assert (resolved.remedy.partition(",")[0] if isinstance(resolved, Fact) else str(resolved)) == result
+    assert (resolved.remedy.partition(",")[0] if isinstance(resolved, ObservedState) else str(resolved)) == result
 
 
 @pytest.mark.parametrize("entry", ["secrets", "secrets.v1.", "*.apps", "pods/log", "Certificate"])

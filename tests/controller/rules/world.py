@@ -22,11 +22,11 @@ import fakeredis
 
 from konductor_core import Konductor
 from konductor_core.controller.datastore.store import Store, keys_of
-from konductor_core.controller.objects.fact_reader import FactReader
+from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.observability.faults import Faults
 from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGates
-from konductor_core.controller.pods.waiting.wait_for.conditions import PodConditions
+from konductor_core.controller.pods.waiting.wait_for.tracker import WaitForTracker
 from konductor_core.controller.watches.access import RULES
 from konductor_core.controller.watches.nodes import UnreadyNodes
 from konductor_core.controller.watches.view import Namespace, Pod, Resource, View
@@ -326,9 +326,11 @@ class World:
     # ---- the part
 
     def scheduling_gates(self):
-        """Return that part. Its `facts` watch nothing: the test reports changes."""
-        self.facts = FactReader(self.view, self.api, self.store, AsyncMock(return_value=[]), ())
-        self.conditions = PodConditions(self.view, self.api, self.store, self.notices, self.facts, on_end=Mock())
+        """Return that part. Its `state_reader` watch nothing: the test reports changes."""
+        self.state_reader = ObservedStateReader(self.view, self.api, self.store, AsyncMock(return_value=[]), ())
+        self.conditions = WaitForTracker(
+            self.view, self.api, self.store, self.notices, self.state_reader, on_end=Mock()
+        )
         parts = self.view, self.api, self.store, self.notices, Mock()
         return SchedulingGates(*parts, nodes=self.nodes, conditions=self.conditions)
 

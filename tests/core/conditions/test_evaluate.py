@@ -1,4 +1,4 @@
-"""The verdicts on the conditions of gates, and the facts about other objects."""
+"""The verdicts on the conditions of gates, and the observed states of other objects."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from konductor_core.conditions.evaluate import forbidden, judge, may_look, references
-from konductor_core.conditions.facts import FACTS, Fact, fact_of, job_fact
+from konductor_core.conditions.observed_states import STATE_FROM_BODY, ObservedState, job_state, state_from_status
 from konductor_core.errors import InvalidInput
 from konductor_core.models import (
     BarrierSpec,
@@ -98,15 +98,15 @@ def gate(phase: Any, verdict: Any, override: Any = None) -> GateStatus:
 
 @given(st.lists(st.sampled_from(["holds", "missing", "hopeless"]), max_size=6))
 def test_a_gate_opens_exactly_when_all_conditions_hold_and_fails_when_one_never_will(stands: list[str]) -> None:
-    facts = {
-        ObjectRef("Job", HOME, f"j{number}"): Fact(
+    observed_states = {
+        ObjectRef("Job", HOME, f"j{number}"): ObservedState(
             "Complete" if each == "holds" else "Running",
             frozenset({"Complete"} if each == "holds" else ()),
-            never=frozenset({"Complete"} if each == "hopeless" else ()),
+            unreachable_states=frozenset({"Complete"} if each == "hopeless" else ()),
         )
         for number, each in enumerate(stands)
     }
-    verdict = judge(spec(*(f"job/j{number}" for number in range(len(stands)))), HOME, facts)
+    verdict = judge(spec(*(f"job/j{number}" for number in range(len(stands)))), HOME, observed_states)
     assert (verdict.phase == "Open") == (bool(stands) and set(stands) == {"holds"})
     assert (verdict.phase == "Failed") == ("hopeless" in stands)
     assert (verdict.met, verdict.total) == (stands.count("holds"), len(stands))
@@ -124,19 +124,19 @@ def test_a_reason_names_three_and_counts_the_rest() -> None:
 
 
 @pytest.mark.parametrize("amount, spent, phase", [(3, False, "Open"), (3, True, "Open"), (2, False, "Waiting")])
-def test_a_value_is_the_least_amount(amount: int, spent: bool, phase: str) -> None:  # noqa: FBT001 - a table
-    facts = {JOB: Fact("Running", amount=amount, spent=spent)}
-    assert judge(spec("job/migrate:3"), HOME, facts).phase == phase
+def test_a_value_is_the_least_amount(amount: int, is_final: bool, phase: str) -> None:  # noqa: FBT001 - a table
+    observed_states = {JOB: ObservedState("Running", amount=amount, is_final=is_final)}
+    assert judge(spec("job/migrate:3"), HOME, observed_states).phase == phase
 
 
 def test_an_amount_that_can_no_longer_be_reached_fails_the_gate() -> None:
-    assert judge(spec("job/migrate:3"), HOME, {JOB: job_fact(job("Complete", succeeded=2))}).phase == "Failed"
+    assert judge(spec("job/migrate:3"), HOME, {JOB: job_state(job("Complete", succeeded=2))}).phase == "Failed"
 
 
 def test_a_fact_of_another_namespace_has_only_the_state() -> None:
     away = ObjectRef("Job", "other", "migrate")
-    fact = job_fact(job("Failed", succeeded=1, completions=3))
-    verdict = judge(spec("other/job/migrate", "job/migrate"), HOME, {away: fact, JOB: fact})
+    observed_state = job_state(job("Failed", succeeded=1, completions=3))
+    verdict = judge(spec("other/job/migrate", "job/migrate"), HOME, {away: observed_state, JOB: observed_state})
     assert [check.message for check in verdict.checks] == ["Failed", "Failed, BackoffLimitExceeded, 1/3 completions"]
     assert verdict.reason.startswith("other/job/migrate: Failed; job/migrate: Failed, Backoff")
 
@@ -162,13 +162,13 @@ def test_each_object_is_asked_for_once() -> None:
 
 def test_conditions_refer_to_keys() -> None:
     wanted = spec("barrier/extract/2026-12-16", "mutex/table/orders=Unlocked")
-    facts = {ObjectRef("Barrier", HOME, "extract"): Fact("Open", frozenset({"Open"}))}
-    verdict = judge(wanted, HOME, facts)
+    observed_states = {ObjectRef("Barrier", HOME, "extract"): ObservedState("Open", frozenset({"Open"}))}
+    verdict = judge(wanted, HOME, observed_states)
     assert verdict.reason == "barrier/extract/2026-12-16: does not exist; mutex/table/orders: does not exist"
     assert [check.ref for check in verdict.checks] == list(references(wanted, HOME))
 
 
-# --------------------------------------------------------------------------------------------------------- the facts
+# -------------------------------------------------------------------------------------------------------- the states
 
 FAIL, OPEN, WAIT = "Failed", "Open", "Waiting"
 
@@ -213,7 +213,7 @@ def test_a_condition_is_decided_by_the_state_in_the_api(
 ) -> None:
     wanted = spec(condition)
     (reference,) = references(wanted, HOME)
-    verdict = judge(wanted, HOME, {reference: FACTS[reference.kind](body)})
+    verdict = judge(wanted, HOME, {reference: STATE_FROM_BODY[reference.kind](body)})
     assert (verdict.phase, verdict.checks[0].message) == (phase, message)
 
 
@@ -259,11 +259,11 @@ def test_a_condition_is_decided_by_the_state_in_the_api(
 def test_an_object_of_ours_decides_a_condition(condition: str, status: Status, phase: str) -> None:
     wanted = spec(condition)
     (reference,) = references(wanted, HOME)
-    assert judge(wanted, HOME, {reference: fact_of(status)}).phase == phase
+    assert judge(wanted, HOME, {reference: state_from_status(status)}).phase == phase
 
 
 def test_each_kind_of_kubernetes_object_has_a_fact() -> None:
-    assert set(FACTS) == set(STATES) - set(Kind)
+    assert set(STATE_FROM_BODY) == set(STATES) - set(Kind)
 
 
 # ----------------------------------------------------------------------------------------------------- conditions

@@ -9,7 +9,7 @@ import pytest
 from koncli.commands.check import examine
 from konductor_core.check.parts import Part
 from konductor_core.conditions.evaluate import judge, reference_of
-from konductor_core.conditions.facts import FACTS, NO_ENDPOINTS, resource_fact, service_fact
+from konductor_core.conditions.observed_states import NO_ENDPOINTS, STATE_FROM_BODY, resource_state, service_state
 from konductor_core.conditions.services import EndpointSlice, with_endpoints
 from konductor_core.errors import InvalidInput
 from konductor_core.models import Condition, GateSpec
@@ -59,8 +59,8 @@ def test_a_condition_without_meaning_is_refused(manifest: Json, text: str) -> No
 def phase(words: str, status: Any, spec: Any = None, **metadata: Any) -> str:
     condition = Condition.parse(words)
     body = {"metadata": {"generation": 2, **metadata}, "spec": spec, "status": status}
-    fact = FACTS.get(condition.type, resource_fact)(body)
-    return judge(GateSpec((condition,)), "etl", {reference_of(condition, "etl"): fact}).phase
+    observed_state = STATE_FROM_BODY.get(condition.type, resource_state)(body)
+    return judge(GateSpec((condition,)), "etl", {reference_of(condition, "etl"): observed_state}).phase
 
 
 COUNTS = ("readyReplicas", "updatedReplicas", "availableReplicas")
@@ -137,7 +137,7 @@ def test_each_ready_endpoint_of_the_service_counts_once(slices: list[Json], read
 @pytest.mark.parametrize(
     "service, endpoints, word, detail",
     [
-        ({}, 0, NO_ENDPOINTS.word, NO_ENDPOINTS.detail),
+        ({}, 0, NO_ENDPOINTS.summary, NO_ENDPOINTS.detail),
         ({}, 1, "Ready", "1 ready endpoint"),
         ({"spec": {"type": "ClusterIP"}}, 2, "Ready", "2 ready endpoints"),
         ({"spec": {"type": "ExternalName"}}, 1, "NotReady", "an ExternalName never has endpoints"),
@@ -148,8 +148,12 @@ def test_endpoints_make_a_service_ready_unless_it_is_external_or_deleted(
     service: Json, endpoints: int, word: str, detail: str
 ) -> None:
     slices = [EndpointSlice.of(endpoint(f"192.0.2.{number}")) for number in range(endpoints)]
-    fact = with_endpoints(service_fact(service), "uid", slices)
-    assert (fact.word, fact.detail, "Ready" in fact.states) == (word, detail, word == "Ready")
+    observed_state = with_endpoints(service_state(service), "uid", slices)
+    assert (observed_state.summary, observed_state.detail, "Ready" in observed_state.states) == (
+        word,
+        detail,
+        word == "Ready",
+    )
 
 
 def document(api_version: str, kind: str, **spec: Any) -> Json:

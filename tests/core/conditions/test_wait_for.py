@@ -9,8 +9,8 @@ from koncli.ui.state import State
 from koncli.ui.views import holder, pipeline
 from konductor_core import Konductor
 from konductor_core.conditions.evaluate import forbidden, judge, reference_of
-from konductor_core.conditions.facts import Fact
-from konductor_core.conditions.selections import selection_fact
+from konductor_core.conditions.observed_states import ObservedState
+from konductor_core.conditions.selections import selection_state
 from konductor_core.conditions.wait_for import has_changed, unmet_conditions
 from konductor_core.errors import NotFound
 from konductor_core.explain.live.explanation import explain
@@ -21,7 +21,7 @@ from konductor_core.flows.reading.scenes import read_scene
 from konductor_core.models import Condition, GateSpec
 from konductor_core.models.wait_conditions import parse_condition
 from konductor_core.rules.schedules import SCHEDULED
-from konductor_core.rules.wait_for.subjects import subject_fact
+from konductor_core.rules.wait_for.awaited_objects import awaited_state
 from konductor_core.storage import keys as layout
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.origins import Origin
@@ -36,16 +36,18 @@ def job(outcome="", run="", **metadata):
     status = (
         {"conditions": [{"type": outcome, "status": "True"}], "succeeded": 1} if outcome else {"active": 1, "ready": 1}
     )
-    return subject_fact("Job", {"metadata": metadata, "spec": {"template": template}, "status": status})
+    return awaited_state("Job", {"metadata": metadata, "spec": {"template": template}, "status": status})
 
 
-def unmet(text, fact, run=""):
+def unmet(text, observed_state, run=""):
     condition = parse_condition(text)
-    return unmet_conditions([condition], "etl", run, {reference_of(condition, "etl"): fact} if fact else {})
+    return unmet_conditions(
+        [condition], "etl", run, {reference_of(condition, "etl"): observed_state} if observed_state else {}
+    )
 
 
 @pytest.mark.parametrize(
-    "fact, run, outlook",
+    "observed_state, run, outlook",
     [
         (None, "", "absent"),
         (job(), "", "pending"),
@@ -64,8 +66,8 @@ def unmet(text, fact, run=""):
         (job("Complete", "$(scheduled:%d)", annotations={SCHEDULED: "2027-01-05T00:30:00+01:00"}), "05", None),
     ],
 )
-def test_a_pod_needs_the_complete_job_of_its_run(fact, run, outlook):
-    assert [condition.outlook for condition in unmet("job/migrate", fact, run)] == [outlook] * bool(outlook)
+def test_a_pod_needs_the_complete_job_of_its_run(observed_state, run, outlook):
+    assert [condition.outlook for condition in unmet("job/migrate", observed_state, run)] == [outlook] * bool(outlook)
 
 
 @pytest.mark.parametrize(
@@ -73,9 +75,9 @@ def test_a_pod_needs_the_complete_job_of_its_run(fact, run, outlook):
     [({"active": 2}, False), ({"active": 2, "ready": 0}, False), ({"active": 2, "ready": 1}, True), ({}, False)],
 )
 def test_a_job_runs_only_with_a_ready_pod_for_pods_and_gates(status, runs):
-    fact, condition = subject_fact("Job", {"status": status}), Condition.parse("job/server=Running")
-    verdict = judge(GateSpec(conditions=(condition,)), "etl", {reference_of(condition, "etl"): fact})
-    assert (not unmet("job/server=Running", fact), verdict.phase) == (runs, "Open" if runs else "Waiting")
+    observed_state, condition = awaited_state("Job", {"status": status}), Condition.parse("job/server=Running")
+    verdict = judge(GateSpec(conditions=(condition,)), "etl", {reference_of(condition, "etl"): observed_state})
+    assert (not unmet("job/server=Running", observed_state), verdict.phase) == (runs, "Open" if runs else "Waiting")
 
 
 def test_the_completions_of_another_run_do_not_count():
@@ -89,9 +91,12 @@ def test_another_namespace_does_not_reveal_its_run():
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 def test_a_workload_without_replicas_is_ready_only_for_a_gate(kind):
-    fact, condition = subject_fact(kind, {"spec": {"replicas": 0}}), Condition(kind, "db")
-    assert unmet(f"{kind}/db", fact)[0].check.message == "scaled to zero"
-    assert judge(GateSpec(conditions=(condition,)), "etl", {reference_of(condition, "etl"): fact}).phase == "Open"
+    observed_state, condition = awaited_state(kind, {"spec": {"replicas": 0}}), Condition(kind, "db")
+    assert unmet(f"{kind}/db", observed_state)[0].check.message == "scaled to zero"
+    assert (
+        judge(GateSpec(conditions=(condition,)), "etl", {reference_of(condition, "etl"): observed_state}).phase
+        == "Open"
+    )
 
 
 @pytest.fixture
@@ -113,34 +118,34 @@ def snapshot(k, **jobs):
 
 
 @pytest.mark.parametrize(
-    "name, fact, cause, command",
+    "name, observed_state, cause, command",
     [
         ("job/migrate", None, "job/migrate does not exist", ""),
         ("job/migrate", job("Complete", "v1"), "job/migrate is not of run v2, but of run v1", "describe job/migrate"),
         ("job/migrate", job("Failed"), "job/migrate is not Complete (Failed, 1 completions)", "describe job/migrate"),
         ("job/migrate", job("Failed").superseded(), "job/migrate is not Complete (Superseded)", "delete job app"),
         ("team-b/job/migrate", job(), "team-b/job/migrate is not Complete (Running)", "team-b describe job/migrate"),
-        ("service/db", Fact("NotReady"), "service/db is not Ready (NotReady)", "describe service/db"),
-        ("team-b/job/x", FORBIDDEN, f"team-b/job/x is not Complete ({FORBIDDEN.word})", ""),
+        ("service/db", ObservedState("NotReady"), "service/db is not Ready (NotReady)", "describe service/db"),
+        ("team-b/job/x", FORBIDDEN, f"team-b/job/x is not Complete ({FORBIDDEN.summary})", ""),
         ("barrier/b", None, "barrier/b does not exist", ""),
-        ("job[a/b=c]", selection_fact({}, "v2"), "job[a/b=c] matches no Job of run v2", "get jobs --selector=a/b=c"),
+        ("job[a/b=c]", selection_state({}, "v2"), "job[a/b=c] matches no Job of run v2", "get jobs --selector=a/b=c"),
         (
             "job[a=b]",
-            selection_fact({"x": job()}, "v2"),
+            selection_state({"x": job()}, "v2"),
             "job[a=b] is not Complete (x is Running, 0/1 Jobs complete)",
             "describe job/x",
         ),
         (
             "job[a=b]",
-            selection_fact({"x": job("Failed")}, "v2"),
+            selection_state({"x": job("Failed")}, "v2"),
             "job[a=b] is not Complete (x is Failed, 0/1 Jobs complete)",
             "describe job/x",
         ),
         ("job/x=Finished", job(), "job/x is not Finished (Running, 0 completions)", "describe job/x"),
     ],
 )
-def test_every_view_names_the_unmet_condition(k, name, fact, cause, command):
-    scene = snapshot(k, app=unmet(name, fact, "v2"))
+def test_every_view_names_the_unmet_condition(k, name, observed_state, cause, command):
+    scene = snapshot(k, app=unmet(name, observed_state, "v2"))
     name = name.removesuffix("=Finished")
     page = holder.view(State(scene, 0), name)["explanation"]
     for view in (explain(scene, "job/app"), explain(scene, name), overview(scene), page):
@@ -157,7 +162,7 @@ def test_the_first_lines_say_how_to_repeat_a_failed_job(k):
 
 def test_the_cause_is_found_behind_a_job_that_waits_itself(k):
     k.barrier("b").define(2)
-    scene = snapshot(k, app=unmet("job/migrate", job()), migrate=unmet("barrier/b", Fact("Waiting")))
+    scene = snapshot(k, app=unmet("job/migrate", job()), migrate=unmet("barrier/b", ObservedState("Waiting")))
     explanation = explain(scene, "job/app")
     assert [link.object for link in explanation.chain[:2]] == ["job/migrate", "barrier/b"]
     assert explanation.causes[0].text.startswith("barrier/b: 0 of 2")
@@ -166,8 +171,8 @@ def test_the_cause_is_found_behind_a_job_that_waits_itself(k):
 
 def test_the_cause_is_found_behind_a_selected_job_and_the_graph_shows_the_selector(k):
     k.barrier("b").define(2)
-    selected = unmet("job[a=b]", selection_fact({"migrate": job()}, ""))
-    scene = snapshot(k, app=selected, migrate=unmet("barrier/b", Fact("Waiting")))
+    selected = unmet("job[a=b]", selection_state({"migrate": job()}, ""))
+    scene = snapshot(k, app=selected, migrate=unmet("barrier/b", ObservedState("Waiting")))
     assert explain(scene, "job/app").causes[0].stages == "migrate → app"
     assert ("job[a=b]", "not met") in [
         (box.name, box.state) for box in pipeline.view(State(scene, 0), {})["drawing"].boxes
@@ -230,7 +235,9 @@ def test_a_failed_job_is_known_although_nothing_waits_for_it(k, result, has_repa
 
 
 def test_a_job_whose_pod_has_just_ended_is_not_reported_as_pending():
-    pending, running, failed = (unmet("job/x", fact) for fact in (Fact("Pending"), job(), job("Failed")))
+    pending, running, failed = (
+        unmet("job/x", observed_state) for observed_state in (ObservedState("Pending"), job(), job("Failed"))
+    )
     assert not has_changed(running, pending)
     assert has_changed(pending, running)
     assert has_changed(failed, pending)

@@ -3,15 +3,15 @@
 import pytest
 
 from konductor_core.conditions.evaluate import reference_of
-from konductor_core.conditions.facts import Fact
-from konductor_core.conditions.selections import selection_fact
+from konductor_core.conditions.observed_states import ObservedState
+from konductor_core.conditions.selections import selection_state
 from konductor_core.conditions.wait_for import has_changed, unmet_conditions
 from konductor_core.errors import InvalidInput
 from konductor_core.models import Condition
 from konductor_core.models.wait_conditions import JobEnd, JobSelector, StatusField, parse_condition
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.variables import Variables
-from konductor_core.rules.wait_for.subjects import subject_fact
+from konductor_core.rules.wait_for.awaited_objects import awaited_state
 
 ROLLOUT = "rollout.argoproj.io"
 HEALTHY = f"{ROLLOUT}/api={{.status.phase}}=Healthy"
@@ -124,29 +124,31 @@ def test_a_gate_refuses_the_new_forms(text):
 
 def job(outcome=""):
     status = {"conditions": [{"type": outcome, "status": "True"}]} if outcome else {"active": 1, "ready": 1}
-    return subject_fact("Job", {"status": status})
+    return awaited_state("Job", {"status": status})
 
 
-def unmet(text, fact):
+def unmet(text, observed_state):
     condition = parse_condition(text)
-    return unmet_conditions([condition], "etl", "", {reference_of(condition, "etl"): fact} if fact else {})
+    return unmet_conditions(
+        [condition], "etl", "", {reference_of(condition, "etl"): observed_state} if observed_state else {}
+    )
 
 
 DONE, FAILED, RUNNING = job("Complete"), job("Failed"), job()
 
 
 @pytest.mark.parametrize(
-    "fact, is_met",
+    "observed_state, is_met",
     [
         (None, False),
         (RUNNING, False),
         (job("FailureTarget"), False),
-        (Fact("Complete", spent=True, is_deleting=True), False),
+        (ObservedState("Complete", is_final=True, is_deleting=True), False),
     ]
     + [(each, True) for each in (DONE, FAILED, DONE.stopped(), FAILED.superseded(), FAILED.unverified("no Redis"))],
 )
-def test_a_job_is_finished_after_any_end(fact, is_met):
-    assert (not unmet("job/work=Finished", fact)) == is_met
+def test_a_job_is_finished_after_any_end(observed_state, is_met):
+    assert (not unmet("job/work=Finished", observed_state)) == is_met
 
 
 @pytest.mark.parametrize(
@@ -164,18 +166,18 @@ def test_a_job_is_finished_after_any_end(fact, is_met):
     ],
 )
 def test_a_selector_needs_enough_jobs_and_all_of_them(ending, jobs, outlook, text):
-    found = [(each.outlook, each.describe("etl")) for each in unmet(f"job[a=b]{ending}", selection_fact(jobs, ""))]
+    found = [(each.outlook, each.describe("etl")) for each in unmet(f"job[a=b]{ending}", selection_state(jobs, ""))]
     assert found == [(outlook, f"job[a=b]: {text}")] * bool(outlook)
 
 
 def test_another_namespace_reveals_no_names_of_selected_jobs():
-    (condition,) = unmet("data/job[a=b]", selection_fact({"secret": FAILED}, ""))
+    (condition,) = unmet("data/job[a=b]", selection_state({"secret": FAILED}, ""))
     assert (condition.describe("etl"), condition.jobs) == ("data/job[a=b]: Failed", ())
 
 
 def test_a_second_failure_and_the_last_completions_are_worth_a_report():
     def of(*jobs):
-        return unmet("job[a=b]", selection_fact(dict(zip("abcd", jobs, strict=False)), ""))
+        return unmet("job[a=b]", selection_state(dict(zip("abcd", jobs, strict=False)), ""))
 
     assert has_changed(of(FAILED, RUNNING), of(FAILED, FAILED))
     assert has_changed(of(RUNNING, RUNNING), of(DONE, RUNNING))
@@ -202,5 +204,5 @@ def test_a_second_failure_and_the_last_completions_are_worth_a_report():
     ],
 )
 def test_a_status_field_is_compared_as_text_and_must_be_current(field, status, metadata, message):
-    fact = subject_fact(ROLLOUT, {"metadata": metadata, "status": status})
-    assert [each.check.message for each in unmet(f"{ROLLOUT}/api={field}", fact)] == [message] * bool(message)
+    observed_state = awaited_state(ROLLOUT, {"metadata": metadata, "status": status})
+    assert [each.check.message for each in unmet(f"{ROLLOUT}/api={field}", observed_state)] == [message] * bool(message)

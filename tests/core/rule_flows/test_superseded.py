@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from konductor_core.conditions.evaluate import judge
-from konductor_core.conditions.facts import job_fact
+from konductor_core.conditions.observed_states import job_state
 from konductor_core.models import Condition, GateSpec
 from konductor_core.pods.annotations import ACQUIRER, STOPPED, SUPERSEDED
-from konductor_core.rule_flows.superseded import are_superseded, workload_fact
+from konductor_core.rule_flows.superseded import are_superseded, workload_state
 from konductor_core.rules.arrivals.attempts import Attempt, Exit
 from konductor_core.rules.arrivals.outcomes import fatal_waits
 from konductor_core.values.identity import ObjectRef
@@ -53,7 +53,7 @@ def tries(words, annotations=ARRIVING):
 def verdict(condition, body, pods=()):
     condition = Condition.parse(condition)
     with pytest.raises(StopIteration) as stop:
-        next(workload_fact(condition.type, body, pods))
+        next(workload_state(condition.type, body, pods))
     result = judge(GateSpec((condition,)), "etl", {ObjectRef(condition.type, "etl", condition.name): stop.value.value})
     return result.phase + " superseded" * result.is_superseded
 
@@ -98,8 +98,8 @@ def test_a_condition_on_a_pod(state, life, wanted):
 
 
 def test_a_gate_remembers_deleted_work_and_shows_a_real_failure_beside_it():
-    spec, failed = GateSpec((Condition("Job", "a"), Condition("Job", "b"))), job_fact(job_body("Failed"))
-    before = judge(spec, "etl", {ObjectRef("Job", "etl", "a"): job_fact(job_body()).superseded()}).checks
+    spec, failed = GateSpec((Condition("Job", "a"), Condition("Job", "b"))), job_state(job_body("Failed"))
+    before = judge(spec, "etl", {ObjectRef("Job", "etl", "a"): job_state(job_body()).superseded()}).checks
     assert judge(spec, "etl", {}, before).is_superseded
     assert not judge(spec, "etl", {ObjectRef("Job", "etl", "b"): failed}, before).is_superseded
 

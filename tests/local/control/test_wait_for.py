@@ -9,8 +9,8 @@ from unittest.mock import Mock
 import pytest
 import yaml
 
-from koncli.local.control.conditions import PodConditions
-from koncli.local.control.facts import RunFacts
+from koncli.local.control.conditions import LocalWaitForTracker
+from koncli.local.control.observed_states import LocalStateReader
 from koncli.local.display.page import RunSource
 from koncli.local.pipeline import LocalCluster
 from koncli.ui.uses import Use
@@ -36,10 +36,10 @@ async def judging(server, folder, wait_for, *runs):
     cluster = LocalCluster(read(folder, yaml.safe_dump_all([MIGRATE, *pods])), {"default": Mock()}, *[Mock()] * 3)
     async with AsyncKonductor(server.url, namespace="default") as k:
         said = []
-        conditions = PodConditions(k, cluster, said.append)
+        conditions = LocalWaitForTracker(k, cluster, said.append)
 
         async def waiting():
-            await conditions.judge(RunFacts(k, cluster))
+            await conditions.judge(LocalStateReader(k, cluster))
             noted = [pod.name for pod in await k.driver.run(gated_pods.read("default"))]
             assert noted == [pod.name for pod in cluster.pods if not pod.conditions_met.is_set()]
             return noted

@@ -19,7 +19,7 @@ from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.pods.grants import BoundLease
 from konductor_core.rules.lifecycle import decisions
-from konductor_core.rules.lifecycle.decisions import START_TIMED_OUT, FailedStart, Verdict, held_by, judge_start
+from konductor_core.rules.lifecycle.decisions import START_TIMED_OUT, FailedStart, StartVerdict, held_by, judge_start
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import MEMBERS_LIMIT
 
@@ -172,7 +172,7 @@ class StuckPods:
 
 async def judge_with_events(
     api: KubernetesClient, start: FailedStart, held: Sequence[PermitStatus], now: float, *, is_node_ready: bool = True
-) -> tuple[FailedStart, Verdict]:
+) -> tuple[FailedStart, StartVerdict]:
     """Judge a pod without a sandbox. Its Events are read only if a pull of its image would change the verdict."""
     judged, verdict = judge_start(start, held, now, is_node_ready=is_node_ready)
     if_pulling = judge_start(start._replace(has_pulled=True), held, now, is_node_ready=is_node_ready)
@@ -192,7 +192,7 @@ async def _has_pulled(api: KubernetesClient, pod: Pod) -> bool:
     return "Pulling" in reasons
 
 
-def _message(held: Sequence[PermitStatus], verdict: Verdict) -> str:
+def _message(held: Sequence[PermitStatus], verdict: StartVerdict) -> str:
     names = ", ".join(status.ref.id for status in held)
     return f"holds {names}, which others need, and {verdict.cause}, so it is being deleted"
 

@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.pods.waiting.wait_for.conditions import PodConditions
+    from konductor_core.controller.pods.waiting.wait_for.tracker import WaitForTracker
     from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.controller.watches.view import View
     from konductor_core.flows.reading.snapshots import KeysStatus
@@ -120,7 +120,7 @@ class SchedulingGates:
         waited: Histogram,
         *,
         nodes: UnreadyNodes,
-        conditions: PodConditions,
+        conditions: WaitForTracker,
     ) -> None:
         self._view = view
         self._api = api

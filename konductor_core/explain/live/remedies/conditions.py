@@ -48,7 +48,7 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
         if condition.outlook == "absent":
             same_run = "if the waiting pod has a run, only Jobs of that run count"
             yield Remedy(f"apply the missing Jobs of {target.id}; {same_run}")
-    elif condition.outlook == "absent" and condition.word:  # a Job of another run has the name
+    elif condition.outlook == "absent" and condition.summary:  # a Job of another run has the name
         # That Job may be a migration that still runs, so no command deletes it.
         yield Remedy(f"see whether {target.id} has ended, and which run is newer", describe(target), "inspect")
         text = f"if its run is over, delete {target.id}, and apply its manifest again for the run of the waiting pods"
@@ -65,7 +65,7 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
         yield from of_awaited_pod(target, pod)
     else:
         yield Remedy(f"see why {target.id} is not {condition.check.state}", describe(target), "inspect")
-        if (target.kind, condition.word) == ("Job", "Pending") and target not in graph.awaited_pods:
+        if (target.kind, condition.summary) == ("Job", "Pending") and target not in graph.awaited_pods:
             pods = command_line("kubectl", "-n", target.namespace, "get", "pods", f"--selector=job-name={target.name}")
             yield Remedy("see why its pods do not run", pods, "inspect")
 
@@ -88,7 +88,7 @@ def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Ite
         text += ", or delete it if another selected Job does its work"
     elif any(_is_of_app(graph, wait) for wait in graph.waiting_for(target)):
         text += ", or roll out a release that waits for another Job"
-    again = rerun_of_job(graph, target) if condition.word == "Failed" else None
+    again = rerun_of_job(graph, target) if condition.summary == "Failed" else None
     # Only the user knows which repair fits, and the short form of a cause has room for one.
     if again and again.is_rerun and not again.risk and not graph.is_local:
         yield Remedy(text, alternative=f"; to run it again unchanged: {again.command}")

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from kubernetes.aio.client import Configuration
 
-from konductor_core.conditions.facts import pod_fact
+from konductor_core.conditions.observed_states import pod_state
 from konductor_core.flows.opening import barriers
 from konductor_core.pods.annotations import COORDINATED_LABEL
 from konductor_core.storage.keys import ObjectKeys
@@ -198,7 +198,7 @@ async def test_a_wait_that_times_out_in_an_init_container_leaves_an_event(any_se
 
 
 def test_a_deleted_pod_that_exits_with_zero_opens_no_gate():
-    assert pod_fact({"metadata": {"deletionTimestamp": LATER}, "status": {"phase": "Succeeded"}}).states == set()
+    assert pod_state({"metadata": {"deletionTimestamp": LATER}, "status": {"phase": "Succeeded"}}).states == set()
 
 
 async def test_a_failed_run_sets_the_metric_of_its_barrier_until_it_is_reopened(any_server):

@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core.conditions.evaluate import GATES_FROM
 from konductor_core.controller.pods.arrivals import ledger
-from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY
+from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY
 from konductor_core.controller.watches.reflector import LONGEST_PAUSE
 from konductor_core.controller.watches.view import Namespace
 from konductor_core.kube_client import Forbidden

@@ -6,10 +6,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from konductor_core.controller.pods.waiting.wait_for.jobs import KnownJobs
-from konductor_core.controller.pods.waiting.wait_for.needless_records import KEPT_RUNS
+from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
+from konductor_core.controller.pods.waiting.wait_for.record_collector import KEPT_RUNS
 from konductor_core.controller.watches import reflector
-from konductor_core.controller.watches.view import GateSubject, Table
+from konductor_core.controller.watches.view import AwaitedObject, Table
 from konductor_core.kube_client import Forbidden
 from konductor_core.pods.annotations import CONTROLLER, STOPPED, SUPERSEDED
 from konductor_core.values.identity import ObjectRef
@@ -254,8 +254,8 @@ async def test_an_older_report_of_a_job_wins_only_in_a_read_that_began_after_the
     reports = {}
     for state in ("Running", "Complete"):
         set_job(world, state)
-        reports[state] = GateSubject.of("Job", world.api.objects[MIGRATE])
-    jobs = KnownJobs(world.view, world.api, Mock(), Table())
+        reports[state] = AwaitedObject.of("Job", world.api.objects[MIGRATE])
+    jobs = JobCache(world.view, world.api, Mock(), Table())
     for step in steps:
         source, _, state = step.partition(": ")
         if source == "read begins":

@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY
+from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED
 from konductor_core.rules.schedules import BY_HAND, SCHEDULED
 from konductor_core.values.identity import ObjectRef

@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.conditions.evaluate import GATES_FROM
 from konductor_core.controller.pods.waiting.scheduling_gates import RESYNC_INTERVAL
-from konductor_core.controller.watches.view import GateSubject, Namespace
+from konductor_core.controller.watches.view import AwaitedObject, Namespace
 from konductor_core.flows.reading import gated_pods
 from konductor_core.kube_client import ApiUnavailable, Forbidden
 from konductor_core.pods.annotations import SCHEDULING_GATE
@@ -44,7 +44,7 @@ def _part(world):
 
 async def put(world, key, body):
     create(world, key, body)
-    world.facts.changed(key)
+    world.state_reader.changed(key)
     await world.wait(SOON)
 
 
@@ -87,10 +87,10 @@ async def test_a_pod_outlasts_failed_jobs_and_starts_after_the_corrected_one(wor
 
 async def test_a_watch_that_lags_starts_no_pod(world, monkeypatch):
     await migration(world, "Complete")
-    outdated = GateSubject.of("Job", world.api.objects[MIGRATE])
+    outdated = AwaitedObject.of("Job", world.api.objects[MIGRATE])
     await migration(world, "Running")
     assert not await starts(world)
-    monkeypatch.setattr(world.facts._subjects, "covers", lambda _: True)
+    monkeypatch.setattr(world.state_reader._awaited_objects, "covers", lambda _: True)
     world.view.workloads.put(MIGRATE, outdated)
     assert not await starts(world, "new")
     assert is_gated(world)
@@ -282,8 +282,8 @@ async def test_the_run_is_the_key_of_a_keyed_gate_which_the_wait_creates(world):
 
 async def test_a_deleted_pod_leaves_no_note_and_no_watch(world):
     await starts(world)
-    assert world.facts._watchers
+    assert world.state_reader._watchers
     world.change_pod("p", DELETING)
     await world.wait(SOON)
     assert await world.store.run(gated_pods.read("etl")) == ()
-    assert not world.facts._watchers
+    assert not world.state_reader._watchers

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from konductor_core.controller.pods.reporting import redis_outage
-from konductor_core.controller.pods.waiting.wait_for import needless_records
-from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY
+from konductor_core.controller.pods.waiting.wait_for import record_collector
+from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY
 from konductor_core.errors import WaitTimeout
 from konductor_core.values.identity import ObjectRef
 from tests.controller.rules.gated import is_gated
@@ -111,7 +111,7 @@ async def test_two_replicas_write_each_event_once_and_the_standby_leaves_a_quick
     for state in ("Running", "Failed", "Running", "Complete"):
         await job(world, state)
     assert [reason for reason, _ in events(world)] == ["Waiting", "Waiting", "WaitBlocked", "Waiting"]
-    await world.wait(2 * needless_records.DELAY)
+    await world.wait(2 * record_collector.DELAY)
     world.api.calls.clear()
     assert await starts(world, "quick")
     assert world.api.calls == ["list Job", "patch Pod"]

@@ -2,10 +2,10 @@
 
 import pytest
 
-from konductor_core.rules.arrivals.outcomes import Outcome, outcome_of
+from konductor_core.rules.arrivals.outcomes import ParticipantOutcome, outcome_of
 from tests.core.rules.bodies import JOB_ENDED, NOW, asked, indexed, job, pod
 
-RUNNING, SUCCEEDED, FAILED = Outcome
+RUNNING, SUCCEEDED, FAILED = ParticipantOutcome
 SIGNAL = asked(acquire_mutex="m", on_lost="signal")
 DELETE = asked(acquire_mutex="m", on_lost="delete-pod")
 

@@ -7,8 +7,8 @@ import pytest
 from konductor_core.rules.lifecycle.decisions import (
     START_TIMED_OUT,
     FailedStart,
+    StartVerdict,
     Stop,
-    Verdict,
     follow_start,
     judge_start,
 )
@@ -109,7 +109,7 @@ def judged(custody, state, seconds, held, **facts):
     ],
 )
 def test_only_a_pod_that_would_acquire_again_gives_its_permits_back(custody, state, seconds, held, verdict):
-    assert judged(custody, state, seconds, held) == Verdict(*verdict)
+    assert judged(custody, state, seconds, held) == StartVerdict(*verdict)
 
 
 @pytest.mark.parametrize("state", ["no sandbox", "pulling", "sandbox"])

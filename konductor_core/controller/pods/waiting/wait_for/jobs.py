@@ -12,22 +12,22 @@ from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Final, NamedTuple, cast
 
-from konductor_core.conditions.facts import Fact
+from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.conditions.selections import KnownJob
-from konductor_core.controller.objects.fact_reader import FactReader
+from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
 from konductor_core.controller.watches.listeners import notify
-from konductor_core.controller.watches.view import GateSubject, Pod, Table, View
+from konductor_core.controller.watches.view import AwaitedObject, Pod, Table, View
 from konductor_core.kube_client import Forbidden, KubernetesClient
 from konductor_core.rules.arrivals.outcomes import REPLACEMENT_MS
 from konductor_core.rules.wait_for.jobs import SeenJob
-from konductor_core.rules.wait_for.outcomes import Outcome, certainty
+from konductor_core.rules.wait_for.outcomes import JobOutcome, certainty
 from konductor_core.rules.wait_for.records import WaitRecord
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.selectors import is_selector
 from konductor_core.values.shapes import Json
 
-__all__ = ["JobEntry", "KnownJobs", "now"]
+__all__ = ["JobCache", "JobEntry", "now"]
 
 log = logging.getLogger(__name__)
 
@@ -39,10 +39,10 @@ _PAUSE: Final = REPLACEMENT_MS / SECOND
 
 
 class _Verified(NamedTuple):
-    """The `fact` that a Job's pods have shown, while the Job had this `status` and that many `stopped_pods`."""
+    """The state that a Job's pods have shown, while the Job had this `status` and that many `stopped_pods`."""
 
-    fact: Fact
-    status: Fact
+    observed_state: ObservedState
+    status: ObservedState
     stopped_pods: int
     until: float
 
@@ -52,7 +52,7 @@ class JobEntry:
     """One Job: as this replica has `seen` it before its deletion began, as it is `stored`, or both."""
 
     seen: SeenJob | None = None
-    stored: Outcome | None = None
+    stored: JobOutcome | None = None
     exists: bool = False
     last_present: float = 0.0
     run_and_work: tuple[str, str] | None = None
@@ -62,30 +62,30 @@ class JobEntry:
     @property
     def latest(self) -> KnownJob:
         """The Job's name, labels and CronJob, without the cost of `job`."""
-        return self.seen.known if self.seen else cast("Outcome", self.stored).job
+        return self.seen.known if self.seen else cast("JobOutcome", self.stored).job
 
     @property
     def job(self) -> KnownJob:
-        """The best report of the Job. It can be trusted only after `KnownJobs.verify`."""
+        """The best report of the Job. It can be trusted only after `JobCache.verify`."""
         if self.seen is None:
             return self.latest
-        job, fact = self.seen.known, self.seen.known.fact
-        if self.verified and self.verified.status == fact:
-            fact = self.verified.fact
+        job, observed_state = self.seen.known, self.seen.known.observed_state
+        if self.verified and self.verified.status == observed_state:
+            observed_state = self.verified.observed_state
         if self.run_and_work:
-            run, work = self.run_and_work
-            job = job._replace(fact=replace(fact, run=run), work=work)
-        elif fact is not job.fact:
-            job = job._replace(fact=fact)
+            run, attempt_group = self.run_and_work
+            job = job._replace(observed_state=replace(observed_state, run=run), attempt_group=attempt_group)
+        elif observed_state is not job.observed_state:
+            job = job._replace(observed_state=observed_state)
         # Another replica may have seen the Job's end, or a stopped pod that is gone by now.
-        if self.stored and (fact.spent or not self.exists) and certainty(self.stored.job) > certainty(job):
+        if self.stored and (observed_state.is_final or not self.exists) and certainty(self.stored.job) > certainty(job):
             return self.stored.job
         return job
 
     @property
     def seen_version(self) -> int:
         """The last version that this replica has seen before the deletion. A stored one may be of another cluster."""
-        if self.seen is None or self.seen.known.fact.is_deleting:
+        if self.seen is None or self.seen.known.observed_state.is_deleting:
             return 0
         return self.seen.known.version
 
@@ -102,17 +102,21 @@ class _Namespace:
     verifying: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
-class KnownJobs:
+class JobCache:
     """Each function in `listeners` gets the namespace of a Job that has changed, and the Job."""
 
     def __init__(
-        self, view: View, api: KubernetesClient, facts: FactReader, records: Table[ObjectRef, WaitRecord]
+        self,
+        view: View,
+        api: KubernetesClient,
+        state_reader: ObservedStateReader,
+        records: Table[ObjectRef, WaitRecord],
     ) -> None:
         self._view = view
         self._api = api
-        self._facts = facts
+        self._state_reader = state_reader
         self._namespaces: defaultdict[str, _Namespace] = defaultdict(_Namespace)
-        self.listeners: list[Callable[[str, KnownJob], None]] = [facts.job_changed]
+        self.listeners: list[Callable[[str, KnownJob], None]] = [state_reader.job_changed]
         view.workloads.listeners.append(self._subject_changed)
         view.pods.listeners.append(self._pod_changed)
         records.listeners.append(self._record_changed)
@@ -127,7 +131,7 @@ class KnownJobs:
         namespace, job = seen.progress.namespace, seen.known
         entry = self._entry(namespace, job)
         earlier = entry.seen
-        if job.fact.is_deleting:
+        if job.observed_state.is_deleting:
             entry.seen = earlier or seen.unfinished()
             self._note_deletion(entry)
         # A read that nothing has overtaken is right even with a lower version, as after a restore of etcd.
@@ -152,8 +156,10 @@ class KnownJobs:
             if not unresolved:
                 break
             await self._resolve(target.namespace, unresolved)  # and look again, as more Jobs may come meanwhile
-        works = {entry.job.work for entry in entries}
-        return list(dict.fromkeys([*entries, *(entry for entry in siblings if entry.job.work in works)]))
+        attempt_groups = {entry.job.attempt_group for entry in entries}
+        return list(
+            dict.fromkeys([*entries, *(entry for entry in siblings if entry.job.attempt_group in attempt_groups)])
+        )
 
     async def verify(
         self, namespace: str, entries: Collection[JobEntry], *, with_unfinished: bool = False
@@ -163,17 +169,19 @@ class KnownJobs:
         `with_unfinished`, the completions of an unfinished Job are verified too. Raises `ApiError`.
         """
         began = now()
-        jobs, due = await self._sort_out(entries, began, with_unfinished=with_unfinished)
+        jobs, due = await self._partition_unverified(entries, began, with_unfinished=with_unfinished)
         if due:
             async with self._namespaces[namespace].verifying:
-                jobs, due = await self._sort_out(entries, began, with_unfinished=with_unfinished)
+                jobs, due = await self._partition_unverified(entries, began, with_unfinished=with_unfinished)
                 before = {entry: replace(entry) for entry in due}  # a Job may end while its pods are read
-                facts = await self._facts.of_jobs([seen for seen, _ in due.values()], may_lack_redis=True)
-                for (entry, (seen, stopped_pods)), fact in zip(due.items(), facts, strict=True):
-                    may_change = fact.is_unverified or ("Failed" in fact.states and entry.exists)
+                observed_states = await self._state_reader.of_jobs(
+                    [seen for seen, _ in due.values()], may_lack_redis=True
+                )
+                for (entry, (seen, stopped_pods)), observed_state in zip(due.items(), observed_states, strict=True):
+                    may_change = observed_state.is_unverified or ("Failed" in observed_state.states and entry.exists)
                     until = now() + FAILURE_KEPT if may_change else inf
-                    is_news = entry.verified and entry.verified.fact != fact
-                    entry.verified = _Verified(fact, seen.known.fact, stopped_pods, until)
+                    is_news = entry.verified and entry.verified.observed_state != observed_state
+                    entry.verified = _Verified(observed_state, seen.known.observed_state, stopped_pods, until)
                     jobs[entry] = replace(before[entry], verified=entry.verified).job
                     if is_news:
                         self._changed(namespace, seen.known)
@@ -204,16 +212,16 @@ class KnownJobs:
             if not known.entries:
                 del self._namespaces[namespace]
 
-    async def _sort_out(
+    async def _partition_unverified(
         self, entries: Iterable[JobEntry], began: float, *, with_unfinished: bool
     ) -> tuple[dict[JobEntry, KnownJob], dict[JobEntry, tuple[SeenJob, int]]]:
         """Return the Jobs whose states are known, and the others with the number of their stopped pods."""
         jobs, due = {}, {}
         for entry in entries:
-            stopped_pods = await self._facts.stopped_pods(entry.seen.known.uid) if entry.seen else 0
+            stopped_pods = await self._state_reader.stopped_pods(entry.seen.known.uid) if entry.seen else 0
             if entry.seen and _needs_pods(entry.seen, stopped_pods, with_unfinished=with_unfinished):
                 last = entry.verified
-                is_same = last and last.status == entry.seen.known.fact and last.stopped_pods >= stopped_pods
+                is_same = last and last.status == entry.seen.known.observed_state and last.stopped_pods >= stopped_pods
                 if not (last and is_same and began < last.until):
                     due[entry] = entry.seen, stopped_pods
                     continue
@@ -226,7 +234,7 @@ class KnownJobs:
         others = [entry.seen.schedule for entry in self._all(namespace) if entry.seen and entry.seen.schedule]
         for entry in entries:
             if entry.stored:  # the CronJob may have changed since
-                entry.run_and_work = entry.stored.job.fact.run, entry.stored.job.work
+                entry.run_and_work = entry.stored.job.observed_state.run, entry.stored.job.attempt_group
             elif entry.seen and entry.seen.schedule:
                 entry.run_and_work = entry.seen.schedule.run_and_work(cron_jobs.get(entry.latest.cron_job), others)
 
@@ -266,13 +274,13 @@ class KnownJobs:
         if entry.exists:
             entry.exists, entry.last_present = False, now()
 
-    def _subject_changed(self, key: ObjectRef, before: GateSubject | None, after: GateSubject | None) -> None:
+    def _subject_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
         if before and before.job and (after is None or after.uid != before.uid):
             self._note_deletion(self._entry(key.namespace, before.job.known))
             self._changed(key.namespace, before.job.known)
         if after and after.job:
             self.note(after.job)
-            self._entry(key.namespace, after.job.known).exists = not after.fact.is_deleting
+            self._entry(key.namespace, after.job.known).exists = not after.observed_state.is_deleting
             self._changed(key.namespace, after.job.known)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
@@ -283,7 +291,7 @@ class KnownJobs:
         is_stopped = pod.attempt and pod.attempt.is_ended_by_konductor
         entry = self._namespaces[key.namespace].entries.get(pod.job, {}).get(pod.job_uid)
         if entry and (is_stopped or (has_gone and pod.wanted.acquires)):
-            if entry.verified and entry.verified.fact.is_unverified:
+            if entry.verified and entry.verified.observed_state.is_unverified:
                 entry.verified = None
             self._changed(key.namespace, entry.job)
 
@@ -302,10 +310,10 @@ class KnownJobs:
 
 
 def _needs_pods(seen: SeenJob, stopped_pods: int, *, with_unfinished: bool) -> bool:
-    fact = seen.known.fact
-    if stopped_pods or "Failed" in fact.states:
+    observed_state = seen.known.observed_state
+    if stopped_pods or "Failed" in observed_state.states:
         return True
-    return seen.needs_pods and (fact.spent or (with_unfinished and fact.amount > 0))
+    return seen.needs_pods and (observed_state.is_final or (with_unfinished and observed_state.amount > 0))
 
 
 def now() -> float:

@@ -11,12 +11,12 @@ from konductor_core.kube_client import KubernetesClient
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.rules.wait_for.stateful_sets import judge_outdated
 
-__all__ = ["OutdatedPods"]
+__all__ = ["OutdatedPodDeleter"]
 
 _REASON: Final = "PodOutdated"
 
 
-class OutdatedPods:
+class OutdatedPodDeleter:
     """Call `check` for each verdict on a pod, and after each change of its StatefulSet."""
 
     def __init__(self, view: View, api: KubernetesClient, notices: Notices) -> None:

@@ -13,15 +13,15 @@ from konductor_core.controller.watches.view import Namespace, Table
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing, Scope, api_version
 from konductor_core.models import Condition
 from konductor_core.models.wait_record import CONTENT_LABEL, HOME_ANNOTATION, JOB_LABEL, KIND, WORKLOAD_LABEL
-from konductor_core.rules.wait_for.outcomes import Outcome, Proof, certainty
+from konductor_core.rules.wait_for.dependents import Dependent
+from konductor_core.rules.wait_for.outcomes import JobOutcome, Proof, certainty
 from konductor_core.rules.wait_for.records import WaitRecord, family_of, outcome_key, record_key, record_spec
 from konductor_core.rules.wait_for.revisions import Revision
-from konductor_core.rules.wait_for.waiters import Waiter
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import Json
 
-__all__ = ["WaitRecords", "owner_reference", "report_refusal"]
+__all__ = ["WaitRecordCache", "owner_reference", "report_refusal"]
 
 REFUSAL_KEPT: Final = 5.0
 """Seconds for which one refusal stands for all of its namespace. Else each of a fan-in's Jobs would keep trying."""
@@ -29,7 +29,7 @@ REFUSAL_KEPT: Final = 5.0
 G = TypeVar("G")
 
 
-class WaitRecords:
+class WaitRecordCache:
     """Keeps `table` current. Each function in `listeners` gets the `family_of` the owner of a new record.
 
     All methods that wait raise `ApiError`.
@@ -42,7 +42,7 @@ class WaitRecords:
         """The number of outcomes in each namespace that has any."""
         self._namespaces: dict[str, dict[ObjectRef, WaitRecord]] = {}
         self._families: dict[ObjectRef, dict[ObjectRef, WaitRecord]] = {}
-        self._witnesses: dict[str, dict[ObjectRef, WaitRecord]] = {}
+        self._dependent_ids: dict[str, dict[ObjectRef, WaitRecord]] = {}
         self._runs: dict[str, dict[ObjectRef, WaitRecord]] = {}
         """The proofs of each run."""
         self._refusals: dict[str, ApiError] = {}
@@ -66,14 +66,14 @@ class WaitRecords:
         """Return the records that may be those of a revision, of its workload, or of its other revisions."""
         return list(self._families.get(family_of(revision.ref), {}).values())
 
-    def proofs_of(self, waiter: Waiter) -> list[Proof]:
+    def proofs_of(self, dependent: Dependent) -> list[Proof]:
         """Return the proofs that were written for a waiter."""
-        records = self._witnesses.get(waiter.witness, {}).values()
-        return [record.proof for record in records if record.proof and record.belongs_to(waiter.owner)]
+        records = self._dependent_ids.get(dependent.dependent_id, {}).values()
+        return [record.proof for record in records if record.proof and record.belongs_to(dependent.owner)]
 
-    def runs_of(self, outcome: Outcome) -> set[str]:
+    def runs_of(self, outcome: JobOutcome) -> set[str]:
         """Return the runs of the proofs that cover an outcome."""
-        job_run = outcome.job.fact.run
+        job_run = outcome.job.observed_state.run
         runs = set()
         for run in (job_run, "") if job_run else self._runs:
             if any(record.proof and record.proof.covers(outcome) for record in self._runs.get(run, {}).values()):
@@ -89,19 +89,19 @@ class WaitRecords:
             with suppress(Conflict):  # another pod of the revision, or another replica, was first
                 await self._api.create(key, {"spec": spec}, labels, annotations, owner=owner_reference(revision))
 
-    async def write_proof(self, waiter: Waiter, proof: Proof) -> None:
+    async def write_proof(self, dependent: Dependent, proof: Proof) -> None:
         """Add a proof to those of a waiter."""
-        spec = {"passed": [], "run": waiter.run, "proof": proof.stored()}
-        labels = {WORKLOAD_LABEL: waiter.owner.workload_uid, CONTENT_LABEL: "proof"}
-        await self._create(record_key(waiter.owner, spec, is_complete=False), spec, labels, waiter.owner)
+        spec = {"passed": [], "run": dependent.run, "proof": proof.stored()}
+        labels = {WORKLOAD_LABEL: dependent.owner.workload_uid, CONTENT_LABEL: "proof"}
+        await self._create(record_key(dependent.owner, spec, is_complete=False), spec, labels, dependent.owner)
 
-    async def write_outcome(self, namespace: Namespace, outcome: Outcome) -> None:
+    async def write_outcome(self, namespace: Namespace, outcome: JobOutcome) -> None:
         """Store an outcome, or add to the stored one. Neither a better report of the Job nor a witness is lost."""
         key = outcome_key(namespace.key, outcome.job)
         while True:
             record = self.table.items.get(key)
             if record is None:
-                spec = {"passed": [], "run": outcome.job.fact.run, "outcome": outcome.stored()}
+                spec = {"passed": [], "run": outcome.job.observed_state.run, "outcome": outcome.stored()}
                 labels = {CONTENT_LABEL: "outcome", JOB_LABEL: _label_value(outcome.job.name)}
                 # An outcome outlives its Job and has many waiters. But 0.5.0 takes an ownerless record for restored.
                 owner = Revision(ObjectRef("Namespace", "", namespace.key), namespace.uid, namespace.uid)
@@ -159,10 +159,10 @@ class WaitRecords:
         self.table.put_reply(key, WaitRecord.of(body), earlier=None)
         return True
 
-    async def _add_to(self, record: WaitRecord, outcome: Outcome) -> bool:
+    async def _add_to(self, record: WaitRecord, outcome: JobOutcome) -> bool:
         """Return False if the record has changed meanwhile."""
         stored = record.outcome or outcome
-        merged = Outcome(max(stored.job, outcome.job, key=certainty), stored.witnesses | outcome.witnesses)
+        merged = JobOutcome(max(stored.job, outcome.job, key=certainty), stored.dependent_ids | outcome.dependent_ids)
         if record.outcome and not merged.adds_to(stored):
             return True
         labels = {**dict.fromkeys(stored.job.labels), **merged.job.labels}  # None removes a label that the Job has lost
@@ -192,7 +192,7 @@ class WaitRecords:
             elif record.owner:
                 _index(self._families, family_of(record.owner.ref), key, value)
             if record.proof:
-                _index(self._witnesses, record.proof.witness, key, value)
+                _index(self._dependent_ids, record.proof.dependent_id, key, value)
                 _index(self._runs, record.run, key, value)
         if after and after.owner and not after.outcome:
             notify(self.listeners, family_of(after.owner.ref))
@@ -203,11 +203,11 @@ def owner_reference(owner: Revision) -> dict[str, str]:
     return {"apiVersion": api_version(owner.ref.kind), "kind": owner.ref.kind, "name": owner.ref.name, "uid": owner.uid}
 
 
-async def report_refusal(notices: Notices, waiter: Revision, error: ApiError) -> None:
+async def report_refusal(notices: Notices, dependent: Revision, error: ApiError) -> None:
     """Warn a pod or a workload. Without records, a pod is judged by its Jobs alone, which never starts it early."""
-    who = "this pod or its replacement" if waiter.ref.kind == "Pod" else "a later pod"
+    who = "this pod or its replacement" if dependent.ref.kind == "Pod" else "a later pod"
     message = f"{who} may need its Jobs again: {error}; apply Konductor's CRDs and ClusterRole, or raise the quota"
-    await notices.tell(waiter.ref, waiter.uid, "WaitNotRecorded", message)
+    await notices.tell(dependent.ref, dependent.uid, "WaitNotRecorded", message)
 
 
 def _index(index: dict[G, dict[ObjectRef, WaitRecord]], group: G, key: ObjectRef, record: WaitRecord | None) -> None:

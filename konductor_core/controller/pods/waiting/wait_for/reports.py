@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.origins import PastWait
 
-__all__ = ["OnEnd", "WaitReports"]
+__all__ = ["OnEnd", "WaitReporter"]
 
 OnEnd: TypeAlias = "Callable[[ObjectRef, int, Sequence[PastWait]], None]"
 
@@ -32,7 +32,7 @@ FAILED_JOBS_READ: Final = 5
 """The failed Jobs of one namespace whose pods are looked up."""
 
 
-class WaitReports:
+class WaitReporter:
     """Reports each change in the states for which a pod waits. `on_end` gets a pod, its creation, and ended waits."""
 
     def __init__(self, api: KubernetesClient, store: Store, notices: Notices, on_end: OnEnd) -> None:
@@ -54,7 +54,7 @@ class WaitReports:
         if before and not has_changed(before.unmet, unmet):
             return
         # Replicas agree on this identity, as it has no counts. A corrected Job may fail in the same way.
-        state = str([(*subject_of(each), each.word) for each in unmet])
+        state = str([(*subject_of(each), each.summary) for each in unmet])
         self._events[pod.key][state] += 1
         identity = f"{self._events[pod.key][state]} {state}"
         message = _message(unmet, namespace)

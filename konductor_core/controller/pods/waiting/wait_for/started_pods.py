@@ -10,7 +10,7 @@ from datetime import datetime
 import click
 
 from konductor_core.conditions.wait_for import is_remembered
-from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords
+from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
 from konductor_core.controller.settings import ControllerSettings
 from konductor_core.controller.watches.access import configuration, connect
 from konductor_core.errors import InvalidInput, NotFound
@@ -42,7 +42,7 @@ async def run_command(settings: ControllerSettings, namespace: str) -> None:
 
 async def record_started(api: KubernetesClient, namespace: str) -> AsyncIterator[str]:
     """Write the missing records of a namespace. Yield a line for each, and warnings. Raises `ApiError`."""
-    records = WaitRecords(api)
+    records = WaitRecordCache(api)
     stored, _ = await api.snapshot(Scope(KIND, namespace), lambda body: KubeObject(body).name)
     recorded = set(stored)
     started_workloads = set()

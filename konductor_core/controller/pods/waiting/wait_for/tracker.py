@@ -12,78 +12,89 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.conditions.wait_for import is_remembered
-from konductor_core.controller.pods.waiting.wait_for.jobs import KnownJobs
-from konductor_core.controller.pods.waiting.wait_for.memory import Memories, own_revision
-from konductor_core.controller.pods.waiting.wait_for.needless_records import NeedlessRecords
-from konductor_core.controller.pods.waiting.wait_for.outcomes import Outcomes
-from konductor_core.controller.pods.waiting.wait_for.outdated_pods import OutdatedPods
-from konductor_core.controller.pods.waiting.wait_for.readings import Readings
-from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords, report_refusal
-from konductor_core.controller.pods.waiting.wait_for.reports import OnEnd, WaitReports
-from konductor_core.controller.pods.waiting.wait_for.restored_records import RestoredRecords
-from konductor_core.controller.pods.waiting.wait_for.templates import Templates
-from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY, PodState, Verdicts
+from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY, ConditionEvaluator, PodState
+from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshotReader
+from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
+from konductor_core.controller.pods.waiting.wait_for.outcome_recorder import OutcomeRecorder
+from konductor_core.controller.pods.waiting.wait_for.outdated_pods import OutdatedPodDeleter
+from konductor_core.controller.pods.waiting.wait_for.pod_records import RecordResolver, own_revision
+from konductor_core.controller.pods.waiting.wait_for.record_adopter import RecordAdopter
+from konductor_core.controller.pods.waiting.wait_for.record_collector import RecordCollector
+from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, report_refusal
+from konductor_core.controller.pods.waiting.wait_for.reports import OnEnd, WaitReporter
+from konductor_core.controller.pods.waiting.wait_for.template_watcher import TemplateWatcher
 from konductor_core.controller.watches.listeners import notify
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import is_in_redis
 from konductor_core.rule_flows.condition_keys import resolve_and_create_keys
+from konductor_core.rules.wait_for.dependents import Dependent
 from konductor_core.rules.wait_for.records import family_of
-from konductor_core.rules.wait_for.waiters import Waiter
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.conditions.wait_for import Unmet
     from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.objects.fact_reader import FactReader
+    from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
     from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.watches.view import GateSubject, View
+    from konductor_core.controller.watches.view import AwaitedObject, View
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.rules.lifecycle.pods import Pod
     from konductor_core.rules.wait_for.revisions import Revision, RevisionRef
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["PodConditions"]
+__all__ = ["WaitForTracker"]
 
 SWEEP_INTERVAL: Final = 10.0
 """Seconds between two searches for Jobs that can be forgotten."""
 
 
 @dataclass(slots=True, kw_only=True)
-class _Followed(PodState):
-    """A pod that is being followed. Unless it `has_read_records`, its `memory` may be out of date."""
+class _TrackedPod(PodState):
+    """A pod that is being followed. Unless it `has_read_records`, its `pod_records` may be out of date."""
 
     revision: RevisionRef | None
     has_read_records: bool = False
     refusal: str = ""
 
 
-class PodConditions:
+class WaitForTracker:
     """Each function in `listeners` gets the key of a pod that must be judged again, and the seconds until then."""
 
     def __init__(
-        self, view: View, api: KubernetesClient, store: Store, notices: Notices, facts: FactReader, *, on_end: OnEnd
+        self,
+        view: View,
+        api: KubernetesClient,
+        store: Store,
+        notices: Notices,
+        state_reader: ObservedStateReader,
+        *,
+        on_end: OnEnd,
     ) -> None:
         self._store = store
         self._notices = notices
-        self._facts = facts
-        self._records = records = WaitRecords(api)
-        self._memories = Memories(api, records)
-        self._jobs = jobs = KnownJobs(view, api, facts, records.table)
-        self._readings = Readings(view, api, jobs, records)
-        self._verdicts = Verdicts(facts, self._readings, self._judge_again)
-        self._outcomes = Outcomes(view, facts, notices, jobs=jobs, readings=self._readings, records=records)
-        self._templates = Templates(view, api, facts, jobs=jobs, outcomes=self._outcomes, records=records.table)
-        self._restored = RestoredRecords(view, api, records)
-        self._needless = NeedlessRecords(view, api, jobs, records)
-        self._outdated = OutdatedPods(view, api, notices)
-        self._reports = WaitReports(api, store, notices, on_end)
-        self._followed: dict[ObjectRef, _Followed] = {}
+        self._state_reader = state_reader
+        self._records = records = WaitRecordCache(api)
+        self._record_resolver = RecordResolver(api, records)
+        self._jobs = jobs = JobCache(view, api, state_reader, records.table)
+        self._snapshot_reader = JobSnapshotReader(view, api, jobs, records)
+        self._evaluator = ConditionEvaluator(state_reader, self._snapshot_reader, self._judge_again)
+        self._outcome_recorder = OutcomeRecorder(
+            view, state_reader, notices, jobs=jobs, snapshot_reader=self._snapshot_reader, records=records
+        )
+        self._template_watcher = TemplateWatcher(
+            view, api, state_reader, jobs=jobs, outcome_recorder=self._outcome_recorder, records=records.table
+        )
+        self._restored = RecordAdopter(view, api, records)
+        self._needless = RecordCollector(view, api, jobs, records)
+        self._outdated = OutdatedPodDeleter(view, api, notices)
+        self._reports = WaitReporter(api, store, notices, on_end)
+        self._followed: dict[ObjectRef, _TrackedPod] = {}
         self._families: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)
         """The followed pods, by the `family_of` their revisions."""
         self.listeners: list[Callable[[ObjectRef, float], None]] = []
-        facts.listeners.append(self._target_changed)
+        state_reader.listeners.append(self._target_changed)
         records.listeners.append(self._recall_again)
         view.workloads.listeners.append(self._workload_changed)
 
@@ -92,17 +103,17 @@ class PodConditions:
         async with asyncio.TaskGroup() as tasks:
             for part in (
                 self._records,
-                self._readings,
-                self._outcomes,
-                self._templates,
+                self._snapshot_reader,
+                self._outcome_recorder,
+                self._template_watcher,
                 self._restored,
                 self._needless,
             ):
                 tasks.create_task(part.run())
             while True:
                 await asyncio.sleep(SWEEP_INTERVAL)
-                self._jobs.sweep(self._outcomes.unrecorded)
-                self._readings.sweep()
+                self._jobs.sweep(self._outcome_recorder.unrecorded)
+                self._snapshot_reader.sweep()
 
     async def publish_notes(self) -> None:
         """Keep the notes for `koncli explain` in Redis until cancelled."""
@@ -114,7 +125,7 @@ class PodConditions:
 
     async def record_jobs(self, pod: Pod, is_waiting: Callable[[], bool]) -> None:
         """Record the outcomes of a pod's Jobs from now on, also while no replica can judge the pod."""
-        followed = _Followed(revision=pod.revision)
+        followed = _TrackedPod(revision=pod.revision)
         await self._read_wait_records(pod, followed)
         if is_waiting():
             self._record_jobs(pod, followed)
@@ -122,7 +133,7 @@ class PodConditions:
     def forget(self, key: ObjectRef) -> None:
         """Call this when a pod has lost its scheduling gate, or is gone."""
         self._unfollow(key)
-        self._outcomes.forget(key)
+        self._outcome_recorder.forget(key)
 
     async def unmet(self, pod: Pod) -> list[Unmet] | None:
         """Return what a pod has to wait for. If that is nothing, its revision has its record. Raises `ApiError`.
@@ -137,47 +148,51 @@ class PodConditions:
         except BaseException:
             followed.has_read_records, followed.is_new, followed.confirmation = False, True, None
             if self._followed.get(pod.key) is followed:
-                self._facts.watch(pod.key, _targets(pod))  # which finds out if a further kind has become unreadable
+                self._state_reader.watch(
+                    pod.key, _targets(pod)
+                )  # which finds out if a further kind has become unreadable
                 self._record_jobs(pod, followed)
             raise
         if unmet is None or self._followed.get(pod.key) is not followed:  # the pod may have been deleted meanwhile
             return unmet
         if unmet:
             # A change of its workload can turn a restart into a rollback.
-            workloads = [pod.key._replace(kind=kind) for kind in REPLICATED if followed.memory.is_restart]
-            self._facts.watch(pod.key, [*_targets(pod), *workloads])
+            workloads = [pod.key._replace(kind=kind) for kind in REPLICATED if followed.pod_records.is_restart]
+            self._state_reader.watch(pod.key, [*_targets(pod), *workloads])
             self._record_jobs(pod, followed)
             await self._reports.tell(pod, unmet)
         else:
             self._unfollow(pod.key)
         return unmet
 
-    def _record_jobs(self, pod: Pod, followed: _Followed) -> None:
+    def _record_jobs(self, pod: Pod, followed: _TrackedPod) -> None:
         source, wanted = own_revision(pod), pod.wanted
-        waiter = Waiter.of(source, pod.created_ms, followed.memory.revision or source, wanted.run, wanted.conditions)
-        self._outcomes.follow(waiter, followed.listings)
+        dependent = Dependent.of(
+            source, pod.created_ms, followed.pod_records.revision or source, wanted.run, wanted.conditions
+        )
+        self._outcome_recorder.follow(dependent, followed.listings)
         followed.listings.clear()
 
     def _unfollow(self, key: ObjectRef) -> None:
         if followed := self._followed.pop(key, None):
             self._leave_family(key, followed)
-            self._facts.follow(key, ())
-            self._facts.watch(key, ())
+            self._state_reader.follow(key, ())
+            self._state_reader.watch(key, ())
             self._reports.forget(key)
 
-    def _follow(self, pod: Pod) -> _Followed:
+    def _follow(self, pod: Pod) -> _TrackedPod:
         if pod.key not in self._followed:
-            self._followed[pod.key] = _Followed(revision=pod.revision)
-            self._facts.follow(pod.key, _targets(pod))
+            self._followed[pod.key] = _TrackedPod(revision=pod.revision)
+            self._state_reader.follow(pod.key, _targets(pod))
         followed = self._followed[pod.key]
         if followed.revision != pod.revision:  # the pod was adopted or orphaned
             self._leave_family(pod.key, followed)
             followed.revision, followed.has_read_records = pod.revision, False
-            self._facts.follow(pod.key, _targets(pod))
+            self._state_reader.follow(pod.key, _targets(pod))
         self._families[_family(pod.key, followed)].add(pod.key)
         return followed
 
-    def _leave_family(self, key: ObjectRef, followed: _Followed) -> None:
+    def _leave_family(self, key: ObjectRef, followed: _TrackedPod) -> None:
         family = _family(key, followed)
         self._families[family].remove(key)
         if not self._families[family]:
@@ -199,40 +214,40 @@ class PodConditions:
             self._followed[key].has_read_records = False
             self._target_changed(key)
 
-    def _workload_changed(self, key: ObjectRef, before: GateSubject | None, after: GateSubject | None) -> None:
+    def _workload_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
         # The workload may have adopted a pod's revision, or gone back to it.
         if after and after.waiting_generation != (before.waiting_generation if before else 0):
             self._recall_again(family_of(key))
 
-    async def _judge(self, pod: Pod, followed: _Followed) -> list[Unmet] | None:
+    async def _judge(self, pod: Pod, followed: _TrackedPod) -> list[Unmet] | None:
         if not followed.has_read_records:
             await self._read_wait_records(pod, followed)
-        memory = followed.memory
-        conditions = [each for each in pod.wanted.conditions if not (memory.is_complete and is_remembered(each))]
+        pod_records = followed.pod_records
+        conditions = [each for each in pod.wanted.conditions if not (pod_records.is_complete and is_remembered(each))]
         if any(map(is_in_redis, conditions)):
             conditions = await self._store.run(resolve_and_create_keys(conditions, pod.key, pod.uid, pod.wanted.run))
-        unmet = await self._verdicts.unmet(pod, followed, conditions)
-        if unmet == [] and memory.revision:
-            await self._write_wait_record(pod, followed, memory.revision)
+        unmet = await self._evaluator.unmet(pod, followed, conditions)
+        if unmet == [] and pod_records.revision:
+            await self._write_wait_record(pod, followed, pod_records.revision)
         return unmet
 
-    async def _read_wait_records(self, pod: Pod, followed: _Followed) -> None:
+    async def _read_wait_records(self, pod: Pod, followed: _TrackedPod) -> None:
         followed.has_read_records = True  # before the read, because a new record may outdate that read
         try:
-            followed.memory = await self._memories.recall(pod)
+            followed.pod_records = await self._record_resolver.resolve(pod)
         except ApiUnavailable:
             raise
         except ApiError as error:
             await self._report_refusal(pod, followed, error)
         else:
             # After a restore, a pod may be there before its revision, or before the owner of that.
-            lacks_revision = pod.revision and not followed.memory.revision
+            lacks_revision = pod.revision and not followed.pod_records.revision
             if not (lacks_revision and any(map(is_remembered, pod.wanted.conditions))):
                 return
         followed.has_read_records = False
         self._judge_again(pod.key, RETRY)
 
-    async def _write_wait_record(self, pod: Pod, followed: _Followed, revision: Revision) -> None:
+    async def _write_wait_record(self, pod: Pod, followed: _TrackedPod, revision: Revision) -> None:
         try:
             await self._records.write_complete(revision, pod.wanted.conditions, pod.wanted.run)
         except ApiUnavailable:
@@ -240,7 +255,7 @@ class PodConditions:
         except ApiError as error:
             await self._report_refusal(pod, followed, error)
 
-    async def _report_refusal(self, pod: Pod, followed: _Followed, error: ApiError) -> None:
+    async def _report_refusal(self, pod: Pod, followed: _TrackedPod, error: ApiError) -> None:
         if str(error) != followed.refusal:
             followed.refusal = str(error)
             await report_refusal(self._notices, own_revision(pod), error)
@@ -254,5 +269,5 @@ def _targets(pod: Pod) -> list[ObjectRef]:
     return targets
 
 
-def _family(key: ObjectRef, followed: _Followed) -> ObjectRef:
+def _family(key: ObjectRef, followed: _TrackedPod) -> ObjectRef:
     return family_of(followed.revision.ref if followed.revision else key)

@@ -1,4 +1,4 @@
-"""The facts of the objects of Kubernetes that conditions name, with what only `wait-for` asks about them."""
+"""The states of the objects of Kubernetes that conditions name, with what only `wait-for` asks about them."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import json
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from konductor_core.conditions.facts import FACTS, resource_fact
+from konductor_core.conditions.observed_states import STATE_FROM_BODY, resource_state
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.variables import Variables
@@ -16,26 +16,26 @@ from konductor_core.values.kube_objects import KubeJob, KubeObject
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from konductor_core.conditions.facts import Fact
+    from konductor_core.conditions.observed_states import ObservedState
     from konductor_core.values.shapes import Json
 
-__all__ = ["subject_fact", "template_value"]
+__all__ = ["awaited_state", "template_value"]
 
 
-def subject_fact(kind: str, body: Json) -> Fact:
+def awaited_state(kind: str, body: Json) -> ObservedState:
     """Return the state of an object of any kind but Konductor's own."""
-    fact = FACTS.get(kind, resource_fact)(body)
+    observed_state = STATE_FROM_BODY.get(kind, resource_state)(body)
     subject = KubeObject({"metadata": body.get("metadata")})  # the rest of a further kind may have any form
     if kind == "Service":
-        return fact
+        return observed_state
     if kind == "Job":
         job = KubeJob(body)
         variables = Variables(job.template.labels, job.template.annotations, scheduled_time(job.metadata, None))
         run = template_value(variables, Annotation.RUN)
-        return replace(fact, is_deleting=subject.is_deleting, run=run, ended_ms=job.ended_ms)
+        return replace(observed_state, is_deleting=subject.is_deleting, run=run, ended_ms=job.ended_ms)
     fields = dict(_plain_fields(body.get("status")))
     is_outdated = subject.is_outdated(fields.get(".status.observedGeneration"))
-    return replace(fact, is_deleting=subject.is_deleting, fields=fields, is_outdated=is_outdated)
+    return replace(observed_state, is_deleting=subject.is_deleting, fields=fields, is_outdated=is_outdated)
 
 
 def _plain_fields(status: object) -> Iterator[tuple[str, str]]:

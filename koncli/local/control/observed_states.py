@@ -6,12 +6,19 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from koncli.local.control.bodies import job_body, pod_body, replicas_body
-from konductor_core.conditions.facts import FACTS, NO_ENDPOINTS, Fact, endpoints_fact, fact_of, service_fact
-from konductor_core.conditions.selections import is_of_run, selection_fact
+from konductor_core.conditions.observed_states import (
+    NO_ENDPOINTS,
+    STATE_FROM_BODY,
+    ObservedState,
+    endpoints_state,
+    service_state,
+    state_from_status,
+)
+from konductor_core.conditions.selections import is_of_run, selection_state
 from konductor_core.errors import InvalidInput, NotFound
 from konductor_core.flows.reading import snapshots
 from konductor_core.models.gate import STATES
-from konductor_core.rule_flows.superseded import workload_fact
+from konductor_core.rule_flows.superseded import workload_state
 from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.durations import HEARTBEAT
@@ -28,51 +35,51 @@ if TYPE_CHECKING:
     from konductor_core.models import Status
 
 
-class RunFacts:
+class LocalStateReader:
     """Reads for one round of evaluations. After `due_ms`, time alone may have changed what was read."""
 
     def __init__(self, k: AsyncKonductor, cluster: LocalCluster) -> None:
         self._k = k
         self._cluster = cluster
         self.due_ms = HEARTBEAT
-        self._facts: dict[tuple[ObjectRef, str], Fact | None] = {}
+        self._observed_states: dict[tuple[ObjectRef, str], ObservedState | None] = {}
 
-    async def of(self, targets: Iterable[ObjectRef], remedy: str) -> dict[ObjectRef, Fact]:
-        """Return the facts of the objects that exist. `remedy` is for those that a local run cannot judge."""
+    async def of(self, targets: Iterable[ObjectRef], remedy: str) -> dict[ObjectRef, ObservedState]:
+        """Return the states of the objects that exist. `remedy` is for those that a local run cannot judge."""
         known = {}
         for target in targets:
-            if (target, remedy) not in self._facts:  # many pods may wait for one Job
-                self._facts[target, remedy] = await self._fact(target, remedy)
-            if fact := self._facts[target, remedy]:
-                known[target] = fact
+            if (target, remedy) not in self._observed_states:  # many pods may wait for one Job
+                self._observed_states[target, remedy] = await self._observed_state(target, remedy)
+            if observed_state := self._observed_states[target, remedy]:
+                known[target] = observed_state
         return known
 
-    async def of_selector(self, selector: ObjectRef, pod: Pod) -> Fact:
-        """Return the fact of the Jobs that a selector names for a pod. Its own Job is never among them."""
+    async def of_selector(self, selector: ObjectRef, pod: Pod) -> ObservedState:
+        """Return the state of the Jobs that a selector names for a pod. Its own Job is never among them."""
         run = pod.spec.coordination.run
         others = [job.spec for job in self._cluster.jobs if pod not in job.pods]
         specs = [spec for spec in others if spec.pod.namespace == selector.namespace]
         selected = [selector._replace(name=spec.name) for spec in specs if selects(selector.name, spec.labels)]
         jobs = await self.of(selected, "")
         counted = {ref.name: job for ref, job in jobs.items() if is_of_run(job.run, run, is_selected=True)}
-        return selection_fact(counted, run)
+        return selection_state(counted, run)
 
-    async def _fact(self, reference: ObjectRef, remedy: str) -> Fact | None:
+    async def _observed_state(self, reference: ObjectRef, remedy: str) -> ObservedState | None:
         """Return the state of an object that a condition names, None if it does not exist."""
         if reference.kind not in STATES:
-            return Fact("a local run cannot judge its kind", remedy=remedy)
+            return ObservedState("a local run cannot judge its kind", remedy=remedy)
         if reference.kind == "Service":
-            return _service_fact(self._cluster, reference, remedy)
-        if reference.kind in FACTS:
-            return await self._workload_fact(reference)
+            return _service_state(self._cluster, reference, remedy)
+        if reference.kind in STATE_FROM_BODY:
+            return await self._workload_state(reference)
         try:
-            return fact_of(await self.read(reference))
+            return state_from_status(await self.read(reference))
         except NotFound:
             return None
         except InvalidInput as error:  # the object is not keyed
-            return Fact(str(error))
+            return ObservedState(str(error))
 
-    async def _workload_fact(self, reference: ObjectRef) -> Fact | None:
+    async def _workload_state(self, reference: ObjectRef) -> ObservedState | None:
         body = _body(self._cluster, reference)
         if body is None:
             return None
@@ -82,7 +89,7 @@ class RunFacts:
             if ObjectRef("Job", job.spec.pod.namespace, job.name) == reference:
                 pods += filter(None, (Attempt.read(pod_body(pod)) for pod in job.pods))
                 run = job.spec.pod.coordination.run  # unlike the template, it has `--run` and the variables' values
-        return replace(await self._k.driver.run(workload_fact(reference.kind, body, pods)), run=run)
+        return replace(await self._k.driver.run(workload_state(reference.kind, body, pods)), run=run)
 
     async def read(self, reference: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own status
         """Read a Konductor object, and note when time changes it. Raises `NotFound`."""
@@ -93,7 +100,7 @@ class RunFacts:
         return status
 
 
-def _service_fact(cluster: LocalCluster, reference: ObjectRef, remedy: str) -> Fact | None:
+def _service_state(cluster: LocalCluster, reference: ObjectRef, remedy: str) -> ObservedState | None:
     """Return the state of a Service of the run: its endpoints are the ready pods that it selects."""
     body = cluster.services.get((reference.namespace, reference.name))
     if body is None:
@@ -103,12 +110,12 @@ def _service_fact(cluster: LocalCluster, reference: ObjectRef, remedy: str) -> F
         pods = [pod for pod in cluster.pods if pod.spec.namespace == reference.namespace]
         ready = sum(pod.ready and not pod.stopping and service.selects(pod.spec.labels) for pod in pods)
     except InvalidInput as error:
-        return Fact(str(error))
-    if (fact := service_fact(body)) != NO_ENDPOINTS:
-        return fact
+        return ObservedState(str(error))
+    if (observed_state := service_state(body)) != NO_ENDPOINTS:
+        return observed_state
     if not service.spec.get("selector"):
-        return Fact("a local run cannot judge a Service without a selector", remedy=remedy)
-    return endpoints_fact(ready)
+        return ObservedState("a local run cannot judge a Service without a selector", remedy=remedy)
+    return endpoints_state(ready)
 
 
 def _body(cluster: LocalCluster, reference: ObjectRef) -> Mapping[str, Any] | None:

@@ -1,4 +1,4 @@
-"""Reads the facts that conditions are evaluated from, and reports when they change.
+"""Reads the states that conditions are evaluated from, and reports when they change.
 
 A *dependent* is a gate or a pod that has conditions. Its *targets* are the objects that those conditions name.
 """
@@ -11,13 +11,13 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions import evaluate as gates
-from konductor_core.conditions.facts import FACTS, Fact, fact_of
-from konductor_core.controller.watches.gate_subjects import GateSubjects
+from konductor_core.conditions.observed_states import STATE_FROM_BODY, ObservedState, state_from_status
+from konductor_core.controller.watches.awaited_objects import AwaitedObjectWatcher
 from konductor_core.controller.watches.listeners import notify
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import COORDINATED_LABEL
-from konductor_core.rule_flows.superseded import are_superseded, fact_and_fatal_waits, job_fact_and_fatal_waits
+from konductor_core.rule_flows.superseded import are_superseded, job_state_and_fatal_waits, state_and_fatal_waits
 from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.rules.wait_for.jobs import SeenJob
 from konductor_core.values.identity import Kind, ObjectRef
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.values.api_kinds import ApiKind
 
-__all__ = ["FactReader"]
+__all__ = ["ObservedStateReader"]
 
 REDIS_TIMEOUT: Final = 1.0
 """Seconds for which a pod's verdict waits for Redis to tell why a Job has failed."""
@@ -42,7 +42,7 @@ FEW_JOBS: Final = 10
 _OURS: Final = frozenset(Kind)
 
 
-class FactReader:
+class ObservedStateReader:
     """Serves all dependents from one set of watches.
 
     Each function in `listeners` gets every dependent of which a target may have changed. `known_pods` returns what the
@@ -72,14 +72,16 @@ class FactReader:
         self._places: dict[ObjectRef, frozenset[tuple[str, str]]] = {}
         """The pairs of a kind and a namespace that are watched for each dependent."""
         self._watchers: Counter[tuple[str, str]] = Counter()
-        self._subjects = GateSubjects(api, view.workloads, kinds, changed=self.changed, kind_changed=self._kind_changed)
+        self._awaited_objects = AwaitedObjectWatcher(
+            api, view.workloads, kinds, changed=self.changed, kind_changed=self._kind_changed
+        )
         self.listeners: list[Callable[[ObjectRef], None]] = []
         view.pods.listeners.append(self._pod_changed)
         view.namespaces.listeners.append(self._namespace_changed)
 
     async def run(self) -> None:
         """Watch until cancelled."""
-        await self._subjects.run()
+        await self._awaited_objects.run()
 
     def follow(self, dependent: ObjectRef, targets: Iterable[ObjectRef]) -> None:
         """Replace the targets whose changes are reported for a dependent. This starts no watch."""
@@ -106,7 +108,7 @@ class FactReader:
             self._places[dependent] = places
             self._watchers.update(places)
         if before != self._watchers.keys():
-            self._subjects.want(set(self._watchers))
+            self._awaited_objects.want(set(self._watchers))
 
     def changed(self, target: ObjectRef) -> None:
         """Report the dependents of an object. Call this for every snapshot of one of Konductor's objects."""
@@ -115,18 +117,18 @@ class FactReader:
 
     async def read(
         self, targets: Iterable[ObjectRef], home: str, *, fresh: bool, may_lack_redis: bool = False
-    ) -> dict[ObjectRef, Fact]:
+    ) -> dict[ObjectRef, ObservedState]:
         """Return the states of the existing targets, for a dependent in the namespace `home`.
 
         A watch may lag behind. `fresh` states are read from the API, as a decision that cannot be undone needs them.
         If the dependent `may_lack_redis`, a failure whose cause only Redis knows is unverified while Redis is away.
         """
-        facts = {}
+        observed_states = {}
         for target in targets:
-            fact = await self._fact(target, home, fresh=fresh, may_lack_redis=may_lack_redis)
-            if fact is not None:
-                facts[target] = fact
-        return facts
+            observed_state = await self._observed_state(target, home, fresh=fresh, may_lack_redis=may_lack_redis)
+            if observed_state is not None:
+                observed_states[target] = observed_state
+        return observed_states
 
     def may_read(self, target: ObjectRef, home: str) -> bool:
         """Tell if the namespace of a target lets the dependents in the namespace `home` read it."""
@@ -135,7 +137,7 @@ class FactReader:
 
     def is_watched(self, target: ObjectRef) -> bool:
         """Tell if `view.workloads` has a target, provided that it exists."""
-        return self._subjects.covers(target)
+        return self._awaited_objects.covers(target)
 
     async def stopped_pods(self, job_uid: str) -> int:
         """Return how many of a Job's pods Konductor is known to have ended."""
@@ -164,66 +166,69 @@ class FactReader:
             for target in [each for each in self._dependents if each.namespace == name]:
                 self.changed(target)
 
-    async def _fact(self, target: ObjectRef, home: str, *, fresh: bool, may_lack_redis: bool) -> Fact | None:
+    async def _observed_state(
+        self, target: ObjectRef, home: str, *, fresh: bool, may_lack_redis: bool
+    ) -> ObservedState | None:
         """Return the state of an object for a dependent in the namespace `home`, or None if it does not exist."""
         if not self.may_read(target, home):
             return gates.forbidden(target, home)
         if target.kind == "Service":
-            return await self._subjects.service(target, fresh=fresh)
-        if target.kind in FACTS:
+            return await self._awaited_objects.service(target, fresh=fresh)
+        if target.kind in STATE_FROM_BODY:
             if fresh or not await self._watch_suffices(target):
                 return await self._fetched(target, may_lack_redis=may_lack_redis)
             seen = self._view.workloads.items.get(target)
-            return seen.fact if seen else None
+            return seen.observed_state if seen else None
         if target.kind not in _OURS:
-            return await self._subjects.resource(target, fresh=fresh)
+            return await self._awaited_objects.resource(target, fresh=fresh)
         try:
             status = await self._store.glance(target)
         except InvalidInput as error:  # the object is not keyed, or has no key without a name
-            return Fact(str(error))
-        return None if status is None else fact_of(status)
+            return ObservedState(str(error))
+        return None if status is None else state_from_status(status)
 
     async def _watch_suffices(self, target: ObjectRef) -> bool:
         """Tell if the last known state of a workload can be taken without a look at its pods."""
         found = self._view.workloads.items.get(target)
-        if found and "Failed" in found.fact.states:
+        if found and "Failed" in found.observed_state.states:
             return False
         if found and await self.stopped_pods(found.uid):
             return False
-        return self._subjects.covers(target) and self._view.workloads.items.get(target) is found
+        return self._awaited_objects.covers(target) and self._view.workloads.items.get(target) is found
 
-    async def _fetched(self, target: ObjectRef, *, may_lack_redis: bool) -> Fact | None:
+    async def _fetched(self, target: ObjectRef, *, may_lack_redis: bool) -> ObservedState | None:
         """Return the present state from the API: the known one may be that of an object that was replaced since."""
         body = await self._api.get(target)
         if body is None:
             return None
         if target.kind == "Job":
             return (await self.of_jobs([SeenJob.of(body)], may_lack_redis=may_lack_redis))[0]
-        fact, waits = fact_and_fatal_waits(target.kind, body, [])
+        observed_state, waits = state_and_fatal_waits(target.kind, body, [])
         return _with_cause(
-            fact, is_superseded=await self._are_superseded(target.namespace, waits, may_lack_redis=may_lack_redis)
+            observed_state,
+            is_superseded=await self._are_superseded(target.namespace, waits, may_lack_redis=may_lack_redis),
         )
 
-    async def of_jobs(self, jobs: Sequence[SeenJob], *, may_lack_redis: bool) -> list[Fact]:
+    async def of_jobs(self, jobs: Sequence[SeenJob], *, may_lack_redis: bool) -> list[ObservedState]:
         """Return the states of Jobs of one namespace, as their pods show them. The Jobs may have been deleted."""
         doubtful = [job for job in jobs if job.needs_pods or await self._known_pods(job.known.uid)]
         pods_of = await self._pods_of(doubtful) if doubtful else {}
         causes: dict[tuple[str, ...], bool | None] = {}
-        facts = []
+        observed_states = []
         for job in jobs:
-            fact, pods = job.known.fact, pods_of.get(job.known.uid, [])
+            observed_state, pods = job.known.observed_state, pods_of.get(job.known.uid, [])
             if pods is None:
                 detail = "the end of a deleted pod is not known yet"
-                fact = Fact("Terminating", detail=detail, run=fact.run, is_unverified=True)
+                observed_state = ObservedState("Terminating", detail=detail, run=observed_state.run, is_unverified=True)
             elif pods:
-                fact, waits = job_fact_and_fatal_waits(fact, job.progress, pods)
+                observed_state, waits = job_state_and_fatal_waits(observed_state, job.progress, pods)
                 if waits not in causes:
                     causes[waits] = await self._are_superseded(
                         job.progress.namespace, waits, may_lack_redis=may_lack_redis
                     )
-                fact = _with_cause(fact, is_superseded=causes[waits])
-            facts.append(fact)
-        return facts
+                observed_state = _with_cause(observed_state, is_superseded=causes[waits])
+            observed_states.append(observed_state)
+        return observed_states
 
     async def _are_superseded(self, namespace: str, waits: Sequence[str], *, may_lack_redis: bool) -> bool | None:
         """Tell if failed waits are due to superseded work. None if Redis is away."""
@@ -257,7 +262,7 @@ class FactReader:
         return {uid: None if uid in lagging else list(own.values()) for uid, own in pods.items()}
 
 
-def _with_cause(fact: Fact, *, is_superseded: bool | None) -> Fact:
+def _with_cause(observed_state: ObservedState, *, is_superseded: bool | None) -> ObservedState:
     if is_superseded is None:
-        return fact.unverified("but Redis is needed to tell if it was superseded")
-    return fact.superseded() if is_superseded else fact
+        return observed_state.unverified("but Redis is needed to tell if it was superseded")
+    return observed_state.superseded() if is_superseded else observed_state

@@ -8,13 +8,13 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from konductor_core.conditions.facts import FACTS, Fact, service_fact
+from konductor_core.conditions.observed_states import STATE_FROM_BODY, ObservedState, service_state
 from konductor_core.conditions.services import SERVICE_NAME, EndpointSlice, with_endpoints
-from konductor_core.controller.watches.gate_kinds import GateKinds
+from konductor_core.controller.watches.gate_kinds import KindDiscovery
 from konductor_core.controller.watches.reflector import NamespaceReflectors
-from konductor_core.controller.watches.view import GateSubject, Table
+from konductor_core.controller.watches.view import AwaitedObject, Table
 from konductor_core.kube_client import ApiError, Scope
-from konductor_core.rules.wait_for.subjects import subject_fact
+from konductor_core.rules.wait_for.awaited_objects import awaited_state
 from konductor_core.values.api_kinds import ApiKind
 from konductor_core.values.kube_objects import KubeObject
 
@@ -24,10 +24,10 @@ if TYPE_CHECKING:
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["GateSubjects"]
+__all__ = ["AwaitedObjectWatcher"]
 
 
-class GateSubjects:
+class AwaitedObjectWatcher:
     """Keeps `table` current. `changed` gets each object with a new state, and `kind_changed` each discovered kind.
 
     Both get kinds as gates spell them. All spellings of a further kind share one watch, under the name of its resource.
@@ -36,7 +36,7 @@ class GateSubjects:
     def __init__(
         self,
         api: KubernetesClient,
-        table: Table[ObjectRef, GateSubject],
+        table: Table[ObjectRef, AwaitedObject],
         listed: Collection[ApiKind],
         *,
         changed: Callable[[ObjectRef], None],
@@ -47,8 +47,8 @@ class GateSubjects:
         self._changed = changed
         self._kind_changed = kind_changed
         self._places: Collection[tuple[str, str]] = ()
-        self._kinds = GateKinds(api, listed, self._discovered)
-        self._makers: dict[str, Callable[[Any], GateSubject]] = {}
+        self._kinds = KindDiscovery(api, listed, self._discovered)
+        self._makers: dict[str, Callable[[Any], AwaitedObject]] = {}
         self._watches = NamespaceReflectors(api, table, self._makers)
         slices: Table[ObjectRef, EndpointSlice] = Table()
         self._slice_watches = NamespaceReflectors(api, slices, {"EndpointSlice": EndpointSlice.of})
@@ -65,15 +65,15 @@ class GateSubjects:
     def want(self, places: Collection[tuple[str, str]]) -> None:
         """Watch these pairs of a kind and a namespace, and no others."""
         self._places = places
-        self._kinds.want({kind for kind, _ in places if kind not in FACTS})
+        self._kinds.want({kind for kind, _ in places if kind not in STATE_FROM_BODY})
         namespaces: defaultdict[str, set[str]] = defaultdict(set)
         for kind, namespace in places:
-            if kind in FACTS:
+            if kind in STATE_FROM_BODY:
                 namespaces[kind].add(namespace)
             elif isinstance(resource := self._kinds.known.get(kind), ApiKind):
                 namespaces[str(resource)].add(namespace)
         for kind in namespaces:
-            self._makers[kind] = partial(GateSubject.of, kind)
+            self._makers[kind] = partial(AwaitedObject.of, kind)
         for kind in self._makers:
             self._watches.want(kind, namespaces[kind])
         self._slice_watches.want("EndpointSlice", namespaces["Service"])
@@ -82,42 +82,42 @@ class GateSubjects:
         """Tell if the table has the object, provided that it exists."""
         return self._watches.covers(target.kind, target.namespace)
 
-    async def service(self, target: ObjectRef, *, fresh: bool) -> Fact | None:
+    async def service(self, target: ObjectRef, *, fresh: bool) -> ObservedState | None:
         """Return the state of a Service, or None if it does not exist. A `fresh` state is read from the API."""
         if not fresh and self.covers(target) and self._slice_watches.covers("EndpointSlice", target.namespace):
             seen = self._table.items.get(target)
-            return with_endpoints(seen.fact, seen.uid, self._slices_of.get(target, ())) if seen else None
+            return with_endpoints(seen.observed_state, seen.uid, self._slices_of.get(target, ())) if seen else None
         body = await self._api.get(target)
         if body is None:
             return None
         scope = Scope("EndpointSlice", target.namespace, f"{SERVICE_NAME}={target.name}")
         slices, _ = await self._api.snapshot(scope, EndpointSlice.of)
-        return with_endpoints(service_fact(body), KubeObject(body).uid, slices)
+        return with_endpoints(service_state(body), KubeObject(body).uid, slices)
 
-    async def resource(self, target: ObjectRef, *, fresh: bool) -> Fact | None:
+    async def resource(self, target: ObjectRef, *, fresh: bool) -> ObservedState | None:
         """Return the same for an object of a further kind."""
-        resource = self._kinds.known.get(target.kind, Fact("its kind is being looked up"))
-        if isinstance(resource, Fact):
+        resource = self._kinds.known.get(target.kind, ObservedState("its kind is being looked up"))
+        if isinstance(resource, ObservedState):
             return resource
         target = target._replace(kind=str(resource))
         if not fresh and self.covers(target):
             seen = self._table.items.get(target)
-            return seen.fact if seen else None
+            return seen.observed_state if seen else None
         try:
             body = await self._api.get(target)
         except ApiError:
             self._kinds.refresh()  # its CRD or the right to read it may be gone
             raise
-        return None if body is None else subject_fact(target.kind, body)
+        return None if body is None else awaited_state(target.kind, body)
 
     def _discovered(self, kind: str) -> None:
         self.want(self._places)
         self._kind_changed(kind)
 
-    def _subject_changed(self, key: ObjectRef, before: GateSubject | None, after: GateSubject | None) -> None:
+    def _subject_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
         if before and after and replace(before, version=after.version) == after:
             return
-        if key.kind in FACTS:
+        if key.kind in STATE_FROM_BODY:
             self._changed(key)
             return
         watched = ApiKind.parse(key.kind)

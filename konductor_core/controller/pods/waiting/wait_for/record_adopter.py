@@ -8,7 +8,7 @@ import asyncio
 from contextlib import suppress
 from typing import Final
 
-from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords, owner_reference
+from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, owner_reference
 from konductor_core.controller.watches.view import Pod, View
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.kube_client import Conflict, KubernetesClient, Missing
@@ -19,17 +19,17 @@ from konductor_core.rules.wait_for.revisions import OF_WORKLOADS, REVISIONS, Rev
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
 
-__all__ = ["RestoredRecords"]
+__all__ = ["RecordAdopter"]
 
 SHORTEST_RETRY: Final = 2.0
 LONGEST_RETRY: Final = 600.0
 """Seconds between two searches for the revision of a record: a tenth of the time for which that is missing."""
 
 
-class RestoredRecords:
+class RecordAdopter:
     """Follows the records without an owner."""
 
-    def __init__(self, view: View, api: KubernetesClient, records: WaitRecords) -> None:
+    def __init__(self, view: View, api: KubernetesClient, records: WaitRecordCache) -> None:
         self._api = api
         self._records = records.table
         self._ownerless: dict[tuple[str, str], dict[ObjectRef, float]] = {}

@@ -10,45 +10,45 @@ from functools import partial
 from typing import Final
 
 from konductor_core.conditions.evaluate import may_look
-from konductor_core.controller.objects.fact_reader import FactReader
-from konductor_core.controller.pods.waiting.wait_for.jobs import KnownJobs
-from konductor_core.controller.pods.waiting.wait_for.outcomes import Outcomes
-from konductor_core.controller.watches.view import GateSubject, Namespace, Pod, Table, View
+from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
+from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
+from konductor_core.controller.pods.waiting.wait_for.outcome_recorder import OutcomeRecorder
+from konductor_core.controller.watches.view import AwaitedObject, Namespace, Pod, Table, View
 from konductor_core.controller.work_queue import WorkQueue, object_queue
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope
 from konductor_core.models.gate import REPLICATED
 from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.rules.schedules import is_by_hand, scheduled_time
+from konductor_core.rules.wait_for.dependents import Template
 from konductor_core.rules.wait_for.records import WaitRecord
 from konductor_core.rules.wait_for.revisions import OF_WORKLOADS
-from konductor_core.rules.wait_for.waiters import Template
 from konductor_core.values.guests import listed
 from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Templates"]
+__all__ = ["TemplateWatcher"]
 
 LONGEST_SPACING: Final = 5.0
 """Seconds between two lists of a namespace's revisions while its Jobs keep ending."""
 
 
-class Templates:
-    """Gives the templates to `outcomes`."""
+class TemplateWatcher:
+    """Gives the templates to `outcome_recorder`."""
 
     def __init__(
         self,
         view: View,
         api: KubernetesClient,
-        facts: FactReader,
+        state_reader: ObservedStateReader,
         *,
-        jobs: KnownJobs,
-        outcomes: Outcomes,
+        jobs: JobCache,
+        outcome_recorder: OutcomeRecorder,
         records: Table[ObjectRef, WaitRecord],
     ) -> None:
         self._view = view
         self._api = api
-        self._facts = facts
+        self._state_reader = state_reader
         self._jobs = jobs
-        self._outcomes = outcomes
+        self._outcome_recorder = outcome_recorder
         self._revisions: dict[str, set[ObjectRef]] = {}
         """The revisions with templates in each watched namespace."""
         self._workloads = object_queue(self._follow_workload, workers=4, spacing=0.02)
@@ -70,7 +70,7 @@ class Templates:
         if namespace not in self._revisions and namespace in self._view.namespaces.items:
             self._revisions[namespace] = set()
             kinds = [ObjectRef(kind, namespace, "") for kind in ("Job", *REPLICATED)]
-            self._facts.watch(ObjectRef("Namespace", "", namespace), kinds)
+            self._state_reader.watch(ObjectRef("Namespace", "", namespace), kinds)
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
         if after and after.wanted.run and (after.job_uid or after.wanted.conditions):
@@ -85,21 +85,21 @@ class Templates:
     def _namespace_changed(self, name: str, _before: Namespace | None, after: Namespace | None) -> None:
         if after is None and name in self._revisions:
             for revision in self._revisions.pop(name):
-                self._outcomes.forget(revision)
-            self._facts.watch(ObjectRef("Namespace", "", name), ())
+                self._outcome_recorder.forget(revision)
+            self._state_reader.watch(ObjectRef("Namespace", "", name), ())
             self._namespaces.forget(name)
 
-    def _subject_changed(self, key: ObjectRef, before: GateSubject | None, after: GateSubject | None) -> None:
+    def _subject_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
         earlier, template = before and before.template, after and after.template
         if earlier != template:
             self._workloads.add(key)
         has_new_revision = (before and before.waiting_generation) != (after and after.waiting_generation)
         if (earlier or template) and key.kind in REPLICATED and has_new_revision:
             self._namespaces.add(key.namespace)
-        is_new_state = after and (before is None or before.fact.spent != after.fact.spent)
-        if after and after.job and after.fact.run and is_new_state:
+        is_new_state = after and (before is None or before.observed_state.is_final != after.observed_state.is_final)
+        if after and after.job and after.observed_state.run and is_new_state:
             for namespace in self._readers(key.namespace):
-                if after.fact.spent or namespace not in self._revisions:
+                if after.observed_state.is_final or namespace not in self._revisions:
                     self._namespaces.add(namespace)
 
     def _readers(self, namespace: str) -> set[str]:
@@ -113,7 +113,7 @@ class Templates:
     async def _follow_workload(self, key: ObjectRef) -> float | None:
         self._watch(key.namespace)
         workload = self._view.workloads.items.get(key)
-        if workload is None and key.namespace in self._revisions and not self._facts.is_watched(key):
+        if workload is None and key.namespace in self._revisions and not self._state_reader.is_watched(key):
             return 1.0  # only its watch has ended, and the next one is being started
         template = workload.template if workload else None
         job = workload.job if workload else None
@@ -136,7 +136,7 @@ class Templates:
             self._revisions[namespace] = set(templates)
 
     def _follow(self, key: ObjectRef, template: Template | None) -> None:
-        if template and (waiter := template.waiter()):
-            self._outcomes.follow(waiter, {})
+        if template and (dependent := template.dependent()):
+            self._outcome_recorder.follow(dependent, {})
         else:
-            self._outcomes.forget(key)
+            self._outcome_recorder.forget(key)

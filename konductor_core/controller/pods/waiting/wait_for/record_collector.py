@@ -5,21 +5,21 @@ from collections.abc import Iterable
 from typing import Final
 
 from konductor_core.controller.observability.clock import wall_clock_ms
-from konductor_core.controller.pods.waiting.wait_for.jobs import KnownJobs
-from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords
+from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
+from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
 from konductor_core.controller.watches.view import Pod, View
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient
 from konductor_core.models.gate import REPLICATED
 from konductor_core.pods.annotations import SCHEDULING_GATE
+from konductor_core.rules.wait_for.dependents import Template
 from konductor_core.rules.wait_for.outcomes import needed_outcomes
-from konductor_core.rules.wait_for.records import WaitRecord, witness_of
+from konductor_core.rules.wait_for.records import WaitRecord, dependent_id_of
 from konductor_core.rules.wait_for.revisions import RevisionRef
-from konductor_core.rules.wait_for.waiters import Template
 from konductor_core.values.durations import HOUR, SECOND
 from konductor_core.values.identity import ObjectRef
 
-__all__ = ["NeedlessRecords"]
+__all__ = ["RecordCollector"]
 
 DELAY: Final = 10.0
 """Seconds between a change and the search, so that one search serves many changes."""
@@ -31,10 +31,10 @@ RESTORE_MS: Final = HOUR
 """The time for which a restored outcome waits for its proof to be restored too."""
 
 
-class NeedlessRecords:
+class RecordCollector:
     """Its queue has the namespaces in which a record may have become needless."""
 
-    def __init__(self, view: View, api: KubernetesClient, jobs: KnownJobs, records: WaitRecords) -> None:
+    def __init__(self, view: View, api: KubernetesClient, jobs: JobCache, records: WaitRecordCache) -> None:
         self._view = view
         self._api = api
         self._jobs = jobs
@@ -78,14 +78,14 @@ class NeedlessRecords:
         return [record for record, outcome in stored if outcome.job.uid not in needed]
 
     async def _delete_proofs(self, records: list[WaitRecord]) -> None:
-        started = {witness_of(record.key) for record in records if record.passed}
+        started = {dependent_id_of(record.key) for record in records if record.passed}
         of_workloads: defaultdict[RevisionRef, list[WaitRecord]] = defaultdict(list)
         for record in records:
             if record.proof is None:
                 continue
             # A workload that is deleted without its dependents leaves its proof, which must pass no reinstall.
             is_orphan = record.owner is None and record.was_owned_here
-            if is_orphan or record.proof.witness in started or self._has_stopped_waiting(record.owner):
+            if is_orphan or record.proof.dependent_id in started or self._has_stopped_waiting(record.owner):
                 await self._records.delete(record)
             elif record.owner and record.owner.ref.kind in REPLICATED:
                 of_workloads[record.owner].append(record)
@@ -103,8 +103,8 @@ class NeedlessRecords:
             return
         body = await self._api.get(workload)
         template = Template.of(workload.kind, body) if body else None
-        if template and (waiter := template.waiter()):
-            old_runs.discard(waiter.run)  # the workload may have been rolled back
+        if template and (dependent := template.dependent()):
+            old_runs.discard(dependent.run)  # the workload may have been rolled back
         for record in newest_first:
             if record.run in old_runs:
                 await self._records.delete(record)

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 from konductor_core.conditions.wait_for import is_remembered
-from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords
+from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
 from konductor_core.controller.watches.view import Pod
 from konductor_core.kube_client import KubernetesClient, Scope
 from konductor_core.models import Condition
@@ -18,10 +18,10 @@ from konductor_core.rules.wait_for.records import WaitRecord, record_key, record
 from konductor_core.rules.wait_for.revisions import Revision, RevisionRef
 from konductor_core.values.shapes import Json
 
-__all__ = ["Memories", "Memory", "own_revision"]
+__all__ = ["PodRecords", "RecordResolver", "own_revision"]
 
 
-class Memory(NamedTuple):
+class PodRecords(NamedTuple):
     """Without a `revision`, the pod has none, or that cannot be read.
 
     If the memory `is_complete`, the pod needs none of its Jobs. Otherwise it does without those that are `passed`, as
@@ -37,18 +37,18 @@ class Memory(NamedTuple):
     is_restart: bool = False
 
 
-class Memories:
+class RecordResolver:
     """Reads the revisions that decide which records count."""
 
-    def __init__(self, api: KubernetesClient, records: WaitRecords) -> None:
+    def __init__(self, api: KubernetesClient, records: WaitRecordCache) -> None:
         self._api = api
         self._records = records
 
-    async def recall(self, pod: Pod) -> Memory:
+    async def resolve(self, pod: Pod) -> PodRecords:
         """Return what is recorded for a pod. Raises `ApiError`, also if the records cannot be read."""
         conditions, run = [*filter(is_remembered, pod.wanted.conditions)], pod.wanted.run
         if not conditions:
-            return Memory()
+            return PodRecords()
         await self._records.await_list()
         spec = record_spec(conditions, pod.key.namespace, run)
         revision = await self._read_revision(pod.revision) if pod.revision else None
@@ -56,13 +56,13 @@ class Memories:
             return await self._inherit([own_revision(pod)], conditions, run)
         kept = revision.without_template()
         if record_key(revision, spec, is_complete=True) in self._records.table.items:
-            return Memory(kept, is_complete=True)
+            return PodRecords(kept, is_complete=True)
         # Helm's rollback keeps the mark of a restart, so Kubernetes makes a new revision for the old template.
         has_started_twin = await self._has_started_twin(revision, spec)
         if has_started_twin and await self._follows_other_template(revision):
-            return Memory(kept, is_complete=True)
-        memory = await self._inherit([own_revision(pod), revision], conditions, run)
-        return memory._replace(revision=kept, is_restart=has_started_twin)
+            return PodRecords(kept, is_complete=True)
+        pod_records = await self._inherit([own_revision(pod), revision], conditions, run)
+        return pod_records._replace(revision=kept, is_restart=has_started_twin)
 
     async def _has_started_twin(self, revision: Revision, spec: Json) -> bool:
         """Tell if a revision that differs only by a restart has started a pod with the same conditions and run."""
@@ -80,7 +80,7 @@ class Memories:
         )
         return any(found)
 
-    async def _inherit(self, heirs: Iterable[Revision], conditions: Collection[Condition], run: str) -> Memory:
+    async def _inherit(self, heirs: Iterable[Revision], conditions: Collection[Condition], run: str) -> PodRecords:
         passed: set[Condition] = set()
         recorded: set[Condition] = set()
         proofs = []
@@ -98,7 +98,7 @@ class Memories:
                 if record.run == run and (run or owner.template == heir.template):
                     passed |= listed
                     proofs += [record.proof] if record.proof else []
-        return Memory(
+        return PodRecords(
             passed=frozenset(passed),
             passed_by_others=frozenset(recorded - passed),
             proofs=tuple(proofs),

@@ -10,20 +10,20 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from konductor_core.conditions.selections import KnownJob, is_of_run
-from konductor_core.controller.objects.fact_reader import FactReader
+from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
 from konductor_core.controller.observability.events import Notices
-from konductor_core.controller.pods.waiting.wait_for.jobs import JobEntry, KnownJobs
-from konductor_core.controller.pods.waiting.wait_for.readings import Reading, Readings
-from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords, report_refusal
+from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshot, JobSnapshotReader
+from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache, JobEntry
+from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, report_refusal
 from konductor_core.controller.watches.view import View
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.kube_client import ApiError, ApiUnavailable
-from konductor_core.rules.wait_for.outcomes import Outcome, Proof, needed_outcomes
+from konductor_core.rules.wait_for.dependents import Dependent, JobListing
+from konductor_core.rules.wait_for.outcomes import JobOutcome, Proof, needed_outcomes
 from konductor_core.rules.wait_for.records import WaitRecord, outcome_key
-from konductor_core.rules.wait_for.waiters import Listing, Waiter
 from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Outcomes"]
+__all__ = ["OutcomeRecorder"]
 
 RETRY: Final = 10.0
 """Seconds until the next attempt if the API server refuses records, or a Job's state is unverified."""
@@ -32,43 +32,43 @@ JOBS_AT_ONCE: Final = 100
 
 
 @dataclass(slots=True, eq=False)
-class _Followed:
+class _TrackedDependent:
     """A waiter, with the list of each target that was made for it, or that it has requested."""
 
-    waiter: Waiter
-    listings: dict[ObjectRef, Listing]
-    requests: dict[ObjectRef, asyncio.Future[Reading]] = field(default_factory=dict)
+    dependent: Dependent
+    listings: dict[ObjectRef, JobListing]
+    requests: dict[ObjectRef, asyncio.Future[JobSnapshot]] = field(default_factory=dict)
     is_warned: bool = False
 
-    def is_witness(self, target: ObjectRef, entry: JobEntry, job: KnownJob) -> bool:
+    def accepts_outcome(self, target: ObjectRef, entry: JobEntry, job: KnownJob) -> bool:
         """Tell if the outcome of a Job counts for the waiter because of one target."""
-        if target not in self.listings or not job.counts_for(target.name, self.waiter.run):
+        if target not in self.listings or not job.counts_for(target.name, self.dependent.run):
             return False
-        has_coexisted = self.listings[target].precedes_deletion(job.uid, entry.seen_version)
-        return self.waiter.is_witness(job, has_coexisted=has_coexisted)
+        has_coexisted = self.listings[target].has_coexisted(job.uid, entry.seen_version)
+        return self.dependent.accepts_outcome(job, has_coexisted=has_coexisted)
 
 
-class Outcomes:
+class OutcomeRecorder:
     """Follows the waiters that it is given. `unrecorded` has the Jobs that it has yet to look at."""
 
     def __init__(
         self,
         view: View,
-        facts: FactReader,
+        state_reader: ObservedStateReader,
         notices: Notices,
         *,
-        jobs: KnownJobs,
-        readings: Readings,
-        records: WaitRecords,
+        jobs: JobCache,
+        snapshot_reader: JobSnapshotReader,
+        records: WaitRecordCache,
     ) -> None:
         self._view = view
-        self._facts = facts
+        self._state_reader = state_reader
         self._notices = notices
         self._jobs = jobs
-        self._readings = readings
+        self._snapshot_reader = snapshot_reader
         self._records = records
-        self._followed: dict[ObjectRef, _Followed] = {}
-        self._awaiting: dict[str, dict[ObjectRef, dict[ObjectRef, _Followed]]] = {}
+        self._followed: dict[ObjectRef, _TrackedDependent] = {}
+        self._awaiting: dict[str, dict[ObjectRef, dict[ObjectRef, _TrackedDependent]]] = {}
         """The same, by the namespace of each target, and by the target."""
         self._unproven = object_queue(self._prove, workers=4, spacing=0.02)
         self.unrecorded = object_queue(self._record, workers=4, spacing=0.02)
@@ -82,32 +82,32 @@ class Outcomes:
             tasks.create_task(self._unproven.run())
             tasks.create_task(self.unrecorded.run())
 
-    def follow(self, waiter: Waiter, listings: Mapping[ObjectRef, Listing]) -> None:
+    def follow(self, dependent: Dependent, listings: Mapping[ObjectRef, JobListing]) -> None:
         """Record outcomes for a waiter from now on. `listings` are of reads that began after it was seen."""
-        key = waiter.source.ref
-        if key in self._followed and self._followed[key].waiter == waiter:
+        key = dependent.source.ref
+        if key in self._followed and self._followed[key].dependent == dependent:
             return
         self.forget(key)
-        if not waiter.targets or waiter.complete_record in self._records.table.items:
+        if not dependent.targets or dependent.complete_record in self._records.table.items:
             return
-        followed = self._followed[key] = _Followed(waiter, dict(listings))
-        for target in waiter.targets:
+        followed = self._followed[key] = _TrackedDependent(dependent, dict(listings))
+        for target in dependent.targets:
             self._awaiting.setdefault(target.namespace, {}).setdefault(target, {})[key] = followed
-        self._facts.watch(_as_watcher(key), waiter.targets)
+        self._state_reader.watch(_as_watcher(key), dependent.targets)
         self._unproven.add(key)
 
     def forget(self, key: ObjectRef) -> None:
         """Record no further outcomes for a pod or a template."""
         if (followed := self._followed.pop(key, None)) is None:
             return
-        for target in followed.waiter.targets:
+        for target in followed.dependent.targets:
             targets = self._awaiting[target.namespace]
             del targets[target][key]
             if not targets[target]:
                 del targets[target]
             if not targets:
                 del self._awaiting[target.namespace]
-        self._facts.watch(_as_watcher(key), ())
+        self._state_reader.watch(_as_watcher(key), ())
         self._unproven.forget(key)
 
     def _job_changed(self, namespace: str, job: KnownJob) -> None:
@@ -126,48 +126,53 @@ class Outcomes:
         if followed is None:
             self._unproven.forget(key)
             return None
-        waiter = followed.waiter
-        readable = [target for target in waiter.targets if self._facts.may_read(target, key.namespace)]
+        dependent = followed.dependent
+        readable = [target for target in dependent.targets if self._state_reader.may_read(target, key.namespace)]
         uncovered, unstored = set(), []
         for target in readable:
             if not self._has_listing(followed, target):
                 continue
             entries = await self._jobs.matching(target)
-            proofs = self._records.proofs_of(waiter)
+            proofs = self._records.proofs_of(dependent)
             for position, entry in enumerate(entries):
                 if position % JOBS_AT_ONCE == 0:
                     await asyncio.sleep(0)
                 job = entry.job
-                if not followed.is_witness(target, entry, job):
+                if not followed.accepts_outcome(target, entry, job):
                     continue
-                if not any(proof.covers(entry.stored or Outcome(job)) for proof in proofs):
+                if not any(proof.covers(entry.stored or JobOutcome(job)) for proof in proofs):
                     uncovered.add(job.uid)
                 if entry.stored is None:
                     unstored.append(target._replace(name=job.name))
         is_written = not uncovered or await self._write_proof(followed, uncovered)
         for job_key in unstored:
             self.unrecorded.add(job_key)
-        return None if is_written and len(readable) == len(waiter.targets) else RETRY
+        return None if is_written and len(readable) == len(dependent.targets) else RETRY
 
-    def _has_listing(self, followed: _Followed, target: ObjectRef) -> bool:
+    def _has_listing(self, followed: _TrackedDependent, target: ObjectRef) -> bool:
         """Request the list that a waiter lacks, or take its result. Raises the `ApiError` of that list."""
         if target in followed.listings:
             return True
         if target not in followed.requests:
-            followed.requests[target] = self._readings.request(target, followed.waiter.run)
-            followed.requests[target].add_done_callback(lambda _: self._unproven.add(followed.waiter.source.ref))
+            followed.requests[target] = self._snapshot_reader.request(target, followed.dependent.run)
+            followed.requests[target].add_done_callback(lambda _: self._unproven.add(followed.dependent.source.ref))
         if not followed.requests[target].done():
             return False
-        followed.listings[target] = followed.requests.pop(target).result().listing or Listing()
+        followed.listings[target] = followed.requests.pop(target).result().listing or JobListing()
         return True
 
-    async def _write_proof(self, followed: _Followed, jobs: Collection[str]) -> bool:
+    async def _write_proof(self, followed: _TrackedDependent, jobs: Collection[str]) -> bool:
         """Return False if the API server refuses the proof."""
-        waiter = followed.waiter
-        if self._followed.get(waiter.source.ref) is not followed or waiter.complete_record in self._records.table.items:
+        dependent = followed.dependent
+        if (
+            self._followed.get(dependent.source.ref) is not followed
+            or dependent.complete_record in self._records.table.items
+        ):
             return True
         try:
-            await self._records.write_proof(waiter, Proof(waiter.owner.ref.kind, waiter.witness, frozenset(jobs)))
+            await self._records.write_proof(
+                dependent, Proof(dependent.owner.ref.kind, dependent.dependent_id, frozenset(jobs))
+            )
         except ApiUnavailable:
             raise
         except ApiError as error:
@@ -181,7 +186,7 @@ class Outcomes:
         """Store what is needed of all attempts of a Job."""
         entries = await self._jobs.matching(key)
         is_done = True
-        if any(entry.stored or self._witnesses(key.namespace, entry, entry.job) for entry in entries):
+        if any(entry.stored or self._dependent_ids(key.namespace, entry, entry.job) for entry in entries):
             is_done = await self._store(key.namespace, entries)
         if not is_done:
             return RETRY
@@ -194,19 +199,21 @@ class Outcomes:
             return False
         owner = self._view.namespaces.items[namespace]
         jobs = await self._jobs.verify(namespace, entries)
-        is_done = not any(entry.seen and job.fact.is_unverified for entry, job in zip(entries, jobs, strict=True))
+        is_done = not any(
+            entry.seen and job.observed_state.is_unverified for entry, job in zip(entries, jobs, strict=True)
+        )
         outcomes = []
         for entry, job in zip(entries, jobs, strict=True):
-            known = Outcome(job, entry.stored.witnesses if entry.stored else frozenset())
+            known = JobOutcome(job, entry.stored.dependent_ids if entry.stored else frozenset())
             added = set()
-            for followed in self._witnesses(namespace, entry, job):
-                proofs = self._records.proofs_of(followed.waiter)
+            for followed in self._dependent_ids(namespace, entry, job):
+                proofs = self._records.proofs_of(followed.dependent)
                 if not proofs:  # first, or the outcome would be taken for needless
                     is_done &= await self._write_proof(followed, ())
-                    proofs = self._records.proofs_of(followed.waiter)
+                    proofs = self._records.proofs_of(followed.dependent)
                 if proofs and not any(proof.covers(known) for proof in proofs):
-                    added.add(followed.waiter.witness)
-            outcomes.append(Outcome(job, known.witnesses | added))
+                    added.add(followed.dependent.dependent_id)
+            outcomes.append(JobOutcome(job, known.dependent_ids | added))
         needed = needed_outcomes(outcomes, self._records.runs_of)
         # The newest first: an earlier success must never be stored without the attempt that voids it.
         outcomes.sort(key=lambda outcome: outcome.job.order, reverse=True)
@@ -217,45 +224,47 @@ class Outcomes:
             except ApiUnavailable:
                 raise
             except ApiError as error:
-                await self._report(self._waiters_of(namespace, outcome.job), error)
+                await self._report(self._dependents_of(namespace, outcome.job), error)
                 await self._void(namespace, outcome.job, outcomes[position + 1 :])
                 return False
         return is_done
 
-    async def _void(self, namespace: str, repeat: KnownJob, earlier: Collection[Outcome]) -> None:
+    async def _void(self, namespace: str, repeat: KnownJob, earlier: Collection[JobOutcome]) -> None:
         """Delete the outcomes that an attempt voids. Without its record, they would count again after a restart."""
         for outcome in earlier:
             record = self._records.table.items.get(outcome_key(namespace, outcome.job))
             runs = self._records.runs_of(outcome)
-            if record and any(is_of_run(repeat.fact.run, run, is_selected=False) for run in runs):
+            if record and any(is_of_run(repeat.observed_state.run, run, is_selected=False) for run in runs):
                 await self._records.delete(record)
 
-    def _witnesses(self, namespace: str, entry: JobEntry, job: KnownJob) -> list[_Followed]:
+    def _dependent_ids(self, namespace: str, entry: JobEntry, job: KnownJob) -> list[_TrackedDependent]:
         """Return the waiters for which the Job's outcome counts, unless the stored outcome names them already."""
-        named = entry.stored.witnesses if entry.stored else ()
+        named = entry.stored.dependent_ids if entry.stored else ()
         found = []
-        for target, waiters in self._awaiting.get(namespace, {}).items():
-            for followed in waiters.values() if job.matches(target.name) else ():
-                waiter = followed.waiter
-                if waiter.witness in named or waiter.complete_record in self._records.table.items:
+        for target, dependents in self._awaiting.get(namespace, {}).items():
+            for followed in dependents.values() if job.matches(target.name) else ():
+                dependent = followed.dependent
+                if dependent.dependent_id in named or dependent.complete_record in self._records.table.items:
                     continue
-                if followed.is_witness(target, entry, job):
+                if followed.accepts_outcome(target, entry, job):
                     found.append(followed)
         return found
 
-    def _waiters_of(self, namespace: str, job: KnownJob) -> list[_Followed]:
-        found: list[_Followed] = []
-        for target, waiters in self._awaiting.get(namespace, {}).items():
-            found += [followed for followed in waiters.values() if job.counts_for(target.name, followed.waiter.run)]
+    def _dependents_of(self, namespace: str, job: KnownJob) -> list[_TrackedDependent]:
+        found: list[_TrackedDependent] = []
+        for target, dependents in self._awaiting.get(namespace, {}).items():
+            found += [
+                followed for followed in dependents.values() if job.counts_for(target.name, followed.dependent.run)
+            ]
         return found
 
-    async def _report(self, concerned: Collection[_Followed], error: ApiError) -> None:
+    async def _report(self, concerned: Collection[_TrackedDependent], error: ApiError) -> None:
         for followed in concerned:
             if not followed.is_warned:
                 followed.is_warned = True
-                await report_refusal(self._notices, followed.waiter.source, error)
+                await report_refusal(self._notices, followed.dependent.source, error)
 
 
-def _as_watcher(waiter: ObjectRef) -> ObjectRef:
+def _as_watcher(dependent: ObjectRef) -> ObjectRef:
     """Keep these watches apart from those that judge the same pod, which end as soon as its conditions are met."""
-    return waiter._replace(key="outcomes")
+    return dependent._replace(key="outcomes")
