@@ -1,13 +1,13 @@
 """Random histories of Jobs, releases and controllers: no pod starts early, none is stuck, and no record is left.
 
-KONDUCTOR_HISTORIES=20000 plays that many other histories; Hypothesis prints the shortest that fails.
+`make test-histories` plays thousands of other histories; Hypothesis prints the shortest that fails.
 """
 
 import asyncio
 import os
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from tests.controller.rules.replica import _without_sockets
@@ -55,13 +55,34 @@ STORY = [
 """Random steps alone seldom meet all conditions, so they are put between these."""
 
 
+def story_with_repeat(run):
+    """Return a story in which an unfinished repeat voids the success of `a`, until that Job succeeds again."""
+    return [
+        ("add_pod",),
+        ("run_job", "b", "the app's", "Complete"),
+        ("run_job", "a", "the app's", "Complete"),
+        ("start_job", "a", run),
+        ("delete_job", "a"),
+        ("set_database", True),
+        ("run_job", "a", "the app's", "Complete"),
+    ]
+
+
+STORIES = st.sampled_from([STORY] * 4 + [story_with_repeat("the app's"), story_with_repeat("")])
+
+
 @st.composite
 def histories(draw):
     steps = [(("add_pod",), CALM)] * draw(st.booleans())
-    for usual in STORY:
+    for usual in draw(STORIES):
         steps += draw(st.lists(st.tuples(STEPS, PAUSES), max_size=5))
         steps.append((usual, draw(PAUSES)))
     return [*steps, (("restart", "leader"), CALM)]
+
+
+def undisturbed(story):
+    """Return the steps of a story alone. After a pause, the deletion of a void outcome would hide a wrong rule."""
+    return [(usual, 0 if usual[0] == "delete_job" else CALM) for usual in story]
 
 
 async def play(world, steps, **app):
@@ -86,6 +107,8 @@ async def play(world, steps, **app):
     has_run=st.sampled_from([True, True, False]),
     steps=histories(),
 )
+@example(kind="Deployment", wait_for="job/a", has_run=True, steps=undisturbed(story_with_repeat("the app's")))
+@example(kind="Deployment", wait_for="job[stage=x]:2", has_run=True, steps=undisturbed(story_with_repeat("")))
 def test_a_pod_starts_only_when_it_may_and_always_when_it_must(world, caplog, *, kind, wait_for, has_run, steps):
     caplog.clear()
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
