@@ -10,7 +10,10 @@ RUNS ?= 1
 # The seeds of `make test-jitter`, and the tests that it leaves out because they call no server.
 SEEDS ?= 1
 WITHOUT_CALLS := tests/controller/rules tests/webhook/test_patches.py tests/webhook/test_properties.py
-.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
+# How many histories `make test-histories` plays, and their seed. The time gives each run other histories.
+HISTORIES ?= 5000
+HISTORIES_SEED := $(shell date +%s)
+.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter test-histories faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -108,6 +111,10 @@ test-jitter: $(VENV)/.all ## run the tests of controller and webhook with random
 	  echo "delays of seed $$seed"; \
 	  $(PYTEST) --jitter $$seed tests/controller tests/webhook $(addprefix --ignore ,$(WITHOUT_CALLS)) $(PYTEST_ARGS) || exit 1; \
 	done
+
+test-histories: $(VENV)/.test ## play new random histories against the model of wait-for; HISTORIES=5000, and HISTORIES_SEED repeats a run
+	@echo "to repeat this run: make test-histories HISTORIES=$(HISTORIES) HISTORIES_SEED=$(HISTORIES_SEED)"
+	KONDUCTOR_HISTORIES=$(HISTORIES) $(BIN)/python -m pytest --hypothesis-seed=$(HISTORIES_SEED) tests/controller/rules/waiting/histories $(PYTEST_ARGS)
 
 faults: $(VENV)/.all ## run the fault suite, RUNS times with a seed each; KONDUCTOR_FAULT_SEED repeats one
 	@for run in $$(seq $(RUNS)); do \
