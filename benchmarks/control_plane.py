@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
 from konductor_core.controller.watches.access import configuration
-from konductor_core.kube_client import Forbidden, KubernetesClient, Missing, rules
+from konductor_core.kube_client import Forbidden, KubernetesClient, ObjectMissing, rules
 from konductor_core.models import SPECS
 from konductor_core.values.identity import ObjectRef
 from tests.deploy.rendering import ROOT
@@ -68,7 +68,7 @@ class ControlPlane:
     async def _until_it_takes_pods(self, namespace: str) -> None:
         async with asyncio.timeout(PATIENCE):
             while True:
-                with contextlib.suppress(Forbidden, Missing):
+                with contextlib.suppress(Forbidden, ObjectMissing):
                     uid = await self.create_pod(namespace, "first")
                     await self.api.delete(ObjectRef("Pod", namespace, "first"), uid)
                     return

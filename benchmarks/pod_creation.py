@@ -13,7 +13,7 @@ import yaml
 
 from benchmarks.control_plane import SYSTEM, concurrently
 from benchmarks.figures import Line, at_least, at_most, line, median
-from konductor_core.certificates.material import Lifetimes, renewed, server_names
+from konductor_core.certificates.bundle import Lifetimes, renewed, server_names
 from konductor_core.certificates.secret import now
 from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import ENABLED_LABEL, WEBHOOK
@@ -114,7 +114,7 @@ def _start(ends: ExitStack, plane: ControlPlane, directory: Path) -> dict[str, l
     for name, data in material.to_secret().items():
         (directory / name).write_bytes(data)
     mutating, validating = configurations(SYSTEM)
-    _apply(ends, mutating, validating, _idle(mutating["webhooks"][0], material.bundle))
+    _apply(ends, mutating, validating, _idle(mutating["webhooks"][0], material.ca_bundle))
     started = {}
     for service, arguments in ((WEBHOOK, ()), (IDLE, (str(directory),))):
         ports = [free_port() for _ in range(REPLICAS)]

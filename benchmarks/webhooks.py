@@ -14,7 +14,7 @@ from pathlib import Path
 
 from aiohttp import web
 
-from konductor_core.certificates.material import Lifetimes, server_names
+from konductor_core.certificates.bundle import Lifetimes, server_names
 from konductor_core.controller.watches.access import configuration
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
 from konductor_webhook.injection.containers import SLIM_IMAGE, Defaults

@@ -45,8 +45,8 @@ __all__ = [
     "Forbidden",
     "Invalid",
     "KubernetesClient",
-    "Missing",
-    "Rule",
+    "ObjectMissing",
+    "RbacRule",
     "Scope",
     "ServedKind",
     "api_version",
@@ -120,7 +120,7 @@ class ApiError(KonductorError):
         return not isinstance(self, ApiUnavailable) or self.status == HTTPStatus.INTERNAL_SERVER_ERROR
 
 
-class Missing(ApiError):  # noqa: N818 - the short names read best
+class ObjectMissing(ApiError):  # noqa: N818 - the short names read best
     """The object or its namespace does not exist. A kind that the API does not serve is a plain `ApiError`."""
 
 
@@ -140,10 +140,16 @@ class ApiUnavailable(ApiError):  # noqa: N818
     """The API did not answer, or asked to retry later."""
 
 
-_ERRORS: Final[Mapping[int, type[ApiError]]] = {404: Missing, 409: Conflict, 422: Invalid, 400: Invalid, 403: Forbidden}
+_ERRORS: Final[Mapping[int, type[ApiError]]] = {
+    404: ObjectMissing,
+    409: Conflict,
+    422: Invalid,
+    400: Invalid,
+    403: Forbidden,
+}
 
 
-class Rule(NamedTuple):
+class RbacRule(NamedTuple):
     """One permission of RBAC: a verb on a resource (`barriers`, `barriers/status`) of an API group."""
 
     verb: str
@@ -151,7 +157,7 @@ class Rule(NamedTuple):
     resource: str
 
 
-def rules(verbs: str, *kinds: str, part: str = "") -> frozenset[Rule]:
+def rules(verbs: str, *kinds: str, part: str = "") -> frozenset[RbacRule]:
     """Return the rules for these verbs, separated by spaces, on these kinds or on their subresource `part`."""
     return frozenset(_rule(verb, kind, part) for verb in verbs.split() for kind in kinds)
 
@@ -169,9 +175,9 @@ def _resource(kind: str) -> ApiKind:
     return ApiKind(plural, "v1", group)
 
 
-def _rule(verb: str, kind: str, part: str = "") -> Rule:
+def _rule(verb: str, kind: str, part: str = "") -> RbacRule:
     plural, _, group = _resource(kind)
-    return Rule(verb, group, f"{plural}/{part}" if part else plural)
+    return RbacRule(verb, group, f"{plural}/{part}" if part else plural)
 
 
 class ServedKind(NamedTuple):
@@ -219,10 +225,10 @@ class KubernetesClient:
         self,
         configuration: Configuration,
         agent: str,
-        granted: frozenset[Rule],
+        granted: frozenset[RbacRule],
         *,
         backoff: Sequence[float] = BACKOFF,
-        observe: Callable[[Rule, int], None] | None = None,
+        observe: Callable[[RbacRule, int], None] | None = None,
     ) -> None:
         # Else aiohttp looks for a proxy and for ~/.netrc before each call, in a thread: a third of what a call costs.
         configuration.client_session_kwargs = {"trust_env": False, "read_bufsize": BUFFER}
@@ -250,7 +256,7 @@ class KubernetesClient:
         """Return an object, or None if it does not exist. `within` is the timeout in seconds."""
         try:
             return await self._call("get", ref.kind, ref.namespace, ref.name, within=within)
-        except Missing:
+        except ObjectMissing:
             return None
 
     async def discover(self, groups: Collection[str]) -> dict[str, Sequence[ServedKind]]:
@@ -339,7 +345,8 @@ class KubernetesClient:
         """Apply a merge patch, or a JSON patch given as a list, and return the object.
 
         `version` is the resource version that the merge patch is made for: a uid alone is not checked where a status is
-        patched. `part` is a subresource such as `status`. Raises `Missing`, and `Conflict` if the object has changed.
+        patched. `part` is a subresource such as `status`. Raises `ObjectMissing`, and `Conflict` if the object has
+        changed.
         """
         if isinstance(patch, Mapping) and version:
             patch = {**patch, "metadata": {**patch.get("metadata", {}), "resourceVersion": version}}
@@ -350,11 +357,11 @@ class KubernetesClient:
         preconditions = {"uid": uid, "resourceVersion": version} if version else {"uid": uid}
         try:
             await self._call("delete", ref.kind, ref.namespace, ref.name, body={"preconditions": preconditions})
-        except (Missing, Conflict):
+        except (ObjectMissing, Conflict):
             return False
         return True
 
-    def _granted_rule(self, verb: str, kind: str, part: str = "") -> Rule:
+    def _granted_rule(self, verb: str, kind: str, part: str = "") -> RbacRule:
         """Return the rule that allows a call. Raises `KonductorError` if the client has none."""
         rule = _rule(verb, kind, part)
         if rule not in self._granted:
@@ -388,7 +395,7 @@ class KubernetesClient:
     @asynccontextmanager
     async def _answer(
         self,
-        rule: Rule,
+        rule: RbacRule,
         path: str,
         body: Any,  # noqa: ANN401 - JSON
         query: Mapping[str, str],
@@ -455,14 +462,15 @@ def _is_in(host: str, network: str) -> bool:
         return False
 
 
-def _path(rule: Rule, kind: str, namespace: str, name: str) -> str:
+def _path(rule: RbacRule, kind: str, namespace: str, name: str) -> str:
     """Return the path of a collection, of an object in it, or of its subresource.
 
-    Raises `Missing` for names that no object can have: the API server would read them as several steps of the path.
+    Raises `ObjectMissing` for names that no object can have: the API server would read them as several steps of the
+    path.
     """
     for each in (namespace, name):
         if each in {".", ".."} or "/" in each or "%" in each:
-            raise Missing(f"no {rule.resource} can have the name {quoted(each)}", 404)
+            raise ObjectMissing(f"no {rule.resource} can have the name {quoted(each)}", 404)
     resource, _, part = rule.resource.partition("/")
     version = _resource(kind).version
     steps = ["apis", rule.group, version] if rule.group else ["api", version]
@@ -471,7 +479,7 @@ def _path(rule: Rule, kind: str, namespace: str, name: str) -> str:
     return "/" + "/".join(quote(step, safe="") for step in steps)
 
 
-def _change(rule: Rule, line: bytes) -> tuple[str, dict[str, Any]]:
+def _change(rule: RbacRule, line: bytes) -> tuple[str, dict[str, Any]]:
     """Return the type and the object of one line of a watch. Raises the `ApiError` that it reports."""
     try:
         event = json.loads(line)
@@ -483,7 +491,7 @@ def _change(rule: Rule, line: bytes) -> tuple[str, dict[str, Any]]:
     return change, body
 
 
-def _document(rule: Rule, status: int, data: bytes, *, is_json_patch: bool) -> dict[str, Any]:
+def _document(rule: RbacRule, status: int, data: bytes, *, is_json_patch: bool) -> dict[str, Any]:
     """Return the document of an answer, or raise the exception that its status stands for."""
     try:
         document, is_json = json.loads(data or b"{}"), True

@@ -9,7 +9,7 @@ from koncli.doctor.probe import RefusedError
 from koncli.doctor.redis_pods import QUERY, stuck_redis
 from konductor_core.pods.annotations import CONNECTION_SECRET, CONTROLLER, ENABLED_LABEL
 from konductor_core.storage import keys
-from konductor_core.values.installation import GUIDE, ID_NAMESPACE, Mark
+from konductor_core.values.installation import GUIDE, ID_NAMESPACE, InstallationMarker
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -34,7 +34,7 @@ def owner(probe: Probe, cluster: Cluster | None) -> Finding | None:
         return None
     if not text:
         return None
-    mark = Mark.parse(text)
+    mark = InstallationMarker.parse(text)
     own = cluster.installation() if cluster and cluster.has_redis else ""
     if refusal := mark.refusal(own or mark.installation):
         return bad(refusal, GUIDE)

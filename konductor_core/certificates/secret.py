@@ -7,13 +7,13 @@ import logging
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.certificates.material import Material, renewed
-from konductor_core.kube_client import ApiError, Conflict, Missing
+from konductor_core.certificates.bundle import CertificateBundle, renewed
+from konductor_core.kube_client import ApiError, Conflict, ObjectMissing
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from konductor_core.certificates.material import Lifetimes
+    from konductor_core.certificates.bundle import Lifetimes
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.values.identity import ObjectRef
 
@@ -46,9 +46,9 @@ class CertificateSecret:
         self._names = names
         self._lifetimes = lifetimes
         self._clock = clock
-        self._last: Material | None = None
+        self._last: CertificateBundle | None = None
 
-    async def current(self) -> Material:
+    async def current(self) -> CertificateBundle:
         """Return the certificate, after the next step of its renewal if one is due. Raises `ApiError`.
 
         A Secret that was deleted or spoiled is written again as it was.
@@ -67,18 +67,18 @@ class CertificateSecret:
             return wanted
         raise ApiError(f"{self._ref} changes faster than it can be read: find out what writes it")
 
-    def _read(self, document: Mapping[str, Any]) -> Material | None:
+    def _read(self, document: Mapping[str, Any]) -> CertificateBundle | None:
         """Return the material in the Secret, or None if it is malformed."""
         data = document.get("data") or {}
         try:
-            return Material.from_secret({name: base64.b64decode(value) for name, value in data.items()})
+            return CertificateBundle.from_secret({name: base64.b64decode(value) for name, value in data.items()})
         except ValueError as error:
             log.warning("replacing %s: %s", self._ref, error)
             return None
 
-    async def _store(self, material: Material, before: Mapping[str, Any] | None) -> None:
+    async def _store(self, bundle: CertificateBundle, before: Mapping[str, Any] | None) -> None:
         """Update the Secret if it is still as `before`, or create it. Raises `Conflict`."""
-        data = {name: base64.b64encode(value).decode() for name, value in material.to_secret().items()}
+        data = {name: base64.b64encode(value).decode() for name, value in bundle.to_secret().items()}
         if before is None:
             await self._api.create(
                 self._ref, {"type": "Opaque", "data": data}, {"app.kubernetes.io/part-of": "konductor"}
@@ -86,5 +86,5 @@ class CertificateSecret:
             return
         try:
             await self._api.patch(self._ref, {"data": data}, version=before["metadata"]["resourceVersion"])
-        except Missing:
+        except ObjectMissing:
             raise Conflict(f"{self._ref} was deleted meanwhile") from None

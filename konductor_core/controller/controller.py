@@ -16,59 +16,59 @@ from typing import TYPE_CHECKING, Any, Final
 from konductor_core import __version__
 from konductor_core.controller.datastore.functions import FunctionLoader
 from konductor_core.controller.datastore.redis_tls import RedisTls
-from konductor_core.controller.datastore.redis_users import RedisUsers
-from konductor_core.controller.datastore.store import Store
-from konductor_core.controller.datastore.usage import Usage
-from konductor_core.controller.installation.claim import Claim
+from konductor_core.controller.datastore.redis_users import RedisUserManager
+from konductor_core.controller.datastore.store import RedisStore
+from konductor_core.controller.datastore.usage import UsageReader
+from konductor_core.controller.installation.claim import RedisOwnership
 from konductor_core.controller.leader import Leader
 from konductor_core.controller.objects.gates import GateController
 from konductor_core.controller.objects.limits import ObjectLimit
 from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
 from konductor_core.controller.objects.projection import EVICTS
 from konductor_core.controller.objects.reconcile import Reconciler
-from konductor_core.controller.objects.restore import Restore
-from konductor_core.controller.objects.sweep import Sweep, kinds_in_use, refresh, retry
+from konductor_core.controller.objects.restore import NamespaceRestorer
+from konductor_core.controller.objects.sweep import Sweeper, kinds_in_use, refresh, retry
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.observability.condition_waits import longest_waits
 from konductor_core.controller.observability.dependencies import ApiCheck, RedisCheck
-from konductor_core.controller.observability.events import EventWriter, Notices
-from konductor_core.controller.observability.faults import Faults, keep_running
+from konductor_core.controller.observability.events import EventRecorder, EventWriter
+from konductor_core.controller.observability.faults import ErrorReporter, keep_running
 from konductor_core.controller.observability.monitoring import HttpServer, Metrics
-from konductor_core.controller.observability.stalls import Stalls
-from konductor_core.controller.pods.arrivals.blocked import Blocked
-from konductor_core.controller.pods.arrivals.counting import Arrivals
-from konductor_core.controller.pods.arrivals.ledger import Ledger
-from konductor_core.controller.pods.holding.bound_leases import BoundLeases
-from konductor_core.controller.pods.holding.holds import Holds
-from konductor_core.controller.pods.holding.lease_audit import LeaseAudit
-from konductor_core.controller.pods.holding.lost_leases import LostLeases
-from konductor_core.controller.pods.holding.named_keys import NamedKeys
-from konductor_core.controller.pods.holding.pulse import Pulse
-from konductor_core.controller.pods.pod_watch import PodWatch
-from konductor_core.controller.pods.releasing.ready_pods import ReadyPods
-from konductor_core.controller.pods.releasing.reclaim import Reclaim
-from konductor_core.controller.pods.reporting.long_waits import LongWaits
-from konductor_core.controller.pods.reporting.obstacles.idle_work import IdleReports
-from konductor_core.controller.pods.reporting.obstacles.reports import Obstacles
-from konductor_core.controller.pods.reporting.open_barriers import OpenBarriers
-from konductor_core.controller.pods.reporting.pod_failures import PodFailures
-from konductor_core.controller.pods.reporting.pod_origins import PodOrigins
-from konductor_core.controller.pods.reporting.redis_outage import RedisOutage
-from konductor_core.controller.pods.reporting.start_progress import StartProgress
-from konductor_core.controller.pods.stopping.start_timeout import UnstartedHolders
-from konductor_core.controller.pods.stopping.stop_requests import StopRequests
-from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGates
+from konductor_core.controller.observability.stalls import StallDetector
+from konductor_core.controller.pods.arrivals.attempt_cache import AttemptCache
+from konductor_core.controller.pods.arrivals.blocked import BlockedLatches
+from konductor_core.controller.pods.arrivals.counting import ArrivalReporter
+from konductor_core.controller.pods.holding.bound_leases import BoundLeaseRestorer
+from konductor_core.controller.pods.holding.holds import HoldManager
+from konductor_core.controller.pods.holding.lease_audit import LeaseAuditor
+from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
+from konductor_core.controller.pods.holding.named_keys import KeyRenewer
+from konductor_core.controller.pods.holding.pulse import ControllerHeartbeat
+from konductor_core.controller.pods.pod_watch import PodWatcher
+from konductor_core.controller.pods.releasing.ready_pods import ReadinessRecorder
+from konductor_core.controller.pods.releasing.reclaim import LeaseReclaimer
+from konductor_core.controller.pods.reporting.long_waits import LongWaitReporter
+from konductor_core.controller.pods.reporting.obstacles.idle_work import IdleWorkReporter
+from konductor_core.controller.pods.reporting.obstacles.reports import ObstacleReporter
+from konductor_core.controller.pods.reporting.open_barriers import OpenBarrierReporter
+from konductor_core.controller.pods.reporting.pod_failures import PodFailureReporter
+from konductor_core.controller.pods.reporting.pod_origins import PodOriginPublisher
+from konductor_core.controller.pods.reporting.redis_outage import RedisOutageReporter
+from konductor_core.controller.pods.reporting.start_progress import StartProgressTracker
+from konductor_core.controller.pods.stopping.start_timeout import UnstartedHolderChecker
+from konductor_core.controller.pods.stopping.stop_requests import StopRequestHandler
+from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGateController
 from konductor_core.controller.pods.waiting.wait_for.tracker import WaitForTracker
-from konductor_core.controller.tenants.disabled_users import DisabledUsers
-from konductor_core.controller.tenants.guests import Guests
+from konductor_core.controller.tenants.disabled_users import UserSuspender
+from konductor_core.controller.tenants.guests import GuestAccessManager
 from konductor_core.controller.tenants.network import RedisPolicy
-from konductor_core.controller.tenants.quotas import Quotas
-from konductor_core.controller.tenants.tenancy import ConnectionSecrets
+from konductor_core.controller.tenants.quotas import QuotaEnforcer
+from konductor_core.controller.tenants.tenancy import ConnectionSecretManager
 from konductor_core.controller.watches.access import connect
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace
 from konductor_core.controller.watches.nodes import UnreadyNodes
 from konductor_core.controller.watches.reflector import Reflector
-from konductor_core.controller.watches.view import Namespace, View
-from konductor_core.controller.watches.watching import Watch, WatchEnded
+from konductor_core.controller.watches.watching import ResourceWatcher, WatchEnded
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Unavailable
 from konductor_core.flows.maintenance import election
@@ -82,7 +82,7 @@ if TYPE_CHECKING:
     from kubernetes.aio.client import Configuration
 
     from konductor_core.controller.settings import ControllerSettings
-    from konductor_core.controller.watches.view import Pod, Resource
+    from konductor_core.controller.watches.cluster_cache import Pod, Resource
     from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.models.objects import Status
 
@@ -106,65 +106,67 @@ class Controller:
 
     def __init__(self, settings: ControllerSettings, configuration: Configuration) -> None:
         self._settings = settings
-        self.stalls = Stalls(standby=ObjectRef(Kind.SEMAPHORE, settings.redis.namespace, CONTROLLER))
+        self.stalls = StallDetector(standby=ObjectRef(Kind.SEMAPHORE, settings.redis.namespace, CONTROLLER))
         self.metrics = Metrics(settings.metrics_objects, self.stalls)
-        self.view = View()
+        self.cache = ClusterCache()
         url = with_client_name(settings.redis.redis_url, CONTROLLER)
-        self._redis = settings.redis._replace(redis_url=url)  # `Quotas` knows the controller by that name
-        self.store = Store(self._redis)
+        self._redis = settings.redis._replace(redis_url=url)  # `QuotaEnforcer` knows the controller by that name
+        self.store = RedisStore(self._redis)
         self.api = connect(configuration, self.metrics.called, settings.gate_kinds)
         self.listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self.configuration = configuration
         self.kinds_served = asyncio.Event()
-        self.watch = Watch(self.view)
-        self._pods = PodWatch(self.view, self.api)
-        self._namespaces = Reflector(self.api, Scope("Namespace"), self.view.namespaces, Namespace.of)
+        self.watch = ResourceWatcher(self.cache)
+        self._pods = PodWatcher(self.cache, self.api)
+        self._namespaces = Reflector(self.api, Scope("Namespace"), self.cache.namespaces, Namespace.of)
         self._nodes = UnreadyNodes(self.api)
-        self.pulse = Pulse(self.view, self.store)
+        self.heartbeat = ControllerHeartbeat(self.cache, self.store)
         self._reconciled: defaultdict[str, dict[ObjectRef, int]] = defaultdict(dict)
         self._compose()
 
     def _compose(self) -> None:
-        settings, view, api, store = self._settings, self.view, self.api, self.store
+        settings, cache, api, store = self._settings, self.cache, self.api, self.store
         self.queue = object_queue(self._reconcile, workers=settings.workers, observe=self._observe_work)
         add = self.queue.add
-        self._notices = notices = Notices(api, settings.instance)
-        self.redis_users = RedisUsers(self._redis, lambda: view.installation)
-        self.claim = Claim(view, store, self.redis_users, notices, has_users=settings.tenancy == "isolated")
+        self._recorder = recorder = EventRecorder(api, settings.instance)
+        self.redis_users = RedisUserManager(self._redis, lambda: cache.installation)
+        self.ownership = RedisOwnership(
+            cache, store, self.redis_users, recorder, has_users=settings.tenancy == "isolated"
+        )
         self.redis_check = RedisCheck(
             store,
-            Usage(self.redis_users),
+            UsageReader(self.redis_users),
             self.metrics,
             has_users=settings.tenancy == "isolated",
             evicts=self._report_eviction,
-            may_write=lambda: self.claim.stands,
+            may_write=lambda: self.ownership.stands,
         )
         self.api_check = ApiCheck(api, settings.redis.namespace)
-        self.faults = Faults(notices, self.metrics)
-        self.lost_leases = LostLeases(view, api, notices, self._nodes)
-        self.bound_leases = BoundLeases(view, self.lost_leases.has_lost)
-        self.restore = Restore(
-            view,
+        self.error_reporter = ErrorReporter(recorder, self.metrics)
+        self.lost_leases = LostLeaseHandler(cache, api, recorder, self._nodes)
+        self.bound_leases = BoundLeaseRestorer(cache, self.lost_leases.has_lost)
+        self.restore = NamespaceRestorer(
+            cache,
             store,
-            self.faults,
+            self.error_reporter,
             degraded=self._degraded,
             add=add,
             restored=self._restored,
             bound=self.bound_leases.records,
         )
         self.events = EventWriter(api, store, settings.instance)
-        self.ledger = Ledger(view, api, store.system, self._is_redis_down)
+        self.attempt_cache = AttemptCache(cache, api, store.system, self._is_redis_down)
         self.state_reader = ObservedStateReader(
-            view, api, store, self.ledger.pods_of, settings.gate_kinds, is_down=self._is_redis_down
+            cache, api, store, self.attempt_cache.pods_of, settings.gate_kinds, is_down=self._is_redis_down
         )
-        self.gates = GateController(view, store, self.state_reader, add=add, notices=notices)
-        self.object_limit = ObjectLimit(settings.object_quota, notices, add)
+        self.gates = GateController(cache, store, self.state_reader, add=add, recorder=recorder)
+        self.object_limit = ObjectLimit(settings.object_quota, recorder, add)
         self.reconciler = Reconciler(
-            view,
+            cache,
             api,
             store,
             events=self.events,
-            notices=notices,
+            recorder=recorder,
             hold_times=self.metrics.hold_times,
             restore=self.restore.restore,
             observe=self._observe_status,
@@ -176,52 +178,58 @@ class Controller:
             bound=self.bound_leases.records,
         )
         self._compose_pods()
-        self.redis_tls = RedisTls(view, api, store, self.redis_users.fleet, settings)
-        self.functions = FunctionLoader(self._redis, store, view)
+        self.redis_tls = RedisTls(cache, api, store, self.redis_users.redis_servers, settings)
+        self.functions = FunctionLoader(self._redis, store, cache)
         self._compose_tenants()
-        self.sweep = Sweep(
-            view, api, store, self.faults, add=self.queue.add_routine, interval=settings.resync_ms / 1000
+        self.sweep = Sweeper(
+            cache, api, store, self.error_reporter, add=self.queue.add_low_priority, interval=settings.resync_ms / 1000
         )
         self.leader = Leader(store, self._redis, self._work)
-        view.resources.listeners.append(self._resource_changed)
-        view.pods.listeners.append(self._pod_changed)
+        cache.resources.event_handlers.append(self._resource_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     def _compose_pods(self) -> None:
-        view, api, store, notices = self.view, self.api, self.store, self._notices
-        self.reclaim = Reclaim(view, api, store, self.faults)
-        self.ready_pods = ReadyPods(view, api, notices)
-        self.arrivals = Arrivals(self.ledger, api, store, notices, Blocked(view, store, notices, self.metrics))
-        self.holds = Holds(view, api, store, self.ledger, self.faults)
-        self.stop_requests = StopRequests(view, api, notices)
-        self.pod_failures = PodFailures(view, store, notices)
-        self.start_progress = StartProgress(view, self.stalls)
-        self.pod_origins = PodOrigins(view, store)
+        cache, api, store, recorder = self.cache, self.api, self.store, self._recorder
+        self.reclaim = LeaseReclaimer(cache, api, store, self.error_reporter)
+        self.ready_pods = ReadinessRecorder(cache, api, recorder)
+        self.arrivals = ArrivalReporter(
+            self.attempt_cache, api, store, recorder, BlockedLatches(cache, store, recorder, self.metrics)
+        )
+        self.holds = HoldManager(cache, api, store, self.attempt_cache, self.error_reporter)
+        self.stop_requests = StopRequestHandler(cache, api, recorder)
+        self.pod_failures = PodFailureReporter(cache, store, recorder)
+        self.start_progress = StartProgressTracker(cache, self.stalls)
+        self.pod_origins = PodOriginPublisher(cache, store)
         self.conditions = WaitForTracker(
-            view, api, store, notices, self.state_reader, on_end=self.pod_origins.note_waits
+            cache, api, store, recorder, self.state_reader, on_end=self.pod_origins.note_waits
         )
-        self.scheduling_gates = SchedulingGates(
-            view, api, store, notices, self.metrics.gated, nodes=self._nodes, conditions=self.conditions
+        self.scheduling_gates = SchedulingGateController(
+            cache, api, store, recorder, self.metrics.gated, nodes=self._nodes, conditions=self.conditions
         )
-        self.unstarted_holders = UnstartedHolders(view, api, store, notices)
+        self.unstarted_holders = UnstartedHolderChecker(cache, api, store, recorder)
         self.scheduling_gates.binding += [self.bound_leases.note, self.unstarted_holders.note]
-        self.redis_outage = RedisOutage(view, notices, self._is_redis_down)
-        self.long_waits = LongWaits(view, store, self.faults, notices, stalls=self.stalls, redis=self.redis_check)
-        self.events.listeners.append(self.lost_leases.hear)
-        self.lease_audit = LeaseAudit(view, store, self.lost_leases)
-        self.obstacles = Obstacles(view, api, store, notices, self.stalls, nodes=self._nodes)
-        self.idle_reports = IdleReports(view, self.ledger.living, store)
-        self.named_keys = NamedKeys(view, store)
-        self.open_barriers = OpenBarriers(view, self.ledger.living, api, store, notices)
+        self.redis_outage = RedisOutageReporter(cache, recorder, self._is_redis_down)
+        self.long_waits = LongWaitReporter(
+            cache, store, self.error_reporter, recorder, stalls=self.stalls, redis=self.redis_check
+        )
+        self.events.event_handlers.append(self.lost_leases.hear)
+        self.lease_audit = LeaseAuditor(cache, store, self.lost_leases)
+        self.obstacles = ObstacleReporter(cache, api, store, recorder, self.stalls, nodes=self._nodes)
+        self.idle_reports = IdleWorkReporter(cache, self.attempt_cache.living, store)
+        self.named_keys = KeyRenewer(cache, store)
+        self.open_barriers = OpenBarrierReporter(cache, self.attempt_cache.living, api, store, recorder)
 
     def _compose_tenants(self) -> None:
-        settings, view, api, store, notices = self._settings, self.view, self.api, self.store, self._notices
-        usage, policy = Usage(self.redis_users), RedisPolicy(api, settings.redis.namespace, settings.redis_policy)
-        disabled = DisabledUsers(view, self.redis_users, policy, notices=notices, metrics=self.metrics)
-        self.quotas = Quotas(api, usage, disabled, settings)
+        settings, cache, api, store, recorder = self._settings, self.cache, self.api, self.store, self._recorder
+        usage, policy = UsageReader(self.redis_users), RedisPolicy(api, settings.redis.namespace, settings.redis_policy)
+        disabled = UserSuspender(cache, self.redis_users, policy, recorder=recorder, metrics=self.metrics)
+        self.quotas = QuotaEnforcer(api, usage, disabled, settings)
         users = self.redis_users if settings.tenancy == "isolated" else None
-        guests = Guests(view, api, store, users, disabled=disabled, faults=self.faults, notices=notices)
-        self.connection_secrets = ConnectionSecrets(
-            view,
+        guests = GuestAccessManager(
+            cache, api, store, users, disabled=disabled, error_reporter=self.error_reporter, recorder=recorder
+        )
+        self.connection_secrets = ConnectionSecretManager(
+            cache,
             api,
             store,
             self.redis_users,
@@ -229,9 +237,9 @@ class Controller:
             tls=self.redis_tls,
             guests=guests,
             clear=usage.clear,
-            await_move=self.pulse.await_move,
+            await_move=self.heartbeat.await_move,
             adopted=self.check_all,  # the namespace's objects of koncli need mirrors
-            notices=notices,
+            recorder=recorder,
             settings=settings.redis,
             tenancy=settings.tenancy,
             scripts=settings.script_rights,
@@ -247,12 +255,12 @@ class Controller:
             self.kinds_served.set()
             tasks.create_task(keep_running(self._namespaces.run, "the watch of namespaces"))
             await self._namespaces.synced.wait()  # requests for pods name the installation, which is a namespace's uid
-            for watch in (self._pods, self.ledger):
+            for watch in (self._pods, self.attempt_cache):
                 tasks.create_task(keep_running(watch.run, type(watch).__name__))
             await keep_running(self._list_everything, "listing the objects of the cluster")
-            tasks.create_task(keep_running(self.claim.run, "the claim of Redis"))
-            tasks.create_task(self.claim.while_it_stands(self._use_redis))
-            tasks.create_task(self.claim.unless_refused(self._work_without_redis))
+            tasks.create_task(keep_running(self.ownership.run, "the claim of Redis"))
+            tasks.create_task(self.ownership.while_it_stands(self._use_redis))
+            tasks.create_task(self.ownership.unless_refused(self._work_without_redis))
 
     async def _work_without_redis(self) -> None:
         """Run the parts that look after pods while Redis is away or no replica leads, until cancelled."""
@@ -265,7 +273,7 @@ class Controller:
         """Run the parts that write to Redis, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(keep_running(self.functions.run, "loading functions"))  # an election needs them
-            tasks.create_task(keep_running(self.pulse.run, "the pulse"))
+            tasks.create_task(keep_running(self.heartbeat.run, "the pulse"))
             tasks.create_task(self.leader.run())
 
     async def before_watch_restarts(self, kind: str, error: WatchEnded) -> None:
@@ -279,19 +287,19 @@ class Controller:
     async def _list_everything(self) -> None:
         """Wait for the watches, then list all resources once, in case one has changed before its watch ran."""
         await self._pods.synced.wait()
-        while not self.view.synced:
+        while not self.cache.synced:
             used = await retry(partial(kinds_in_use, self.api), "looking for the objects of the cluster")
             if await self.watch.hears(used):
-                await retry(partial(refresh, self.view, self.api), "listing the objects of the cluster")
-                self.view.synced = self.view.kinds() <= self.watch.heard
+                await retry(partial(refresh, self.cache, self.api), "listing the objects of the cluster")
+                self.cache.synced = self.cache.kinds() <= self.watch.heard
 
     # ---------------------------------------------------------------------------------------- the active replica
 
     async def _work(self) -> None:
         """Run the parts that only the active replica has, until cancelled."""
-        await self.claim.confirm()
+        await self.ownership.confirm()
         self.metrics.active.set(1)
-        for key, resource in self.view.resources.items.items():
+        for key, resource in self.cache.resources.items.items():
             if resource.is_in_use:  # its pods may have ended while no replica was active
                 self.queue.add(key)
         try:
@@ -334,14 +342,14 @@ class Controller:
                 continue
             if key is not None:
                 self.metrics.nudges.inc()
-                if self.view.resource(key) is not None or not self.queue.is_crowded(key.namespace):
+                if self.cache.resource(key) is not None or not self.queue.is_crowded(key.namespace):
                     self.queue.add(key)  # else the next complete check finds it
                 continue
             self.scheduling_gates.permits.look_at_all()
             self.lease_audit.compare_bound()
             try:
-                for namespace in tuple(self.view.namespaces.items):
-                    async with self.faults.contained(namespace, "cannot read which objects have changed"):
+                for namespace in tuple(self.cache.namespaces.items):
+                    async with self.error_reporter.contained(namespace, "cannot read which objects have changed"):
                         for changed in await self.store.changed(namespace):
                             self.queue.add(changed)
             except Unavailable as error:
@@ -355,7 +363,7 @@ class Controller:
             reconciled, self._reconciled = self._reconciled, defaultdict(dict)
             for namespace, moments in reconciled.items():
                 try:
-                    async with self.faults.contained(namespace, "cannot clean the set of changed objects"):
+                    async with self.error_reporter.contained(namespace, "cannot clean the set of changed objects"):
                         await self.store.reconciled(namespace, moments)
                 except Unavailable as error:
                     log.debug("%s: %s", namespace, error)  # these objects are reconciled once more
@@ -371,7 +379,7 @@ class Controller:
             self.queue.add(key)
         else:
             self.queue.forget(key)
-            self.queue.add_routine(key)
+            self.queue.add_low_priority(key)
 
     def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         """Read the objects of a pod that has ended before their turn in a complete check: it may still hold them."""
@@ -420,8 +428,8 @@ class Controller:
         self.sweep.request()
         if text := self.redis_check.eviction:
             about = ObjectRef(Kind.SEMAPHORE, self.store.system, CONTROLLER)
-            resource = self.view.resource(about)
-            await self._notices.tell(about, resource.uid if resource else "", EVICTS, text)
+            resource = self.cache.resource(about)
+            await self._recorder.emit(about, resource.uid if resource else "", EVICTS, text)
 
     def check_all(self) -> None:
         """Request a complete check. A standby needs none: every new leader begins with a check."""
@@ -430,7 +438,7 @@ class Controller:
 
     def _observe_work(self, key: ObjectRef, waited: float, took: float, ok: bool) -> None:  # noqa: FBT001 - observer of a WorkQueue
         self.metrics.reconciled(key, waited, took, ok)
-        if ok and self.view.resource(key) is None:
+        if ok and self.cache.resource(key) is None:
             self.queue.forget(key)
 
     # ---------------------------------------------------------------------------------------------- HTTP answers
@@ -447,12 +455,12 @@ class Controller:
         Redis must have answered once: a rollout with a wrong password or certificate keeps the replicas that work. A
         later outage makes no replica unready, as another one could do no more.
         """
-        problems = [] if self.view.synced else ["the objects of the cluster are not listed yet"]
+        problems = [] if self.cache.synced else ["the objects of the cluster are not listed yet"]
         if not self.redis_check.answered:
             problems.append(self.redis_check.outage)
-        elif self.claim.refusal:
-            problems.append(f"{self.claim.refusal}; {GUIDE}")
-        elif self.view.synced and not self.claim.stands:
+        elif self.ownership.refusal:
+            problems.append(f"{self.ownership.refusal}; {GUIDE}")
+        elif self.cache.synced and not self.ownership.stands:
             problems.append("Redis has not accepted the ID of this installation yet")
         return problems
 
@@ -465,7 +473,7 @@ class Controller:
             self.metrics.without_lease.labels(namespace).set(count)
         self.metrics.condition_waits.clear()
         if self.leader.leads and (waits := self.conditions.waits()):
-            for series, seconds in longest_waits(self.view.pods.items, waits, wall_clock_ms()).items():
+            for series, seconds in longest_waits(self.cache.pods.items, waits, wall_clock_ms()).items():
                 self.metrics.condition_waits.labels(*series).set(seconds)
         return self.metrics.text()
 
@@ -489,7 +497,7 @@ class Controller:
             "instance": self._settings.instance,
             "active": self.leader.leads,
             "fencingToken": self.leader.token,
-            "synced": self.view.synced,
+            "synced": self.cache.synced,
             "backlog": self._backlog(),
             "objects": self.metrics.summary(),
             "secondsSinceSweep": None if swept is None else round(now - swept, 1),

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 import kopf
 
 from konductor_core.controller.observability.monitoring import HttpServer
-from konductor_core.controller.watches.view import Resource
+from konductor_core.controller.watches.cluster_cache import Resource
 from konductor_core.controller.watches.watching import EndlessBackoffs, NoDiffBase, RestartingSettings
 from konductor_core.kube_client import PAGE
 from konductor_core.pods.annotations import CONTROLLER
@@ -116,7 +116,7 @@ async def login(memo: kopf.Memo, **_: object) -> kopf.ConnectionInfo:
 @kopf.on.event(GROUP, VERSION, "waitgroups", param=Kind.WAITGROUP)
 @kopf.on.event(GROUP, VERSION, "gates", param=Kind.GATE)
 async def resource_changed(event: kopf.RawEvent, memo: kopf.Memo, param: Any = None, **_: object) -> None:  # noqa: ANN401 - kopf's type
-    """Update the view, which queues the object for `Reconciler.reconcile`, as a nudge from Redis does."""
+    """Update the cache, which queues the object for `Reconciler.reconcile`, as a nudge from Redis does."""
     controller: Controller = memo.controller
     controller.watch.apply(Resource.of(param, event["object"]), event["type"])
     await asyncio.sleep(0)  # since Python 3.12, kopf would handle all queued events of an object in one turn

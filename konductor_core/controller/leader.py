@@ -23,7 +23,7 @@ from konductor_core.values.identity import Kind
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.flows.protocol.steps import Progress
     from konductor_core.handles.async_lease import AsyncLease
     from konductor_core.settings.config import Settings
@@ -49,7 +49,7 @@ class Leader:
 
     def __init__(
         self,
-        store: Store,
+        store: RedisStore,
         settings: Settings,
         work: Callable[[], Awaitable[None]],
         *,

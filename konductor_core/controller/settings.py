@@ -51,7 +51,7 @@ class ControllerSettings:
     metrics of their own. If `tenancy` is isolated, each namespace has a Redis user; if it is shared, all namespaces use
     the controller's. `redis_policy` is the name of the NetworkPolicy that `RedisPolicy` writes, or empty. `redis_tls`
     tells whose certificate the bundled Redis has: see `RedisTls`. `redis_maxmemory` is the memory in bytes of a Redis
-    that only Konductor uses, or 0. See `Quotas` and `ObjectLimit` for the quotas.
+    that only Konductor uses, or 0. See `QuotaEnforcer` and `ObjectLimit` for the quotas.
     """
 
     redis: RedisSettings

@@ -38,11 +38,11 @@ K = TypeVar("K", bound=Hashable)
 
 
 @dataclass(slots=True)
-class _Pace:
+class _Backoff:
     """When work on a key last started, its backoff from that moment, and its failures in a row."""
 
     started: float = float("-inf")
-    backoff: float = 0.0
+    interval: float = 0.0
     failures: int = 0
 
 
@@ -60,7 +60,7 @@ class WorkQueue(Generic[K]):
     `group` returns the namespace of a key. Namespaces with due keys are served in turn, and one of them gets at most
     three quarters of the workers.
 
-    Keys of `add_routine` wait for all others. One worker is always theirs, so that they are not starved.
+    Keys of `add_low_priority` wait for all others. One worker is always theirs, so that they are not starved.
 
     `observe` is called after each call with the key, the seconds it was overdue, the seconds it took, and its success.
     """
@@ -92,7 +92,7 @@ class WorkQueue(Generic[K]):
         self._heap: list[tuple[float, int, K]] = []
         self._pushed = 0
         self._running: dict[K, float | None] = {}
-        self._pace: dict[K, _Pace] = {}
+        self._backoffs: dict[K, _Backoff] = {}
         self._changed = asyncio.Event()
         self._outage = ""
         self._progressed: float | None = None
@@ -104,23 +104,23 @@ class WorkQueue(Generic[K]):
             again = self._running[key]
             self._running[key] = wanted if again is None else min(again, wanted)
             return
-        pace = self._pace.get(key)
-        moment = wanted if pace is None else max(wanted, pace.started + pace.backoff)
+        backoff = self._backoffs.get(key)
+        moment = wanted if backoff is None else max(wanted, backoff.started + backoff.interval)
         if key not in self._due or moment < self._due[key][0]:
             self._due[key] = moment, wanted
             self._pushed += 1
             heapq.heappush(self._heap, (moment, self._pushed, key))
             self._changed.set()
 
-    def add_routine(self, key: K) -> None:
+    def add_low_priority(self, key: K) -> None:
         """Have a key worked on some time, without delaying the keys that are due."""
         self._routine[key] = None
         self._changed.set()
 
     def forget(self, key: K) -> None:
-        """Remove a key and its pace. Work that is running continues and may add the key again."""
+        """Remove a key and its backoff. Work that is running continues and may add the key again."""
         self._due.pop(key, None)
-        self._pace.pop(key, None)
+        self._backoffs.pop(key, None)
         self._routine.pop(key, None)
 
     def backlog(self) -> int:
@@ -141,7 +141,7 @@ class WorkQueue(Generic[K]):
             return 0.0
         now = asyncio.get_running_loop().time()
         moments = [moment for moment, _ in self._due.values()]
-        moments += [self._pace[key].started for key in self._running if key in self._pace]
+        moments += [self._backoffs[key].started for key in self._running if key in self._backoffs]
         return max(0.0, now - max(self._progressed, min(moments, default=now)))
 
     def __contains__(self, key: object) -> bool:
@@ -197,7 +197,7 @@ class WorkQueue(Generic[K]):
         return None
 
     def _take_routine(self) -> K | None:
-        """Return the next key of `add_routine`, or None. One that is being worked on is made due again instead."""
+        """Return the next key of `add_low_priority`, or None. One that is being worked on is made due again instead."""
         while self._routine:
             key, _ = self._routine.popitem(last=False)
             if key not in self._running:
@@ -206,19 +206,19 @@ class WorkQueue(Generic[K]):
             self.add(key)
         return None
 
-    def _begin(self, key: K, wanted: float) -> _Pace:
-        """Record that work on a key starts now, and return its pace. If it is also due, that is for afterwards."""
+    def _begin(self, key: K, wanted: float) -> _Backoff:
+        """Record that work on a key starts now, and return its backoff. If it is also due, that is for afterwards."""
         due = self._due.pop(key, None)
         self._running[key] = None if due is None else due[1]
         self._busy[self._group(key)] += 1
-        pace = self._pace.setdefault(key, _Pace())
-        in_backoff = wanted < pace.started + pace.backoff
-        pace.backoff = min(pace.backoff * 2, self._longest_spacing) if in_backoff else self._spacing
-        pace.started = asyncio.get_running_loop().time()
-        return pace
+        backoff = self._backoffs.setdefault(key, _Backoff())
+        in_backoff = wanted < backoff.started + backoff.interval
+        backoff.interval = min(backoff.interval * 2, self._longest_spacing) if in_backoff else self._spacing
+        backoff.started = asyncio.get_running_loop().time()
+        return backoff
 
-    async def _handle(self, key: K, wanted: float, pace: _Pace) -> None:
-        loop, started = asyncio.get_running_loop(), pace.started
+    async def _handle(self, key: K, wanted: float, backoff: _Backoff) -> None:
+        loop, started = asyncio.get_running_loop(), backoff.started
         try:
             async with asyncio.timeout(WORK_TIMEOUT):
                 requeue_after = await self._work(key)
@@ -227,12 +227,12 @@ class WorkQueue(Generic[K]):
             heapq.heappush(self._heap, (self._due[key][0], 0, key))
             raise
         except Exception as error:  # noqa: BLE001 - a failure of one key must not stop the others
-            requeue_after = self._failed(key, pace, error)
+            requeue_after = self._failed(key, backoff, error)
         else:
-            pace.failures, self._outage = 0, ""
+            backoff.failures, self._outage = 0, ""
         self._progressed = loop.time()
         if self._observe is not None:
-            self._observe(key, max(0.0, started - wanted), loop.time() - started, pace.failures == 0)
+            self._observe(key, max(0.0, started - wanted), loop.time() - started, backoff.failures == 0)
         again = self._running.pop(key, None)
         self._on_routine.discard(key)
         self._busy[self._group(key)] -= 1
@@ -242,16 +242,16 @@ class WorkQueue(Generic[K]):
             self.add(key, again - loop.time())
         self._changed.set()
 
-    def _failed(self, key: K, pace: _Pace, error: Exception) -> float:
+    def _failed(self, key: K, backoff: _Backoff, error: Exception) -> float:
         """Log a failure and return the seconds until the next attempt."""
-        pace.failures += 1
-        delay = min(LONGEST_RETRY, FIRST_RETRY * 2.0 ** min(pace.failures - 1, 10))
+        backoff.failures += 1
+        delay = min(LONGEST_RETRY, FIRST_RETRY * 2.0 ** min(backoff.failures - 1, 10))
         if isinstance(error, self._outages):
             text = f"{type(error).__name__}: {error}"
             if text != self._outage:
                 log.warning("%s; retrying until it works", text)
             self._outage = text
-        elif pace.failures == 1:
+        elif backoff.failures == 1:
             known = not may_be_bug(error)
             log.warning(
                 "%s: %s; retrying in %.1f s",

@@ -9,7 +9,7 @@ from konductor_core.conditions.evaluate import reference_of
 from konductor_core.errors import InvalidInput, NotFound
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.protocol.objects import resolve
-from konductor_core.flows.reading.snapshots import glance
+from konductor_core.flows.reading.snapshots import read_summary
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 
@@ -52,7 +52,7 @@ def _create_key(gate: ObjectRef, pod: str, uid: str) -> Flow[None]:
 
 def _is_missing(keys: ObjectKeys) -> Flow[bool]:
     try:
-        yield from glance(keys)
+        yield from read_summary(keys)
     except NotFound:
         return True
     except InvalidInput:  # the gate is not keyed, which the condition's state will say

@@ -10,7 +10,7 @@ from konductor_core.errors import InvalidInput, NotFound
 from konductor_core.flows.holds import TendedHold, Verdict, judge_barrier, read_hold
 from konductor_core.flows.maintenance.upkeep import note_hold
 from konductor_core.flows.protocol.objects import resolve
-from konductor_core.flows.reading.snapshots import glance
+from konductor_core.flows.reading.snapshots import read_summary
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.rules.arrivals.jobs import Job
@@ -91,7 +91,7 @@ def _read(namespace: str, wait: str) -> Flow[Status | None]:
     try:
         ref = ObjectRef.parse(wait, namespace)
         ref = yield from resolve(ref.parent, ref.key)
-        status: Status = yield from glance(ObjectKeys(namespace, Kind(ref.kind), ref.name, ref.key))
+        status: Status = yield from read_summary(ObjectKeys(namespace, Kind(ref.kind), ref.name, ref.key))
     except (InvalidInput, NotFound):
         return None
     return status

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-__all__ = ["FOREIGN_REDIS", "GUIDE", "ID_NAMESPACE", "INHERITED", "INHERITED_OWNER", "UNMARKED", "Mark"]
+__all__ = ["FOREIGN_REDIS", "GUIDE", "ID_NAMESPACE", "INHERITED", "INHERITED_OWNER", "UNMARKED", "InstallationMarker"]
 
 ID_NAMESPACE: Final = "kube-system"
 """The uid of this namespace is the ID of an installation. It cannot be deleted, so the ID outlasts a reinstall."""
@@ -24,7 +24,7 @@ UNMARKED: Final = f"this Redis has the data of another cluster, written by an ea
 _TAKING_OVER: Final = "taking-over"
 
 
-class Mark(NamedTuple):
+class InstallationMarker(NamedTuple):
     """The installation that Redis belongs to. While that `is_taking_over`, no controller may use Redis."""
 
     installation: str
@@ -34,7 +34,7 @@ class Mark(NamedTuple):
         return f"{self.installation} {_TAKING_OVER}" if self.is_taking_over else self.installation
 
     @classmethod
-    def parse(cls, text: str) -> Mark:
+    def parse(cls, text: str) -> InstallationMarker:
         """Return the mark that Redis stores as this text."""
         installation, _, state = text.partition(" ")
         return cls(installation, state == _TAKING_OVER)

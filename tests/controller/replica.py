@@ -11,7 +11,7 @@ import signal
 import sys
 import time
 
-from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.leader import Leader
 from konductor_core.settings.config import Settings
 from konductor_core.values import durations
@@ -25,7 +25,7 @@ def say(word: str) -> None:
 async def main(url: str, ttl: float) -> None:
     durations.HEARTBEAT = durations.HOUR  # only a message or an expiry wakes a standby
     settings = Settings.load({"redis_url": url, "namespace": "konductor-system"})
-    async with Store(settings) as store:
+    async with RedisStore(settings) as store:
 
         async def work() -> None:
             say(f"leads {leader.token}")

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Protocol
 import pytest
 
 from konductor_core import Konductor, Settings
-from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.leader import MARGIN, Leader
 from tests.support.servers import PATIENCE, until
 
@@ -141,7 +141,7 @@ async def test_the_work_ends_a_margin_before_the_lease_does(any_server):
         await asyncio.Event().wait()
 
     settings = Settings.load({"redis_url": any_server.url})
-    async with Store(settings) as store, asyncio.timeout(PATIENCE):
+    async with RedisStore(settings) as store, asyncio.timeout(PATIENCE):
         await Leader(store, settings, work)._lead(lease)
     assert 0 < lease.expires_in < MARGIN
 

@@ -108,9 +108,9 @@ async def test_it_waits_for_the_watches_of_all_existing_kinds(any_server: Server
         async with stage.controller() as controller:
             await asyncio.wait_for(refused.wait(), PATIENCE)
             assert not await controller.watch.hears({B})
-            assert not controller.view.synced
+            assert not controller.cache.synced
             stage.api.refuse = lambda _: None
-            await eventually(lambda: controller.view.synced, "it starts")
+            await eventually(lambda: controller.cache.synced, "it starts")
 
 
 async def test_a_deletion_without_an_event_is_found(any_server: Server) -> None:

@@ -34,7 +34,7 @@ async def test_a_backlog_is_no_stall_of_a_standby_and_its_work_after_a_take_over
         await election.define(1)
         other = await election.acquire(ttl="10m")  # as another replica that leads
         async with stage.controller() as controller:
-            await eventually(lambda: controller.view.synced, "it stands by")
+            await eventually(lambda: controller.cache.synced, "it stands by")
             assert (controller.queue.backlog(), controller.queue.stalled()) == (OBJECTS, 0.0)
             await other.release()
             await eventually(

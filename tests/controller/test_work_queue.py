@@ -27,7 +27,7 @@ class Desk:
         self.queue: WorkQueue[str] = WorkQueue(self.look, **options)
 
     async def look(self, key: str) -> float | None:
-        self.done.append((self.queue._pace[key].started, key))  # by now the clock may be further
+        self.done.append((self.queue._backoffs[key].started, key))  # by now the clock may be further
         return await self._work(key) if self._work else None
 
     async def __aenter__(self) -> Self:
@@ -250,7 +250,7 @@ async def one_second(_key):
 async def test_a_due_key_waits_for_no_routine_key():
     async with Desk(one_second, workers=4) as desk:
         for number in range(100):
-            desk.queue.add_routine(f"routine-{number}")
+            desk.queue.add_low_priority(f"routine-{number}")
         await asyncio.sleep(2.5)
         added = asyncio.get_running_loop().time()
         desk.queue.add("routine-99")
@@ -268,7 +268,7 @@ async def test_routine_keys_are_done_while_others_are_always_due():
         for number in range(20):
             desk.queue.add(f"busy-{number}")
         for number in range(10):
-            desk.queue.add_routine(f"routine-{number}")
+            desk.queue.add_low_priority(f"routine-{number}")
         await asyncio.sleep(10.5)
     assert sum(key.startswith("routine") for _, key in desk.done) == 10
 
@@ -276,7 +276,7 @@ async def test_routine_keys_are_done_while_others_are_always_due():
 async def test_a_key_that_falls_due_during_its_routine_work_waits_for_the_end_of_that():
     async with Desk(one_second, workers=4) as desk:
         desk.queue.add("a", 0.5)
-        desk.queue.add_routine("a")
+        desk.queue.add_low_priority("a")
         await asyncio.sleep(5)
     first, second = (moment for moment, _ in desk.done)
     assert second - first == pytest.approx(1, abs=0.1)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 import yaml
 
 from konductor_core.controller.observability.monitoring import Metrics
-from konductor_core.controller.observability.stalls import Stalls
+from konductor_core.controller.observability.stalls import StallDetector
 from konductor_core.models import SPECS, STATUSES, Holder, Listener, Waiter
 from konductor_core.pods.annotations import CONTROLLER, SYSTEM_NAMESPACE
 from konductor_core.values.identity import Kind, ObjectRef
@@ -41,7 +41,7 @@ class Replica(Metrics):
     """The metrics of one replica of the controller, which reaches Redis and the API."""
 
     def __init__(self, timeline: Timeline) -> None:
-        super().__init__(3, Stalls(STANDBY, clock=lambda: timeline.minute * MINUTE))
+        super().__init__(3, StallDetector(STANDBY, clock=lambda: timeline.minute * MINUTE))
         self._timeline = timeline
         for gauge in (self.redis_up, self.redis_writable, self.api_up):
             gauge.set(1)

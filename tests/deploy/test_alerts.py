@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core.flows.reading.snapshots import KeysStatus
-from konductor_core.kube_client import Rule
+from konductor_core.kube_client import RbacRule
 from konductor_core.models import Arrival, Holder
 from konductor_core.models.pauses import Pause, SlotPause
 from konductor_core.values.identity import Kind, ObjectRef
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 BARRIER = ObjectRef(Kind.BARRIER, "etl", "b")
-LISTED = Rule("list", "", "pods")
+LISTED = RbacRule("list", "", "pods")
 BEFORE = 10
 """Minutes of health before each incident."""
 ENDLESS = {"since_ms": BIRTH_MS}

@@ -8,7 +8,7 @@ import pytest
 
 import konductor_webhook.kube.cluster
 from konductor_core.controller.watches import access
-from konductor_core.kube_client import Rule
+from konductor_core.kube_client import RbacRule
 from konductor_core.models.registry import SPECS
 from konductor_core.pods.annotations import CONNECTION_SECRET, CONTROLLER, REDIS_CERTIFICATE, WEBHOOK
 from tests.deploy.rendering import base, named, render
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.extended
 
 
-def granted(documents: tuple[Document, ...], account: str) -> Iterator[tuple[Rule, str, str]]:
+def granted(documents: tuple[Document, ...], account: str) -> Iterator[tuple[RbacRule, str, str]]:
     """Yield what a service account may do: the rule, the namespace or nothing for all, the object's name or nothing."""
     for binding in documents:
         if binding["kind"] in {"ClusterRoleBinding", "RoleBinding"} and _is_for(binding, account):
@@ -38,9 +38,9 @@ def _is_for(binding: Document, account: str) -> bool:
     return bool(binding["subjects"] == [subject])
 
 
-def _each(rule: Document) -> list[Rule]:
+def _each(rule: Document) -> list[RbacRule]:
     return [
-        Rule(verb, group, resource)
+        RbacRule(verb, group, resource)
         for verb in rule["verbs"]
         for group in rule["apiGroups"]
         for resource in rule["resources"]
@@ -66,7 +66,7 @@ def test_of_all_secrets_the_controller_reads_and_changes_only_those_that_it_make
     assert with_own == {("", CONNECTION_SECRET)}
 
 
-def _reads(rule: Rule, resource: str) -> bool:
+def _reads(rule: RbacRule, resource: str) -> bool:
     return rule.resource == resource and rule.verb != "create"
 
 
@@ -97,9 +97,9 @@ def test_who_may_view_or_edit_a_namespace_may_do_so_with_every_kind() -> None:
 def test_users_may_forward_a_port_to_redis_and_to_no_other_pod() -> None:
     role = named(base(), "Role", "konductor-redis-portforward")
     assert {(rule, *each["resourceNames"]) for each in role["rules"] for rule in _each(each)} == {
-        (Rule("get", "", "pods"), "konductor-redis-0"),
-        (Rule("get", "", "pods/portforward"), "konductor-redis-0"),
-        (Rule("create", "", "pods/portforward"), "konductor-redis-0"),
+        (RbacRule("get", "", "pods"), "konductor-redis-0"),
+        (RbacRule("get", "", "pods/portforward"), "konductor-redis-0"),
+        (RbacRule("create", "", "pods/portforward"), "konductor-redis-0"),
     }
 
 
@@ -115,7 +115,7 @@ def test_gate_kinds_grant_read_access_to_just_those() -> None:
     documents = render("", "controller.gateKinds={clusters.postgresql.cnpg.io,persistentvolumeclaims}")
     resources = (("postgresql.cnpg.io", "clusters"), ("", "persistentvolumeclaims"))
     added = {rule for rule, _, _ in granted(documents, CONTROLLER)} - access.RULES
-    assert added == {Rule(verb, *resource) for verb in ("get", "list", "watch") for resource in resources}
+    assert added == {RbacRule(verb, *resource) for verb in ("get", "list", "watch") for resource in resources}
     (container,) = named(documents, "Deployment", CONTROLLER)["spec"]["template"]["spec"]["containers"]
     assert {"name": "KONDUCTOR_GATE_KINDS", "value": "clusters.postgresql.cnpg.io,persistentvolumeclaims"} in container[
         "env"

@@ -12,7 +12,7 @@ import pytest
 import redis
 
 from konductor_core import Konductor, Unavailable, WouldBlock
-from konductor_core.certificates.material import Lifetimes, renewed
+from konductor_core.certificates.bundle import Lifetimes, renewed
 from konductor_core.certificates.secret import now
 from konductor_core.storage import acl
 from konductor_core.storage.library import NAME, SOURCE

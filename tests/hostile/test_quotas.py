@@ -11,7 +11,7 @@ import pytest
 import redis
 
 from konductor_core import Konductor
-from konductor_core.controller.datastore.redis_users import RedisUsers
+from konductor_core.controller.datastore.redis_users import RedisUserManager
 from konductor_core.controller.settings import quota
 from konductor_core.settings.config import Settings
 from konductor_core.settings.redis_url import with_user
@@ -41,7 +41,7 @@ def small(fresh_server: FreshServer) -> Server:
 
 @pytest.fixture(autouse=True)
 def _short(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("konductor_core.controller.tenants.disabled_users.FIRST_BREAK", 1.0)
+    monkeypatch.setattr("konductor_core.controller.tenants.disabled_users.FIRST_SUSPENSION", 1.0)
     monkeypatch.setattr("konductor_core.controller.tenants.quotas.SCAN_INTERVAL", 0.2)
 
 
@@ -178,7 +178,7 @@ async def test_connections_that_do_not_log_in_are_closed_and_the_namespace_of_th
 
 
 async def test_a_new_password_enables_no_user_that_is_disabled(guarded: Server) -> None:
-    async with RedisUsers(Settings.load({"redis_url": guarded.url, "namespace": "konductor-system"})) as users:
+    async with RedisUserManager(Settings.load({"redis_url": guarded.url, "namespace": "konductor-system"})) as users:
         await users.create("evil", "first")
         await users.disable("evil")
         await users.create("evil", "second")

@@ -62,7 +62,7 @@ async def test_only_clients_with_a_certificate_of_the_given_authority_connect(tm
     certificate = Certificate(ours.certificate.read_text())
     data = server.to_secret()
     certificate.load(data["tls.crt"], data["tls.key"])
-    async with serving(certificate, server.bundle) as served:
+    async with serving(certificate, server.ca_bundle) as served:
         assert await _status(served, ours.issue("api-server")) == 200
         for pair in (None, other.issue("api-server")):
             with pytest.raises(aiohttp.ClientError):
@@ -71,7 +71,7 @@ async def test_only_clients_with_a_certificate_of_the_given_authority_connect(tm
 
 async def _status(served: Served, pair: Pair | None) -> int:
     """Send a review as a client with this certificate."""
-    context = strict(served.bundle)
+    context = strict(served.ca_bundle)
     if pair is not None:
         context.load_cert_chain(pair.certificate, pair.key)
     connector = aiohttp.TCPConnector(ssl=context)

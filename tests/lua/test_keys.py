@@ -468,7 +468,7 @@ def test_the_timeout_of_a_keyed_object_is_that_of_each_key_alone(bench, kind, sp
     whole = getattr(bench.k, kind)("x")
     whole.define(spec, timeout="10s", keyed=True)
     bench.clock.advance(11_000)
-    status = bench.k.driver.run(snapshots.glance(bench.keys("x", Kind.parse(kind))))
+    status = bench.k.driver.run(snapshots.read_summary(bench.keys("x", Kind.parse(kind))))
     assert (status.phase, status.deadline_ms, status.next_change_ms) == ("Waiting", None, -1)
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from konductor_core.aio import AsyncKonductor
 from konductor_core.client import Konductor
-from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.flows.acquisition.permits import Released
 from konductor_core.settings.config import Settings
 from tests.support.failovers import NamedPair
@@ -120,7 +120,7 @@ def test_the_controller_hears_of_changes_at_the_new_master(pair, monkeypatch):
     monkeypatch.setattr("konductor_core.controller.datastore.store.POLL_INTERVAL", 3600.0)
 
     async def main() -> None:
-        async with Store(Settings.load({"redis_url": pair.url, "namespace": "system"})) as store:
+        async with RedisStore(Settings.load({"redis_url": pair.url, "namespace": "system"})) as store:
             nudges = store.nudges()
             assert await anext(nudges) is None
             await asyncio.to_thread(pair.fail_over)

@@ -33,7 +33,7 @@ def look_at_ours(k: Konductor, name: str) -> bool:
     """Look at a gate whose conditions are all about objects of ours that exist."""
     status, observed_states = k.gate(name).status(), {}
     for each in references(status.spec, k.namespace):
-        found: Status = k.driver.run(snapshots.glance(ObjectKeys(each.namespace, Kind(each.kind), each.name)))
+        found: Status = k.driver.run(snapshots.read_summary(ObjectKeys(each.namespace, Kind(each.kind), each.name)))
         observed_states[each] = state_from_status(found)
     return _note(k, status, observed_states)
 

@@ -87,7 +87,7 @@ class Api(kmock.KubernetesEmulator):
         return {name: base64.b64decode(value) for name, value in data.items()}
 
     @property
-    def bundle(self) -> str:
+    def ca_bundle(self) -> str:
         """The bundle by which the API server judges what changes pods."""
         webhook = self.present(CONFIGURATIONS[0])["webhooks"][0]
         return base64.b64decode(webhook["clientConfig"]["caBundle"]).decode()

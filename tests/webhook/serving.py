@@ -13,7 +13,7 @@ import aiohttp
 import jsonpatch
 from aiohttp import web
 
-from konductor_core.certificates.material import Lifetimes, Material, renewed, server_names
+from konductor_core.certificates.bundle import CertificateBundle, Lifetimes, renewed, server_names
 from konductor_core.certificates.secret import now
 from konductor_webhook.server.app import Server
 from konductor_webhook.server.rotation import Certificate
@@ -33,7 +33,7 @@ def strict(bundle: bytes | str) -> ssl.SSLContext:
     return context
 
 
-def material(at: datetime | None = None) -> Material:
+def material(at: datetime | None = None) -> CertificateBundle:
     return renewed(None, NAMES, Lifetimes(), at or now())
 
 
@@ -79,12 +79,12 @@ class Served:
         self.server = server
         self.port = 0
         self.health_port = 0
-        self.bundle = bundle
+        self.ca_bundle = bundle
 
     @asynccontextmanager
     async def client(self, *, fresh: bool = False) -> AsyncIterator[aiohttp.ClientSession]:
         """Connect strictly; with `fresh`, again for every request."""
-        connector = aiohttp.TCPConnector(ssl=strict(self.bundle), force_close=fresh)
+        connector = aiohttp.TCPConnector(ssl=strict(self.ca_bundle), force_close=fresh)
         async with aiohttp.ClientSession(f"https://localhost:{self.port}", connector=connector) as session:
             yield session
 
@@ -114,7 +114,7 @@ async def serving(certificate: Certificate | None = None, bundle: bytes = b"") -
     """Serve with a certificate of its own, or with a given one."""
     if certificate is None:
         made = material()
-        certificate, bundle, data = Certificate(), made.bundle, made.to_secret()
+        certificate, bundle, data = Certificate(), made.ca_bundle, made.to_secret()
         certificate.load(data["tls.crt"], data["tls.key"])
     served = Served(Server(DEFAULTS, certificate, state="ok"), bundle)
     runners = [web.AppRunner(app, shutdown_timeout=0.1) for app in (served.server.admission(), served.server.health())]

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import aiohttp
 import pytest
 
-from konductor_core.certificates.material import Lifetimes
+from konductor_core.certificates.bundle import Lifetimes
 from konductor_core.certificates.secret import now
 from konductor_webhook.server.rotation import Certificate, Shared, keep_loaded
 from tests.support.servers import PATIENCE
@@ -77,18 +77,18 @@ async def test_200_requests_a_second_go_on_while_authority_and_certificate_are_r
         source = Shared(cluster, NAMES, LIFETIMES, calendar)
         keeping = asyncio.create_task(keep_loaded(certificate, source, 0.1))
         await asyncio.wait_for(certificate.loaded.wait(), PATIENCE)
-        first = api.bundle
+        first = api.ca_bundle
         trusted = strict(first)
         async with serving(certificate) as served, asyncio.TaskGroup() as requests, connected(trusted) as session:
             begun, bundles, looks = loop.time(), {first}, []
             for number in itertools.takewhile(lambda _: calendar.left > -3, itertools.count()):
                 await asyncio.sleep(max(0.0, begun + number / RATE - loop.time()))
-                trusted.load_verify_locations(cadata=api.bundle)  # for connections that open late
+                trusted.load_verify_locations(cadata=api.ca_bundle)  # for connections that open late
                 requests.create_task(ask(session, served.port))
                 if number % 20 == 0:
-                    bundles.add(api.bundle)
-                    looks.append(requests.create_task(shown(served.port, api.bundle)))
-            looks.append(requests.create_task(shown(served.port, api.bundle)))
+                    bundles.add(api.ca_bundle)
+                    looks.append(requests.create_task(shown(served.port, api.ca_bundle)))
+            looks.append(requests.create_task(shown(served.port, api.ca_bundle)))
             serials = [await look for look in looks]
         assert not keeping.done()
         keeping.cancel()

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core.certificates.material import Lifetimes, server_names
+from konductor_core.certificates.bundle import Lifetimes, server_names
 from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
 from konductor_webhook.server.configuration import configurations

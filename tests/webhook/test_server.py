@@ -162,7 +162,7 @@ async def test_other_paths_and_methods_do_not_exist() -> None:
 
 async def test_a_client_that_trusts_another_authority_does_not_connect() -> None:
     async with serving() as served:
-        served.bundle = material().bundle
+        served.ca_bundle = material().ca_bundle
         with pytest.raises(aiohttp.ClientConnectorCertificateError):
             await served.post("/mutate", review(pod()))
 

@@ -194,7 +194,7 @@ def _listening(options: dict[str, Any]) -> Listening:
 
 
 async def _run(defaults: Defaults, namespace: str, certificates: Path | None, listening: Listening) -> None:
-    from konductor_core.certificates.material import Lifetimes, server_names
+    from konductor_core.certificates.bundle import Lifetimes, server_names
     from konductor_webhook.kube.cluster import Cluster, in_cluster
     from konductor_webhook.kube.deletions import Deletions
     from konductor_webhook.kube.lookups import Gates, Jobs

@@ -94,7 +94,7 @@ class LocalStateReader:
     async def read(self, reference: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own status
         """Read a Konductor object, and note when time changes it. Raises `NotFound`."""
         keys = ObjectKeys(reference.namespace, Kind(reference.kind), reference.name, reference.key)
-        status: Status = await self._k.driver.run(snapshots.glance(keys))
+        status: Status = await self._k.driver.run(snapshots.read_summary(keys))
         if status.next_change_ms >= 0:
             self.due_ms = min(self.due_ms, status.next_change_ms)
         return status

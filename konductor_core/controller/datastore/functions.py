@@ -13,15 +13,15 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 from redis.exceptions import OutOfMemoryError, RedisError
 
-from konductor_core.controller.datastore.fleet import Fleet
+from konductor_core.controller.datastore.redis_servers import RedisServers
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.storage.functions import LAST_USED
 from konductor_core.storage.library import NAME, SOURCE
 from konductor_core.values.durations import DAY
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.settings.config import Settings
 
 __all__ = ["FunctionLoader", "fields_of"]
@@ -45,10 +45,10 @@ text while the command is read, and the buffers of the new controllers' connecti
 class FunctionLoader:
     """Loads the functions of this release on every master, and those of other releases that a server has lost."""
 
-    def __init__(self, settings: Settings, store: Store, view: View) -> None:
-        self._fleet = Fleet(settings, store.driver)
+    def __init__(self, settings: Settings, store: RedisStore, cache: ClusterCache) -> None:
+        self._redis_servers = RedisServers(settings, store.driver)
         self._store = store
-        self._view = view
+        self._cache = cache
         self._texts = {NAME: SOURCE, RESERVE: RESERVE_TEXT}
         self.problem = ""
         """Why a server lacks functions, for the status of this replica; else empty."""
@@ -58,7 +58,7 @@ class FunctionLoader:
 
     async def __aexit__(self, *_: object) -> None:
         """Close the connections."""
-        await self._fleet.close()
+        await self._redis_servers.close()
 
     async def run(self) -> None:
         """Load and remove until cancelled."""
@@ -70,7 +70,7 @@ class FunctionLoader:
             await asyncio.sleep(INTERVAL)
 
     async def _check(self) -> None:
-        answers = await self._fleet.run("FUNCTION", "LIST", "LIBRARYNAME", "konductor_*", masters=True)
+        answers = await self._redis_servers.run("FUNCTION", "LIST", "LIBRARYNAME", "konductor_*", masters=True)
         denied = [answer for answer in answers.values() if is_unsupported(answer)]
         if denied:
             self._report(f"Redis does not let the controller load functions: {denied[0]}")
@@ -108,13 +108,13 @@ class FunctionLoader:
             return ""
         for free in (("FUNCTION", "DELETE", RESERVE), ("SCRIPT", "FLUSH")):
             if not self.problem and any(isinstance(error, OutOfMemoryError) for error in errors):
-                await self._fleet.run(*free, masters=True)
+                await self._redis_servers.run(*free, masters=True)
                 errors = await self._try_to_load(name)
         return f"Redis does not accept the functions {name}: {errors[0]}" if errors else ""
 
     async def _try_to_load(self, name: str) -> list[Exception]:
         """Load a library on all masters, and return the errors of those that refused it."""
-        answers = await self._fleet.run("FUNCTION", "LOAD", "REPLACE", self._texts[name], masters=True)
+        answers = await self._redis_servers.run("FUNCTION", "LOAD", "REPLACE", self._texts[name], masters=True)
         return [answer for answer in answers.values() if isinstance(answer, Exception)]
 
     def _report(self, problem: str) -> None:
@@ -125,16 +125,16 @@ class FunctionLoader:
 
     async def _is_unused(self, name: str) -> bool:
         """Tell if nothing has called a version for long enough, and no pod is left from that time."""
-        if not self._view.synced:
+        if not self._cache.synced:
             return False
         used = [int(answer) for answer in (await self._run("FCALL", name + LAST_USED, "0")).values()]
         if not used or max(used) > await self._store.now_ms() - UNUSED_FOR:
             return False
-        return not self._view.has_connected_pod(max(used))
+        return not self._cache.has_connected_pod(max(used))
 
     async def _run(self, *words: str) -> dict[str, Any]:
         """Run a command on every master, and return the replies without errors."""
-        answers = await self._fleet.run(*words, masters=True)
+        answers = await self._redis_servers.run(*words, masters=True)
         return {server: answer for server, answer in answers.items() if not isinstance(answer, Exception)}
 
 

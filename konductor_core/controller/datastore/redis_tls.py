@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING, Final
 
 from redis.exceptions import RedisError
 
-from konductor_core.certificates.material import Lifetimes, server_names
+from konductor_core.certificates.bundle import Lifetimes, server_names
 from konductor_core.certificates.secret import CertificateSecret
 from konductor_core.controller.datastore.functions import fields_of
-from konductor_core.controller.watches.view import moment_ms
+from konductor_core.controller.watches.cluster_cache import moment_ms
 from konductor_core.drivers.tls import authority
 from konductor_core.errors import KonductorError
 from konductor_core.flows.protocol.steps import Command
@@ -30,10 +30,10 @@ from konductor_core.values.durations import MINUTE, rfc3339
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.fleet import Fleet
-    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.datastore.redis_servers import RedisServers
+    from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.settings import ControllerSettings
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.kube_client import KubernetesClient
 
 __all__ = ["RedisTls", "certificate_of"]
@@ -70,10 +70,15 @@ class RedisTls:
     """
 
     def __init__(
-        self, view: View, api: KubernetesClient, store: Store, fleet: Fleet, settings: ControllerSettings
+        self,
+        cache: ClusterCache,
+        api: KubernetesClient,
+        store: RedisStore,
+        redis_servers: RedisServers,
+        settings: ControllerSettings,
     ) -> None:
-        self._fleet = fleet
-        self._view = view
+        self._redis_servers = redis_servers
+        self._cache = cache
         self._store = store
         self._settings = settings.redis
         self._is_on = settings.redis_tls != "none"
@@ -96,7 +101,7 @@ class RedisTls:
             since_ms = moment_ms(noted)
         if self._is_on and former_url.startswith("redis://"):
             since_ms = await self._store.now_ms() + CLOCKS
-        if self._is_on and self._view.has_connected_pod(since_ms, namespace):
+        if self._is_on and self._cache.has_connected_pod(since_ms, namespace):
             self._waited_for.add(namespace)
             return rfc3339(since_ms)
         self._waited_for.discard(namespace)
@@ -117,7 +122,7 @@ class RedisTls:
         while True:
             try:
                 if self._secret is not None:
-                    self._bundle = (await self._secret.current()).bundle.decode()
+                    self._bundle = (await self._secret.current()).ca_bundle.decode()
                 await self._reload()
             except (KonductorError, RedisError, OSError) as error:
                 log.warning("the certificate of Redis could not be checked: %s", error)
@@ -126,12 +131,12 @@ class RedisTls:
     async def _keep_port(self) -> None:
         while True:
             await asyncio.sleep(PORT_INTERVAL)  # first all namespaces are looked at
-            port = PLAIN_PORT if self._waited_for & self._view.namespaces.items.keys() else "0"
+            port = PLAIN_PORT if self._waited_for & self._cache.namespaces.items.keys() else "0"
             with suppress(RedisError, OSError):  # Redis restarts, perhaps
-                await self._fleet.run("CONFIG", "SET", "port", port)
+                await self._redis_servers.run("CONFIG", "SET", "port", port)
 
     async def _reload(self) -> None:
         """Have each server load its certificate, key and authority again, as setting the path of one does."""
-        for server in (await self._fleet.servers()).values():
+        for server in (await self._redis_servers.servers()).values():
             found = (await server.perform(Command(("CONFIG", "GET", CERTIFICATE)))).reply
             await server.perform(Command(("CONFIG", "SET", CERTIFICATE, fields_of(found)[CERTIFICATE])))

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
 from redis.exceptions import RedisError, ResponseError
 
-from konductor_core.controller.datastore.fleet import Fleet
 from konductor_core.controller.datastore.functions import fields_of
+from konductor_core.controller.datastore.redis_servers import RedisServers
 from konductor_core.drivers._async.driver import AsyncDriver
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.errors import KonductorError
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from konductor_core.settings.config import Settings
 
-__all__ = ["NamesTaken", "NoRights", "RedisUsers", "namespace_of", "user_of"]
+__all__ = ["NamesTaken", "NoRights", "RedisUserManager", "namespace_of", "user_of"]
 
 log = logging.getLogger(__name__)
 
@@ -72,18 +72,18 @@ def _sends_scripts(copies: list[dict[str, Any]]) -> bool:
     return any("+eval" in copy["commands"].split() for copy in copies)
 
 
-class RedisUsers:
+class RedisUserManager:
     """Creates Redis users on every server, and disables them. `installation` returns the ID for their marks.
 
     Servers do not replicate users, and lose them in a restart unless they have an ACL file. Methods raise `NoRights`,
     and `Unavailable` if the master cannot be reached. Failures of replicas are logged, and the caller tries them again.
 
-    The connections of `fleet` are its own and stay open: it can disable a user that has taken all others.
+    The connections of `redis_servers` are its own and stay open: it can disable a user that has taken all others.
     """
 
     def __init__(self, settings: Settings, installation: Callable[[], str] = lambda: "unknown") -> None:
         self.driver = AsyncDriver(settings)
-        self.fleet = Fleet(settings, self.driver)
+        self.redis_servers = RedisServers(settings, self.driver)
         self._installation = installation
         self._db = settings.redis.db
         self._read_rights = (acl.READ_INSTALLATION, *election.read_rights(settings.namespace))
@@ -98,7 +98,7 @@ class RedisUsers:
 
     async def __aexit__(self, *_: object) -> None:
         """Close the connections."""
-        await self.fleet.close()
+        await self.redis_servers.close()
         await self.driver.close()
 
     # ---------------------------------------------------------------------------------------------- whose it is
@@ -274,7 +274,7 @@ class RedisUsers:
     async def _run(self, *words: str) -> dict[str, Any]:
         """Run a command on every server and return the replies of those that could be reached."""
         try:
-            answers = await self.fleet.run(*words)
+            answers = await self.redis_servers.run(*words)
         except (RedisError, OSError) as error:
             raise self.driver.failure(error) from None
         for server, answer in answers.items():
@@ -298,7 +298,7 @@ class RedisUsers:
     async def _save(self) -> None:
         """Write the users to the ACL files of the servers that have one."""
         try:
-            answers = await self.fleet.run("ACL", "SAVE")
+            answers = await self.redis_servers.run("ACL", "SAVE")
         except (RedisError, OSError) as error:
             raise self.driver.failure(error) from None
         for server, answer in answers.items():

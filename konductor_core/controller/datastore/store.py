@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from konductor_core.models.storing import Record
     from konductor_core.settings.config import Settings
 
-__all__ = ["Store", "keys_of"]
+__all__ = ["RedisStore", "keys_of"]
 
 log = logging.getLogger(__name__)
 
@@ -68,7 +68,7 @@ def keys_of(key: ObjectRef) -> ObjectKeys:
     return ObjectKeys(key.namespace, Kind(key.kind), key.name, key.key)
 
 
-class Store:
+class RedisStore:
     """Runs flows against Redis. `system` is the controller's own namespace.
 
     Every method raises `Unavailable` if Redis does not answer. `nudges` reconnects instead.
@@ -109,10 +109,10 @@ class Store:
         latest = 0 if skip else LATEST_KEYS
         return await self.run(snapshots.read_keys(keys_of(key), BUSY_KEYS, latest, skip, items=KEY_ITEMS))
 
-    async def glance(self, key: ObjectRef) -> Status | None:
+    async def read_summary(self, key: ObjectRef) -> Status | None:
         """Return a snapshot with at most one holder and short lists, or None if the object does not exist."""
         with suppress(NotFound):
-            return cast("Status", await self.run(snapshots.glance(keys_of(key))))
+            return cast("Status", await self.run(snapshots.read_summary(keys_of(key))))
         return None
 
     async def resolve(self, ref: ObjectRef, run: str) -> ObjectRef:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from redis.exceptions import RedisError
 
-from konductor_core.controller.datastore.fleet import perform_all
+from konductor_core.controller.datastore.redis_servers import perform_all
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.drivers.eviction import eviction, info_fields
 from konductor_core.drivers.failures import is_unsupported
@@ -24,10 +24,10 @@ from konductor_core.values.clock import boottime
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterable
 
-    from konductor_core.controller.datastore.redis_users import RedisUsers
+    from konductor_core.controller.datastore.redis_users import RedisUserManager
     from konductor_core.drivers._async.server import AsyncServer
 
-__all__ = ["Client", "Load", "Usage"]
+__all__ = ["Client", "ServerLoad", "UsageReader"]
 
 KEYS_AT_ONCE: Final = 200
 SAMPLES: Final = 1_000
@@ -65,7 +65,7 @@ return found[1]
 _CLIENT: Final = re.compile(r"^id=(\d+) addr=(\S*) .*? name=(\S*) age=(\d+) .* user=(\S*)", re.MULTILINE)
 
 
-class Load(NamedTuple):
+class ServerLoad(NamedTuple):
     """Connections and bytes that a server has, and the limits of both. A limit of 0 is none."""
 
     connections: int
@@ -87,20 +87,20 @@ class Client(NamedTuple):
     user: str
 
 
-class Usage:
+class UsageReader:
     """Reads what servers have and namespaces use, over the connections of `users`.
 
     Methods raise `Unavailable`, and `NoRights` if Redis does not let the controller look.
     """
 
-    def __init__(self, users: RedisUsers) -> None:
+    def __init__(self, users: RedisUserManager) -> None:
         self._users = users
         self._servers: dict[str, AsyncServer] = {}
 
-    async def loads(self) -> dict[str, Load]:
+    async def loads(self) -> dict[str, ServerLoad]:
         """Return the load of each server."""
         try:
-            self._servers = await self._users.fleet.servers()
+            self._servers = await self._users.redis_servers.servers()
         except (RedisError, OSError) as error:
             raise self._users.driver.failure(error) from None
         return {server: _load(await self._run(server, "INFO")) for server in self._servers}
@@ -166,10 +166,10 @@ class Usage:
         return self._users.driver.failure(error)
 
 
-def _load(info: str) -> Load:
+def _load(info: str) -> ServerLoad:
     """Return the load in a reply of INFO. Managed services leave out some of its fields."""
     fields = info_fields(info)
-    return Load(
+    return ServerLoad(
         connections=int(fields.get("connected_clients", 0)),
         maxclients=int(fields.get("maxclients", 0)),
         memory=int(fields.get("used_memory", 0)),

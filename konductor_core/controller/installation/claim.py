@@ -8,24 +8,24 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.redis_users import NoRights
-from konductor_core.controller.installation.records import Records
+from konductor_core.controller.installation.recorded_namespaces import RecordedNamespaces
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.errors import Unavailable
 from konductor_core.flows.maintenance import installation
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.installation import FOREIGN_REDIS, GUIDE, UNMARKED, Mark
+from konductor_core.values.installation import FOREIGN_REDIS, GUIDE, UNMARKED, InstallationMarker
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
-    from konductor_core.controller.datastore.redis_users import RedisUsers
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.datastore.redis_users import RedisUserManager
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
 
-__all__ = ["Claim"]
+__all__ = ["RedisOwnership"]
 
 log = logging.getLogger(__name__)
 
@@ -37,17 +37,25 @@ EVENT_INTERVAL: Final = 1_800
 """Seconds after which a refusal gets a new Event. Clusters keep Events for an hour."""
 
 
-class Claim:
-    """Needs a view that is synced. `refusal` is why this installation may not use Redis; else it is empty.
+class RedisOwnership:
+    """Needs a cache that is synced. `refusal` is why this installation may not use Redis; else it is empty.
 
     An outage changes nothing. `has_users` is false if all namespaces share the controller's Redis user.
     """
 
-    def __init__(self, view: View, store: Store, users: RedisUsers, notices: Notices, *, has_users: bool) -> None:
-        self._view = view
+    def __init__(
+        self,
+        cache: ClusterCache,
+        store: RedisStore,
+        users: RedisUserManager,
+        recorder: EventRecorder,
+        *,
+        has_users: bool,
+    ) -> None:
+        self._cache = cache
         self._store = store
         self._users = users
-        self._notices = notices
+        self._recorder = recorder
         self._has_users = has_users
         self._checking = asyncio.Lock()
         self._granted, self._refused = asyncio.Event(), asyncio.Event()
@@ -97,7 +105,7 @@ class Claim:
         try:
             async with self._checking:
                 mark = await self._store.run(installation.read_mark())
-                self._decide(await self._claim() if mark is None else mark.refusal(self._view.installation))
+                self._decide(await self._claim() if mark is None else mark.refusal(self._cache.installation))
         except Unavailable as error:
             if error.message != self._outage:
                 log.warning("cannot check which installation Redis belongs to: %s", error.message)
@@ -108,7 +116,7 @@ class Claim:
 
     async def _claim(self) -> str:
         """Mark a Redis that has no mark, if it is this cluster's or nobody's. Else return the refusal."""
-        own = self._view.installation
+        own = self._cache.installation
         is_proven = self.stands  # then Redis has lost its data, or was too full for the mark
         if not is_proven:
             now = asyncio.get_running_loop().time()
@@ -124,21 +132,21 @@ class Claim:
             if not is_proven:
                 raise
             return ""  # a full Redis needs its controller; the next check tries again
-        return (mark or Mark(own)).refusal(own)
+        return (mark or InstallationMarker(own)).refusal(own)
 
     async def _search(self) -> tuple[bool, str]:
         """Return whether a Redis without a mark is proven to be this cluster's, and the refusal if it is another's."""
-        own, makers = self._view.installation, set()
+        own, makers = self._cache.installation, set()
         with suppress(NoRights):
             makers = await self._users.makers() if self._has_users else set()  # users outlast a loss of data
         if own in makers:
             return True, ""
         if makers:
-            return False, Mark(min(makers)).refusal(own)
-        records = await Records.read(self._store)
+            return False, InstallationMarker(min(makers)).refusal(own)
+        records = await RecordedNamespaces.read(self._store)
         if not records.namespaces:
             return False, self.refusal  # the installation that had this Redis is about to restore its data
-        if not await records.are_of(self._view, self._store):
+        if not await records.are_of(self._cache, self._store):
             return False, UNMARKED
         if self._has_users:
             with suppress(NoRights):
@@ -163,4 +171,4 @@ class Claim:
         if self.refusal != self._reported or now_ms > self._reported_ms + EVENT_INTERVAL * SECOND:
             self._reported, self._reported_ms = self.refusal, now_ms
             about = ObjectRef(Kind.SEMAPHORE, self._store.system, CONTROLLER)
-            await self._notices.tell(about, "", FOREIGN_REDIS, f"{self.refusal}; {GUIDE}", identity=str(now_ms))
+            await self._recorder.emit(about, "", FOREIGN_REDIS, f"{self.refusal}; {GUIDE}", identity=str(now_ms))

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 import click
 
-from konductor_core.controller.datastore.redis_users import RedisUsers
-from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.datastore.redis_users import RedisUserManager
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.installation import takeover
 from konductor_core.controller.installation.unadopted import delete_unused, find_unadopted
 from konductor_core.controller.watches.access import configuration, connect
-from konductor_core.controller.watches.view import Namespace, View
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace
 from konductor_core.errors import Denied
 from konductor_core.flows.maintenance.installation import read_mark
 from konductor_core.values.installation import GUIDE
@@ -26,29 +26,32 @@ __all__ = ["take_over", "unadopted"]
 
 
 @asynccontextmanager
-async def _connected(settings: ControllerSettings) -> AsyncIterator[tuple[View, Store, RedisUsers]]:
-    """Yield a view with the namespaces of the cluster, and Redis."""
-    view = View()
+async def _connected(settings: ControllerSettings) -> AsyncIterator[tuple[ClusterCache, RedisStore, RedisUserManager]]:
+    """Yield a cache with the namespaces of the cluster, and Redis."""
+    cache = ClusterCache()
     async with connect(await configuration(settings.kubeconfig, settings.context)) as api:
         for namespace in await api.list("Namespace", Namespace.of):
-            view.namespaces.put(namespace.key, namespace)
-    async with Store(settings.redis) as store, RedisUsers(settings.redis, lambda: view.installation) as users:
-        yield view, store, users
+            cache.namespaces.put(namespace.key, namespace)
+    async with (
+        RedisStore(settings.redis) as store,
+        RedisUserManager(settings.redis, lambda: cache.installation) as users,
+    ):
+        yield cache, store, users
 
 
 async def take_over(settings: ControllerSettings) -> None:
     """Take Redis over for this cluster. Raises `KonductorError`."""
-    async with _connected(settings) as (view, store, users):
-        click.echo(await takeover.take_over(view.installation, store, users, settings))
+    async with _connected(settings) as (cache, store, users):
+        click.echo(await takeover.take_over(cache.installation, store, users, settings))
 
 
 async def unadopted(settings: ControllerSettings, *, delete: bool) -> None:
     """Print what nothing has adopted, and with `delete` delete what is not in use. Raises `KonductorError`."""
-    async with _connected(settings) as (view, store, users):
+    async with _connected(settings) as (cache, store, users):
         mark = await store.run(read_mark())
-        if refusal := mark.refusal(view.installation) if mark else "no controller has claimed this Redis yet":
+        if refusal := mark.refusal(cache.installation) if mark else "no controller has claimed this Redis yet":
             raise Denied(refusal, hint=GUIDE)
-        leftovers = await find_unadopted(store, users, view.namespaces.items)
+        leftovers = await find_unadopted(store, users, cache.namespaces.items)
         for leftover in leftovers:
             state = "in use" if leftover.is_in_use else "unused"
             if delete:

@@ -14,8 +14,8 @@ from konductor_core.values.installation import INHERITED, INHERITED_OWNER
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from konductor_core.controller.datastore.redis_users import RedisUsers
-    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.datastore.redis_users import RedisUserManager
+    from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
 
@@ -36,14 +36,14 @@ class Leftover(NamedTuple):
         return self.key.id if self.key else "user"
 
 
-async def find_unadopted(store: Store, users: RedisUsers, existing: Collection[str]) -> list[Leftover]:
+async def find_unadopted(store: RedisStore, users: RedisUserManager, existing: Collection[str]) -> list[Leftover]:
     """Return the inherited objects and users, and all objects of namespaces that are not among the `existing` ones."""
     uids = await store.run(upkeep.users(store.system))
     leftovers = []
     for namespace in sorted({*uids, *await store.run(upkeep.marked(store.system))}):
         objects = []
         for key in await store.objects(namespace):
-            status = await store.glance(key)
+            status = await store.read_summary(key)
             if status is not None and (status.owner == INHERITED_OWNER or namespace not in existing):
                 objects.append(Leftover(namespace, key, await _is_in_use(status, store), status.owner))
         leftovers += objects
@@ -55,7 +55,7 @@ async def find_unadopted(store: Store, users: RedisUsers, existing: Collection[s
     return leftovers
 
 
-async def _is_in_use(status: Status, store: Store) -> bool:
+async def _is_in_use(status: Status, store: RedisStore) -> bool:
     """Tell if an object or one of its keys is held or waited for."""
     if status.spec.keyed:
         return bool((await store.keys(status.ref)).busy)
@@ -63,7 +63,7 @@ async def _is_in_use(status: Status, store: Store) -> bool:
     return is_held or bool(status.to_dict().get("waiting"))
 
 
-async def delete_unused(leftover: Leftover, store: Store, users: RedisUsers) -> bool:
+async def delete_unused(leftover: Leftover, store: RedisStore, users: RedisUserManager) -> bool:
     """Delete a leftover; return False if it is in use, or was adopted since it was listed."""
     if leftover.is_in_use:
         return False

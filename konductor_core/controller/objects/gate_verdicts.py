@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from konductor_core.values.durations import rfc3339
 
 if TYPE_CHECKING:
-    from konductor_core.controller.watches.view import Resource
+    from konductor_core.controller.watches.cluster_cache import Resource
     from konductor_core.models import GateSpec
     from konductor_core.values.shapes import Json
 

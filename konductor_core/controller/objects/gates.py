@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.conditions.observed_states import ObservedState
-    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.models import GateSpec
     from konductor_core.models.objects import Status
 
@@ -46,23 +46,23 @@ class GateController:
 
     def __init__(
         self,
-        view: View,
-        store: Store,
+        cache: ClusterCache,
+        store: RedisStore,
         state_reader: ObservedStateReader,
         *,
         add: Callable[[ObjectRef], None],
-        notices: Notices,
+        recorder: EventRecorder,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._store = store
         self._state_reader = state_reader
         self._add = add
         self._targets: dict[ObjectRef, tuple[ObjectRef, ...]] = {}
-        self._notices = notices
+        self._recorder = recorder
         self._reported: dict[ObjectRef, set[tuple[str, str]]] = {}
         """The remedies that Events have told about each undecided gate, with the uid of its resource."""
         self._queue = object_queue(self._work)
-        state_reader.listeners.append(self._target_changed)
+        state_reader.event_handlers.append(self._target_changed)
 
     async def run(self) -> None:
         """Evaluate until cancelled."""
@@ -182,14 +182,14 @@ class GateController:
 
     async def _report_remedies(self, gate: ObjectRef, verdict: gates.ConditionsVerdict) -> None:
         """Write an Event for each kind that cannot be read."""
-        resource = self._view.resource(gate)
+        resource = self._cache.resource(gate)
         if resource is None or gate not in self._targets:
             return
         reported = self._reported.setdefault(gate, set())
         for check in verdict.checks:
             if check.remedy and (resource.uid, check.remedy) not in reported:
                 message = f"The gate cannot read {check.ref.relative_to(gate.namespace)}: {check.message}."
-                await self._notices.tell(gate, resource.uid, "UnreadableKind", message)
+                await self._recorder.emit(gate, resource.uid, "UnreadableKind", message)
                 reported.add((resource.uid, check.remedy))
 
     async def _judge(self, spec: GateSpec, status: GateStatus, *, fresh: bool) -> gates.ConditionsVerdict:

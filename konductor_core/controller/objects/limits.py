@@ -11,14 +11,14 @@ from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.controller.objects.projection import MAX_BYTES
-from konductor_core.controller.observability.allowance import Allowance
+from konductor_core.controller.observability.token_bucket import TokenBucket
 from konductor_core.pods.annotations import CONNECTION_SECRET
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.models.objects import Status
 
 __all__ = ["ObjectLimit", "StatusSizes"]
@@ -36,9 +36,9 @@ class ObjectLimit:
     `add` makes an object due. It is called for one that was refused when another is gone.
     """
 
-    def __init__(self, limit: int, notices: Notices, add: Callable[[ObjectRef], None]) -> None:
+    def __init__(self, limit: int, recorder: EventRecorder, add: Callable[[ObjectRef], None]) -> None:
         self._limit = limit
-        self._notices = notices
+        self._recorder = recorder
         self._add = add
         self._known: defaultdict[str, set[ObjectRef]] = defaultdict(set)
         self._refused: defaultdict[str, dict[ObjectRef, None]] = defaultdict(dict)
@@ -67,7 +67,7 @@ class ObjectLimit:
             return True
         if not refused:
             secret = ObjectRef("Secret", key.namespace, CONNECTION_SECRET)
-            await self._notices.tell(secret, "", "TooManyObjects", self.message)
+            await self._recorder.emit(secret, "", "TooManyObjects", self.message)
         if len(refused) < self._limit:
             refused[key] = None
         return False
@@ -79,7 +79,7 @@ class StatusSizes:
     def __init__(self) -> None:
         self._sizes: dict[ObjectRef, int] = {}
         self._totals: Counter[str] = Counter()
-        self._writes: defaultdict[str, Allowance] = defaultdict(lambda: Allowance(MOST_BYTES, BYTES_PER_SECOND))
+        self._writes: defaultdict[str, TokenBucket] = defaultdict(lambda: TokenBucket(MOST_BYTES, BYTES_PER_SECOND))
 
     def room(self, key: ObjectRef, status: Mapping[str, Any]) -> int:
         """Return the bytes that each list in the next status of an object may have. `status` is the present one."""

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.conditions import evaluate as gates
 from konductor_core.conditions.observed_states import STATE_FROM_BODY, ObservedState, state_from_status
 from konductor_core.controller.watches.awaited_objects import AwaitedObjectWatcher
-from konductor_core.controller.watches.listeners import notify
+from konductor_core.controller.watches.event_handlers import notify
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import COORDINATED_LABEL
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 
     from konductor_core.conditions.selections import KnownJob
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.watches.view import Namespace, Pod, View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace, Pod
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.values.api_kinds import ApiKind
 
@@ -45,22 +45,23 @@ _OURS: Final = frozenset(Kind)
 class ObservedStateReader:
     """Serves all dependents from one set of watches.
 
-    Each function in `listeners` gets every dependent of which a target may have changed. `known_pods` returns what the
-    ledger has under the uid of a Job or a pod. `kinds` are the further kinds allowed. `is_down` tells if Redis is away.
+    Each function in `event_handlers` gets every dependent of which a target may have changed. `known_pods` returns what
+    the ledger has under the uid of a Job or a pod. `kinds` are the further kinds allowed. `is_down` tells if Redis is
+    away.
     """
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         api: KubernetesClient,
-        store: Store,
+        store: RedisStore,
         known_pods: Callable[[str], Awaitable[list[Attempt]]],
         kinds: Collection[ApiKind],
         *,
         is_down: Callable[[], bool] = lambda: False,
     ) -> None:
         self._is_down = is_down
-        self._view = view
+        self._cache = cache
         self._api = api
         self._store = store
         self._known_pods = known_pods
@@ -73,11 +74,11 @@ class ObservedStateReader:
         """The pairs of a kind and a namespace that are watched for each dependent."""
         self._watchers: Counter[tuple[str, str]] = Counter()
         self._awaited_objects = AwaitedObjectWatcher(
-            api, view.workloads, kinds, changed=self.changed, kind_changed=self._kind_changed
+            api, cache.workloads, kinds, changed=self.changed, kind_changed=self._kind_changed
         )
-        self.listeners: list[Callable[[ObjectRef], None]] = []
-        view.pods.listeners.append(self._pod_changed)
-        view.namespaces.listeners.append(self._namespace_changed)
+        self.event_handlers: list[Callable[[ObjectRef], None]] = []
+        cache.pods.event_handlers.append(self._pod_changed)
+        cache.namespaces.event_handlers.append(self._namespace_changed)
 
     async def run(self) -> None:
         """Watch until cancelled."""
@@ -113,7 +114,7 @@ class ObservedStateReader:
     def changed(self, target: ObjectRef) -> None:
         """Report the dependents of an object. Call this for every snapshot of one of Konductor's objects."""
         for dependent in self._dependents.get(target, ()):
-            notify(self.listeners, dependent)
+            notify(self.event_handlers, dependent)
 
     async def read(
         self, targets: Iterable[ObjectRef], home: str, *, fresh: bool, may_lack_redis: bool = False
@@ -132,11 +133,11 @@ class ObservedStateReader:
 
     def may_read(self, target: ObjectRef, home: str) -> bool:
         """Tell if the namespace of a target lets the dependents in the namespace `home` read it."""
-        namespace = self._view.namespaces.items.get(target.namespace)
+        namespace = self._cache.namespaces.items.get(target.namespace)
         return target.namespace == home or namespace is None or gates.may_look(namespace.gates_from, home)
 
     def is_watched(self, target: ObjectRef) -> bool:
-        """Tell if `view.workloads` has a target, provided that it exists."""
+        """Tell if `cache.workloads` has a target, provided that it exists."""
         return self._awaited_objects.covers(target)
 
     async def stopped_pods(self, job_uid: str) -> int:
@@ -177,24 +178,24 @@ class ObservedStateReader:
         if target.kind in STATE_FROM_BODY:
             if fresh or not await self._watch_suffices(target):
                 return await self._fetched(target, may_lack_redis=may_lack_redis)
-            seen = self._view.workloads.items.get(target)
+            seen = self._cache.workloads.items.get(target)
             return seen.observed_state if seen else None
         if target.kind not in _OURS:
             return await self._awaited_objects.resource(target, fresh=fresh)
         try:
-            status = await self._store.glance(target)
+            status = await self._store.read_summary(target)
         except InvalidInput as error:  # the object is not keyed, or has no key without a name
             return ObservedState(str(error))
         return None if status is None else state_from_status(status)
 
     async def _watch_suffices(self, target: ObjectRef) -> bool:
         """Tell if the last known state of a workload can be taken without a look at its pods."""
-        found = self._view.workloads.items.get(target)
+        found = self._cache.workloads.items.get(target)
         if found and "Failed" in found.observed_state.states:
             return False
         if found and await self.stopped_pods(found.uid):
             return False
-        return self._awaited_objects.covers(target) and self._view.workloads.items.get(target) is found
+        return self._awaited_objects.covers(target) and self._cache.workloads.items.get(target) is found
 
     async def _fetched(self, target: ObjectRef, *, may_lack_redis: bool) -> ObservedState | None:
         """Return the present state from the API: the known one may be that of an object that was replaced since."""
@@ -253,7 +254,7 @@ class ObservedStateReader:
         # Konductor may have stopped a pod that is gone, and whose end the watch has yet to show.
         lagging = {
             pod.job_uid
-            for pod in self._view.pods.items.values()
+            for pod in self._cache.pods.items.values()
             if pod.job_uid in pods and pod.uid not in pods[pod.job_uid] and not pod.ended and pod.wanted.acquires
         }
         for uid, own in pods.items():

@@ -65,7 +65,7 @@ class Problem:
 
 
 @dataclass(frozen=True, slots=True)
-class _Condition:
+class _StatusCondition:
     type: str
     holds: bool
     reason: str
@@ -107,7 +107,7 @@ def project(
     )
     conditions = [_ready(problem, is_short=is_short), *_conditions(shown)]
     if eviction:
-        conditions.append(_Condition("Durable", holds=False, reason=EVICTS, message=eviction))
+        conditions.append(_StatusCondition("Durable", holds=False, reason=EVICTS, message=eviction))
     document["conditions"] = _merge(conditions, before, generation, status.now_ms)
     return document
 
@@ -194,14 +194,14 @@ def _cut(items: list[dict[str, Any]], room: int) -> list[dict[str, Any]]:
     return items
 
 
-def _ready(problem: Problem | None, *, is_short: bool = False) -> _Condition:
+def _ready(problem: Problem | None, *, is_short: bool = False) -> _StatusCondition:
     if problem is None:
         short = " Its lists are short, because the statuses of this namespace are long together." if is_short else ""
-        return _Condition("Ready", holds=True, reason="Applied", message=f"The spec is in force.{short}")
-    return _Condition("Ready", holds=False, reason=problem.reason, message=problem.message)
+        return _StatusCondition("Ready", holds=True, reason="Applied", message=f"The spec is in force.{short}")
+    return _StatusCondition("Ready", holds=False, reason=problem.reason, message=problem.message)
 
 
-def _conditions(status: Status) -> list[_Condition]:
+def _conditions(status: Status) -> list[_StatusCondition]:
     match status:
         case BarrierStatus():
             return _barrier_conditions(status)
@@ -210,25 +210,27 @@ def _conditions(status: Status) -> list[_Condition]:
         case PermitStatus(pause=Pause() as pause):
             end = f"until {rfc3339(pause.until_ms)}" if pause.until_ms else "until it is resumed"
             message = f"Paused {end} by {pause.by}" + (f": {pause.reason}" if pause.reason else ".")
-            return [_Condition("Available", holds=False, reason="Paused", message=message)]
+            return [_StatusCondition("Available", holds=False, reason="Paused", message=message)]
         case SemaphoreStatus():
             free = f"{status.available} of {status.spec.permits} permits are free."
-            return [_Condition("Available", holds=status.available > 0, reason=status.phase, message=free)]
+            return [_StatusCondition("Available", holds=status.available > 0, reason=status.phase, message=free)]
         case OnceStatus():
             runner = f"{status.executor} runs it." if status.executor else "It is not running."
             done = f"Done by {status.executor}." if status.phase == "Done" else runner
-            return [_Condition("Done", holds=status.phase == "Done", reason=status.phase, message=done)]
+            return [_StatusCondition("Done", holds=status.phase == "Done", reason=status.phase, message=done)]
         case PermitStatus():
             who = f"Held by {status.first.holder}." if status.holders_total == 1 and status.first else ""
             held = who or (f"Held by {status.holders_total} holders." if status.holders_total else "It is free.")
-            return [_Condition("Available", holds=not status.holders_total, reason=status.phase, message=held)]
+            return [_StatusCondition("Available", holds=not status.holders_total, reason=status.phase, message=held)]
         case WaitGroupStatus():
             failed = (
-                [_Condition("Failed", holds=True, reason="Aborted", message=status.reason)] if status.reason else []
+                [_StatusCondition("Failed", holds=True, reason="Aborted", message=status.reason)]
+                if status.reason
+                else []
             )
             left = f"{status.counter} of {status.added} members are not done."
             return [
-                _Condition("Done", holds=status.phase == "Done", reason=status.phase, message=left),
+                _StatusCondition("Done", holds=status.phase == "Done", reason=status.phase, message=left),
                 *failed,
                 *_participant_failed(status),
             ]
@@ -236,7 +238,7 @@ def _conditions(status: Status) -> list[_Condition]:
             return []
 
 
-def _barrier_conditions(status: BarrierStatus) -> list[_Condition]:
+def _barrier_conditions(status: BarrierStatus) -> list[_StatusCondition]:
     opened = status.phase == "Open" or bool(status.last_opened_cycle)
     count = f"{status.arrived} of {status.spec.needed} needed have arrived."
     if status.last_opened_cycle:
@@ -245,8 +247,8 @@ def _barrier_conditions(status: BarrierStatus) -> list[_Condition]:
     # A timeout records the deadline as the time of the failure. Any other failure comes before it.
     cause = "Timeout" if status.failed_ms == status.deadline_ms else "Aborted"
     return [
-        _Condition("Open", holds=opened, reason="Complete" if opened else "Incomplete", message=count),
-        _Condition(
+        _StatusCondition("Open", holds=opened, reason="Complete" if opened else "Incomplete", message=count),
+        _StatusCondition(
             "Failed",
             holds=failed,
             reason=cause if failed else "InTime",
@@ -256,15 +258,15 @@ def _barrier_conditions(status: BarrierStatus) -> list[_Condition]:
     ]
 
 
-def _participant_failed(status: BarrierStatus | WaitGroupStatus) -> list[_Condition]:
+def _participant_failed(status: BarrierStatus | WaitGroupStatus) -> list[_StatusCondition]:
     """Return a condition with the first failures and their remedies, as long as there are any."""
     failures = [failure for failure in status.failures if failure.needs_action]
     message = "; ".join(each.sentence(status.namespace) for each in failures[:3])[:4_000]
     reason = "JobFailed" if any(each.job for each in failures) else "PodFailed"
-    return [_Condition("ParticipantFailed", holds=True, reason=reason, message=message)] if message else []
+    return [_StatusCondition("ParticipantFailed", holds=True, reason=reason, message=message)] if message else []
 
 
-def _gate_conditions(status: GateStatus) -> list[_Condition]:
+def _gate_conditions(status: GateStatus) -> list[_StatusCondition]:
     met = f"{status.met} of {status.total} conditions are met."
     failure = status.reason
     if status.decided_ms:
@@ -278,13 +280,13 @@ def _gate_conditions(status: GateStatus) -> list[_Condition]:
     override = f"Manual override: {status.override}. {met}" if status.override else ""
     opened, failed = status.phase == "Open", status.phase == "Failed"
     return [
-        _Condition(
+        _StatusCondition(
             "Open",
             holds=opened,
             reason="ByHand" if status.override else "Complete" if opened else "Incomplete",
             message=override or met,
         ),
-        _Condition(
+        _StatusCondition(
             "Failed",
             holds=failed,
             reason="Failed" if failed else "InTime",
@@ -298,7 +300,7 @@ def _known(status: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
 
 
 def _merge(
-    conditions: list[_Condition], before: Mapping[str, Any], generation: int, now_ms: int
+    conditions: list[_StatusCondition], before: Mapping[str, Any], generation: int, now_ms: int
 ) -> list[dict[str, Any]]:
     """Return the conditions in the API's form. An unchanged one keeps the time of its last transition."""
     known, now = _known(before), rfc3339(now_ms)

@@ -18,12 +18,12 @@ from konductor_core.controller.datastore.store import BUSY_KEYS, keys_of
 from konductor_core.controller.objects.gate_verdicts import verdict_scope
 from konductor_core.controller.objects.limits import StatusSizes
 from konductor_core.controller.objects.projection import DEGRADED, Problem, project, project_absent, status_patch
-from konductor_core.controller.watches.view import Resource
+from konductor_core.controller.watches.cluster_cache import Resource
 from konductor_core.errors import InvalidInput, Owned, Unreadable
 from konductor_core.explain.live.past_failures import is_past_failure
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.protocol.unreadable import may_be_bug
-from konductor_core.kube_client import Conflict, Forbidden, Missing
+from konductor_core.kube_client import Conflict, Forbidden, ObjectMissing
 from konductor_core.models import BarrierStatus, GateStatus
 from konductor_core.pods.annotations import CONTROLLER, MIRROR_LABEL
 from konductor_core.values.identity import Kind, ObjectRef
@@ -32,11 +32,11 @@ from konductor_core.values.installation import INHERITED_OWNER
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
-    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.objects.limits import ObjectLimit
-    from konductor_core.controller.observability.events import EventWriter, Notices
-    from konductor_core.controller.observability.hold_times import HoldTimes
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.observability.events import EventRecorder, EventWriter
+    from konductor_core.controller.observability.hold_times import HoldTimeRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models import Spec
@@ -67,13 +67,13 @@ class Reconciler:
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         api: KubernetesClient,
-        store: Store,
+        store: RedisStore,
         *,
         events: EventWriter,
-        notices: Notices,
-        hold_times: HoldTimes,
+        recorder: EventRecorder,
+        hold_times: HoldTimeRecorder,
         restore: Callable[[str], Awaitable[None]],
         observe: Callable[[ObjectRef, Status | None], None],
         observe_keys: Callable[[ObjectRef, KeysStatus], None],
@@ -83,11 +83,11 @@ class Reconciler:
         watched: Callable[[str], bool],
         bound: Callable[[ObjectRef], list[Record]],
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._api = api
         self._store = store
         self._events = events
-        self._notices = notices
+        self._recorder = recorder
         self._hold_times = hold_times
         self._restore = restore
         self._observe = observe
@@ -98,7 +98,7 @@ class Reconciler:
         self._watched = watched
         self._bound = bound
         self._unwatched: set[ObjectRef] = set()
-        """The resources that were in the view before their kind was watched."""
+        """The resources that were in the cache before their kind was watched."""
         self._sizes = StatusSizes()
         self.degraded: dict[ObjectRef, str] = {}
         """Why an object could not be restored completely; an Event reports that with its next status."""
@@ -115,22 +115,22 @@ class Reconciler:
         if key in self._unwatched:
             await self._fetch(key)
         due = await self._reconcile(key)
-        if watched or self._view.resource(key) is None:
+        if watched or self._cache.resource(key) is None:
             self._unwatched.discard(key)
             return due
         self._unwatched.add(key)
         return UNWATCHED if due is None else min(due, UNWATCHED)
 
     async def _reconcile(self, key: ObjectRef) -> float | None:
-        """Bring object and resource in line, as the view has the resource."""
-        resource = self._view.resource(key)
+        """Bring object and resource in line, as the cache has the resource."""
+        resource = self._cache.resource(key)
         if resource is not None and resource.is_mirror and resource.applied:
             await self._adopt(resource)
-            resource = self._view.resource(key)
+            resource = self._cache.resource(key)
         if resource is not None and not resource.is_mirror:
             return await self._reconcile_resource(resource)
         requeue_after = await self._reconcile_mirror(key, resource)
-        if self._view.resource(key) is None:
+        if self._cache.resource(key) is None:
             self._observe(key, None)
             self._sizes.forget(key)
             for ref in self._keys.pop(key, (set(), 0))[0]:
@@ -181,7 +181,7 @@ class Reconciler:
         if (loss := self.degraded.pop(key, "")) and status:
             # No condition: Helm, Flux and Argo CD would wait for the end of something that is over.
             identity = str(status.now_ms)
-            await self._notices.tell(key, resource.uid, DEGRADED, loss, identity=identity)
+            await self._recorder.emit(key, resource.uid, DEGRADED, loss, identity=identity)
         if status is None:
             now_ms = await self._store.now_ms()
             wanted = project_absent(resource.status, resource.generation, problem or _UNKNOWN, now_ms)
@@ -195,7 +195,7 @@ class Reconciler:
             )
             wanted |= self._events.cursor(resource)
             if isinstance(status, GateStatus):
-                wanted |= verdict_scope(status.spec, key.namespace, self._view.installation)
+                wanted |= verdict_scope(status.spec, key.namespace, self._cache.installation)
         if patch := status_patch(resource.status, wanted):
             if await self._patch(resource, {"status": patch}, part="status") is None:
                 return None  # deleted or changed: its watch makes the key due again
@@ -231,23 +231,23 @@ class Reconciler:
         return keys
 
     async def _patch(self, resource: Resource, patch: Mapping[str, Any], part: str = "") -> Resource | None:
-        """Patch a resource and return it, or None if it was deleted or has changed. The view gets the present state."""
-        earlier = self._view.resource(resource.key)
+        """Patch a resource and return it, or None if it was deleted or has changed. The cache gets its new state."""
+        earlier = self._cache.resource(resource.key)
         try:
             body = await self._api.patch(resource.key, patch, version=resource.version, part=part)
-        except (Missing, Conflict):
+        except (ObjectMissing, Conflict):
             await self._fetch(resource.key)
             return None
         patched = Resource.of(resource.kind, body)
-        self._view.resources.put_reply(resource.key, patched, earlier=earlier, silently=True)
+        self._cache.resources.put_reply(resource.key, patched, earlier=earlier, silently=True)
         return patched
 
     async def _fetch(self, key: ObjectRef) -> Resource | None:
-        """Read a resource from the API into the view."""
-        earlier = self._view.resource(key)
+        """Read a resource from the API into the cache."""
+        earlier = self._cache.resource(key)
         body = await self._api.get(key)
         found = None if body is None else Resource.of(Kind(key.kind), body)
-        self._view.resources.put_reply(key, found, earlier=earlier)
+        self._cache.resources.put_reply(key, found, earlier=earlier)
         return found
 
     # ------------------------------------------------------------------------------------------------- mirrors
@@ -302,7 +302,7 @@ class Reconciler:
         """Delete the object of a deleted resource, unless the API still has that resource."""
         found = await self._fetch(key)
         if found is not None and found.owner == owner:
-            return None  # the view has changed, so the key is due again
+            return None  # the cache has changed, so the key is due again
         with suppress(Owned):  # by a new resource
             if await self._store.delete(key, owner):
                 log.info("%s: deleted with its resource", key)
@@ -315,7 +315,7 @@ class Reconciler:
         The semaphore of the election stays, since a reinstall deletes its mirror.
         """
         if not recorded or key == ObjectRef(Kind.SEMAPHORE, self._store.system, CONTROLLER):
-            return None if self._view.is_ending(key.namespace) else await self._create_mirror(key, status)
+            return None if self._cache.is_terminating(key.namespace) else await self._create_mirror(key, status)
         found = await self._fetch(key)
         if found is not None and found.uid == recorded:
             return found
@@ -331,14 +331,14 @@ class Reconciler:
         labels = {**status.labels, MIRROR_LABEL: "true"}
         try:
             body = await self._api.create(key, {"spec": status.spec.to_dict()}, labels)
-        except Missing:
+        except ObjectMissing:
             return None  # the namespace was deleted
         except (Conflict, Forbidden):
             if await self._fetch(key) is None:
                 raise
             return None
         mirror = Resource.of(Kind(key.kind), body)
-        self._view.resources.put_reply(key, mirror, earlier=None)
+        self._cache.resources.put_reply(key, mirror, earlier=None)
         await self._record_mirror(key, mirror.uid)
         log.info("%s: mirror created", key)
         return mirror

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.objects.gate_verdicts import restorable_status
-from konductor_core.controller.watches.view import moment_ms
+from konductor_core.controller.watches.cluster_cache import moment_ms
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.flows.acquisition.conflicts import Newest
 from konductor_core.flows.maintenance import restore as recovery
@@ -35,12 +35,12 @@ from konductor_core.values.process import Owner
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.faults import Faults
-    from konductor_core.controller.watches.view import Resource, View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.faults import ErrorReporter
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Resource
     from konductor_core.models import Spec
 
-__all__ = ["Restore", "recover"]
+__all__ = ["NamespaceRestorer", "recover"]
 
 log = logging.getLogger(__name__)
 
@@ -52,7 +52,7 @@ CLEAN_UP_EVERY: Final = 15
 _USES: Final = ("holdersTotal", "waiting", "listening")
 
 
-class Restore:
+class NamespaceRestorer:
     """Checks the markers and restores lost namespaces.
 
     `degraded` is called with an object that could not be restored completely, and the reason. `add` makes an object due
@@ -62,18 +62,18 @@ class Restore:
 
     def __init__(
         self,
-        view: View,
-        store: Store,
-        faults: Faults,
+        cache: ClusterCache,
+        store: RedisStore,
+        error_reporter: ErrorReporter,
         *,
         degraded: Callable[[ObjectRef, str], None],
         add: Callable[[ObjectRef], None],
         restored: Callable[[str], None],
         bound: Callable[[ObjectRef], list[Record]],
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._store = store
-        self._faults = faults
+        self._error_reporter = error_reporter
         self._degraded = degraded
         self._add = add
         self._restored = restored
@@ -85,10 +85,10 @@ class Restore:
         checks = 0
         while True:
             try:
-                if self._view.synced:
-                    used = self._view.namespaces_in_use(ENABLED_LABEL)
+                if self._cache.synced:
+                    used = self._cache.namespaces_in_use(ENABLED_LABEL)
                     for namespace in () if await self._store.are_marked(used) else used:
-                        async with self._faults.contained(namespace, "cannot restore the objects"):
+                        async with self._error_reporter.contained(namespace, "cannot restore the objects"):
                             await self.restore(namespace)
                     if checks % CLEAN_UP_EVERY == 0:
                         await self._clean_up()
@@ -108,7 +108,7 @@ class Restore:
         async with self._locks[namespace]:
             if await self._store.run(upkeep.is_marked(namespace)):
                 return
-            resources = [each for key, each in self._view.resources.items.items() if key.namespace == namespace]
+            resources = [each for key, each in self._cache.resources.items.items() if key.namespace == namespace]
             count = 0
             for resource in resources:
                 count += await self._restore_object(resource)
@@ -127,7 +127,7 @@ class Restore:
             return False  # reported when the spec is applied
         if isinstance(spec, GateSpec):
             now_ms = await self._store.now_ms(resource.key.namespace)
-            resource = replace(resource, status=restorable_status(resource, spec, self._view.installation, now_ms))
+            resource = replace(resource, status=restorable_status(resource, spec, self._cache.installation, now_ms))
         owner = "cli" if resource.is_mirror else resource.owner
         if spec.keyed:
             await self._restore_keys(resource, spec, owner)
@@ -174,7 +174,7 @@ class Restore:
     def _without_released(self, ref: ObjectRef, status: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return a status without the holders whose pods have recorded their release since it was written."""
         for holder in status.get("holders") or []:
-            pod = self._view.pod(ObjectRef("Pod", holder.get("namespace") or ref.namespace, holder.get("pod", "")))
+            pod = self._cache.pod(ObjectRef("Pod", holder.get("namespace") or ref.namespace, holder.get("pod", "")))
             if pod and pod.records_release(ref, holder.get("uid", ""), holder.get("token", 0)):
                 others = [other for other in status["holders"] if other is not holder]
                 status = {**status, "holders": others, "holdersTotal": status.get("holdersTotal", 1) - 1}
@@ -184,9 +184,9 @@ class Restore:
         """Remove the markers of deleted namespaces once they have no objects."""
         system = self._store.system
         for namespace in await self._store.run(upkeep.marked(system)):
-            if namespace in self._view.namespaces.items:
+            if namespace in self._cache.namespaces.items:
                 continue
-            async with self._faults.contained(namespace, "cannot remove the marker"):
+            async with self._error_reporter.contained(namespace, "cannot remove the marker"):
                 if not await self._store.objects(namespace):
                     await self._store.run(upkeep.unmark(system, namespace))
                     self._locks.pop(namespace, None)

@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from konductor_core.controller.watches.view import Resource
+from konductor_core.controller.watches.cluster_cache import Resource
 from konductor_core.errors import Unavailable
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import ApiError
@@ -22,13 +22,13 @@ from konductor_core.values.identity import GROUP
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.faults import Faults
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.faults import ErrorReporter
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Sweep", "kinds_in_use", "refresh", "retry"]
+__all__ = ["Sweeper", "kinds_in_use", "refresh", "retry"]
 
 log = logging.getLogger(__name__)
 
@@ -72,33 +72,33 @@ async def kinds_in_use(api: KubernetesClient) -> set[str]:
     return used
 
 
-async def refresh(view: View, api: KubernetesClient) -> int:
-    """Update Konductor's resources in the view by complete lists; return the number of changes. Raises `ApiError`."""
+async def refresh(cache: ClusterCache, api: KubernetesClient) -> int:
+    """Update Konductor's resources in the cache by complete lists; return the number of changes. Raises `ApiError`."""
     changed = 0
     for kind in SPECS:
-        earlier = {key: each for key, each in view.resources.items.items() if key.kind == kind}
+        earlier = {key: each for key, each in cache.resources.items.items() if key.kind == kind}
         listed = await api.list(kind, partial(Resource.of, kind))
-        changed += view.resources.replace(earlier, {each.key: each for each in listed})
+        changed += cache.resources.replace(earlier, {each.key: each for each in listed})
     return changed
 
 
-class Sweep:
+class Sweeper:
     """Runs a complete check every `interval` seconds, and soon after `request`. `add` is called with each object."""
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         api: KubernetesClient,
-        store: Store,
-        faults: Faults,
+        store: RedisStore,
+        error_reporter: ErrorReporter,
         *,
         add: Callable[[ObjectRef], None],
         interval: float,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._api = api
         self._store = store
-        self._faults = faults
+        self._error_reporter = error_reporter
         self._add = add
         self._interval = interval
         self._requested = asyncio.Event()
@@ -127,14 +127,14 @@ class Sweep:
             self._requested.clear()
 
     async def _sweep(self) -> None:
-        if changed := await refresh(self._view, self._api):
+        if changed := await refresh(self._cache, self._api):
             log.debug("the lists had %d changes that the watches had not reported", changed)
-        for key in tuple(self._view.resources.items):
+        for key in tuple(self._cache.resources.items):
             self._add(key)
         marked = await self._store.run(upkeep.marked(self._store.system))
-        for namespace in {*self._view.namespaces.items, *marked}:
-            async with self._faults.contained(namespace, "cannot list the objects"):
+        for namespace in {*self._cache.namespaces.items, *marked}:
+            async with self._error_reporter.contained(namespace, "cannot list the objects"):
                 for key in await self._store.objects(namespace):
-                    if self._view.resource(key) is None:
+                    if self._cache.resource(key) is None:
                         self._add(key)
         self.done_at = asyncio.get_running_loop().time()

@@ -25,8 +25,8 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.datastore.usage import Usage
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.datastore.usage import UsageReader
     from konductor_core.controller.observability.monitoring import Metrics
     from konductor_core.kube_client import KubernetesClient
 
@@ -51,8 +51,8 @@ class RedisCheck:
 
     def __init__(
         self,
-        store: Store,
-        usage: Usage,
+        store: RedisStore,
+        usage: UsageReader,
         metrics: Metrics,
         *,
         has_users: bool,

@@ -15,10 +15,10 @@ from itertools import groupby, product
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.observability.allowance import Allowance
 from konductor_core.controller.observability.clock import wall_clock_ms
+from konductor_core.controller.observability.token_bucket import TokenBucket
 from konductor_core.flows.protocol import objects
-from konductor_core.kube_client import ApiError, Conflict, Forbidden, KubernetesClient, Missing, api_version
+from konductor_core.kube_client import ApiError, Conflict, Forbidden, KubernetesClient, ObjectMissing, api_version
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.rule_flows.superseded import are_superseded
 from konductor_core.values.durations import MINUTE, rfc3339, to_text
@@ -27,12 +27,12 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.watches.view import Resource
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.watches.cluster_cache import Resource
     from konductor_core.models import Event
     from konductor_core.models.objects import Status
 
-__all__ = ["EventWriter", "Notices"]
+__all__ = ["EventRecorder", "EventWriter"]
 
 log = logging.getLogger(__name__)
 
@@ -80,8 +80,8 @@ class _Writer:
     def __init__(self, api: KubernetesClient, instance: str) -> None:
         self._api = api
         self._instance = instance
-        self._allowances: defaultdict[str, Allowance] = defaultdict(
-            lambda: Allowance(NAMESPACE_BURST, 1 / NAMESPACE_REFILL)
+        self._allowances: defaultdict[str, TokenBucket] = defaultdict(
+            lambda: TokenBucket(NAMESPACE_BURST, 1 / NAMESPACE_REFILL)
         )
 
     async def _create(
@@ -122,10 +122,10 @@ class _Writer:
             log.debug("%s: the Event %s exists already", about, name)
 
 
-class Notices(_Writer):
+class EventRecorder(_Writer):
     """Reports to the owner of a pod or Secret, as an Event and in the log. That needs no Redis."""
 
-    async def tell(
+    async def emit(
         self,
         about: ObjectRef,
         uid: str,
@@ -154,7 +154,7 @@ class Notices(_Writer):
 
 
 @dataclass(slots=True)
-class _Account:
+class _EventCursor:
     """Position up to which a resource's history was reported, and the number of Events that it may have now.
 
     History from before `first_ms` is that of an earlier object of the same name.
@@ -162,60 +162,60 @@ class _Account:
 
     uid: str
     reported: str
-    allowance: Allowance
+    token_bucket: TokenBucket
     first_ms: int | None = None
 
 
 class EventWriter(_Writer):
-    """Reports the history of objects. Each function in `listeners` gets every history event, some more than once."""
+    """Reports the history of objects. The `event_handlers` get every history event, some more than once."""
 
-    def __init__(self, api: KubernetesClient, store: Store, instance: str) -> None:
+    def __init__(self, api: KubernetesClient, store: RedisStore, instance: str) -> None:
         super().__init__(api, instance)
         self._store = store
-        self._accounts: dict[ObjectRef, _Account] = {}
-        self.listeners: list[Callable[[ObjectRef, Event], None]] = []
+        self._cursors: dict[ObjectRef, _EventCursor] = {}
+        self.event_handlers: list[Callable[[ObjectRef, Event], None]] = []
 
     def cursor(self, resource: Resource) -> dict[str, str]:
         """Return the field that records in a resource's status how far its history was reported."""
-        reported = self._account(resource).reported
+        reported = self._cursor(resource).reported
         return {"observedEvent": reported} if reported else {}
 
     def forget(self, key: ObjectRef) -> None:
-        """Remove the account of a deleted object."""
-        self._accounts.pop(key, None)
+        """Remove the cursor of a deleted object."""
+        self._cursors.pop(key, None)
 
     async def write(self, resource: Resource, status: Status) -> float | None:
         """Report new history; return the seconds until the rest may be reported, or None if nothing is left."""
-        account = self._account(resource)
-        if account.allowance.left < 1:
+        cursor = self._cursor(resource)
+        if cursor.token_bucket.left < 1:
             return REFILL
-        history = objects.events(keys_of(resource.key), HISTORY_PAGE, account.reported or "0")
+        history = objects.events(keys_of(resource.key), HISTORY_PAGE, cursor.reported or "0")
         events = await self._store.run(history)
         if not events:
             return None
-        for event, listener in product(events, self.listeners):
+        for event, listener in product(events, self.event_handlers):
             listener(resource.key, event)
-        if account.first_ms is None:
-            account.first_ms = 0 if account.reported else status.created_ms
-        oldest = max(status.now_ms - OLDEST, account.first_ms)
+        if cursor.first_ms is None:
+            cursor.first_ms = 0 if cursor.reported else status.created_ms
+        oldest = max(status.now_ms - OLDEST, cursor.first_ms)
         reasons = _reasons(resource.key)
         reported = sorted((each for each in events if each.type in reasons and each.at_ms >= oldest), key=_type)
         for _, group in groupby(reported, key=_type):
             for some in _portions(list(group)):
                 if self._allowances[resource.key.namespace].left < 1:
                     return REFILL  # what was written has a name that is taken then
-                account.allowance.use()
+                cursor.token_bucket.use()
                 if not await self._write(resource, some):
                     return None
-        account.reported = events[-1].id
+        cursor.reported = events[-1].id
         return 0.0 if len(events) == HISTORY_PAGE else None
 
-    def _account(self, resource: Resource) -> _Account:
-        account = self._accounts.get(resource.key)
-        if account is None or account.uid != resource.uid:
+    def _cursor(self, resource: Resource) -> _EventCursor:
+        cursor = self._cursors.get(resource.key)
+        if cursor is None or cursor.uid != resource.uid:
             reported = str(resource.status.get("observedEvent", ""))
-            account = self._accounts[resource.key] = _Account(resource.uid, reported, Allowance(BURST, 1 / REFILL))
-        return account
+            cursor = self._cursors[resource.key] = _EventCursor(resource.uid, reported, TokenBucket(BURST, 1 / REFILL))
+        return cursor
 
     async def _write(self, resource: Resource, events: Sequence[Event]) -> bool:
         """Write one Event for these of one type; return False if the namespace is being deleted."""
@@ -235,7 +235,7 @@ class EventWriter(_Writer):
                 identity=f"{resource.uid} {first.type} {first.id}",
                 count=len(events),
             )
-        except (Missing, Forbidden) as error:
+        except (ObjectMissing, Forbidden) as error:
             log.debug("%s: cannot write an Event: %s", resource.key, error)
             return False
         return True

@@ -20,10 +20,10 @@ from konductor_core.values.identity import ObjectRef
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
 
-    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.controller.observability.monitoring import Metrics
 
-__all__ = ["Faults", "keep_running"]
+__all__ = ["ErrorReporter", "keep_running"]
 
 log = logging.getLogger(__name__)
 
@@ -32,11 +32,11 @@ LONGEST_RESTART: Final = 30.0
 """Seconds until a part of the controller that has failed runs again."""
 
 
-class Faults:
+class ErrorReporter:
     """Reports the faults of namespaces: each new one in the log and in an Event there, all in the metrics."""
 
-    def __init__(self, notices: Notices, metrics: Metrics) -> None:
-        self._notices = notices
+    def __init__(self, recorder: EventRecorder, metrics: Metrics) -> None:
+        self._recorder = recorder
         self._metrics = metrics
         self._reported: dict[tuple[str, str], str] = {}
 
@@ -63,7 +63,7 @@ class Faults:
         self._reported[namespace, purpose] = message
         if may_be_bug(error):
             log.warning("%s: %s", namespace, message, exc_info=error)
-        await self._notices.tell(ObjectRef("Secret", namespace, CONNECTION_SECRET), "", "Unreadable", message)
+        await self._recorder.emit(ObjectRef("Secret", namespace, CONNECTION_SECRET), "", "Unreadable", message)
 
 
 def describe(error: Exception) -> str:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["HoldTimes"]
+__all__ = ["HoldTimeRecorder"]
 
 BOUNDS: Final = (0.1, 1.0, 10.0, 30.0, 60.0, 300.0, 900.0, 1_800.0, 3_600.0, 7_200.0, 14_400.0, 43_200.0)
 LEASES_FOLLOWED: Final = 2_000
@@ -46,7 +46,7 @@ class _Histogram:
     total_ms: int = 0
 
 
-class HoldTimes:
+class HoldTimeRecorder:
     """Counts the leases that end while this replica is active. Its predecessor has counted the earlier ones."""
 
     def __init__(self) -> None:

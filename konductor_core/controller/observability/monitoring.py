@@ -19,13 +19,13 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, gene
 
 from konductor_core.controller.observability.condition_waits import Series
 from konductor_core.controller.observability.object_metrics import OBJECT, ObjectMetrics
-from konductor_core.controller.observability.stalls import Stalls
+from konductor_core.controller.observability.stalls import StallDetector
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from konductor_core.flows.reading.snapshots import KeysStatus
-    from konductor_core.kube_client import Rule
+    from konductor_core.kube_client import RbacRule
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
 
@@ -38,9 +38,9 @@ WAITS: Final = (1.0, 10.0, 60.0, 300.0, 1_800.0, 3_600.0, 14_400.0, 86_400.0)
 class Metrics:
     """All metrics of a replica. `limit` objects of each kind have metrics of their own."""
 
-    def __init__(self, limit: int, stalls: Stalls | None = None) -> None:
+    def __init__(self, limit: int, stalls: StallDetector | None = None) -> None:
         self.registry = CollectorRegistry()
-        self.stalls = stalls or Stalls()
+        self.stalls = stalls or StallDetector()
         self._objects = ObjectMetrics(limit, self.stalls)
         self.hold_times = self._objects.hold_times
         self.registry.register(self._objects)
@@ -128,7 +128,7 @@ class Metrics:
         if not ok:
             self.failures.inc()
 
-    def called(self, rule: Rule, status: int) -> None:
+    def called(self, rule: RbacRule, status: int) -> None:
         """Record a call of the Kubernetes API."""
         self.api_requests.labels(rule.verb, rule.resource, str(status)).inc()
         self.api_up.set(status not in {0, 500, 502, 503, 504})

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
-from konductor_core.controller.observability.hold_times import HoldTimes
+from konductor_core.controller.observability.hold_times import HoldTimeRecorder
 from konductor_core.models import (
     SPECS,
     BarrierStatus,
@@ -28,7 +28,7 @@ from konductor_core.values.identity import Kind
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from konductor_core.controller.observability.stalls import Stalls
+    from konductor_core.controller.observability.stalls import StallDetector
     from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
@@ -170,10 +170,10 @@ def _namespaces(status: Status | None) -> list[NamespaceUse]:
 class ObjectMetrics:
     """Collector of the metrics of objects. `limit` is the number of objects of each kind with metrics of their own."""
 
-    def __init__(self, limit: int, stalls: Stalls) -> None:
+    def __init__(self, limit: int, stalls: StallDetector) -> None:
         self._limit = limit
         self._stalls = stalls
-        self.hold_times = HoldTimes()
+        self.hold_times = HoldTimeRecorder()
         self._values: dict[ObjectRef, dict[str, float]] = {}
         self._namespaces: dict[ObjectRef, list[NamespaceUse]] = {}
         self._keys_used: dict[ObjectRef, float] = {}

@@ -23,14 +23,14 @@ if TYPE_CHECKING:
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Stalls"]
+__all__ = ["StallDetector"]
 
 PATIENT: Final = frozenset({Kind.LEASE})
 """Kinds whose waiters stand by on purpose, until the holder ends."""
 
 
 @dataclass(slots=True)
-class _Wait:
+class _ObjectWaits:
     """The waits for one object, with moments of the clock. `progress` changes whenever the object makes some.
 
     `since` is the start of the oldest present wait. The stall may be older, because waiters replace each other.
@@ -44,7 +44,7 @@ class _Wait:
     awaits_readiness: bool
 
 
-class Stalls:
+class StallDetector:
     """The waits of all objects. `note` must be called with every snapshot, also with those of keys.
 
     The waiters of the object `standby` stand by on purpose. `clock` returns seconds.
@@ -53,7 +53,7 @@ class Stalls:
     def __init__(self, standby: ObjectRef | None = None, clock: Callable[[], float] = time.monotonic) -> None:
         self._standby = standby
         self._clock = clock
-        self._waits: dict[ObjectRef, _Wait] = {}
+        self._waits: dict[ObjectRef, _ObjectWaits] = {}
         self._undefined: dict[str, dict[ObjectRef, float]] = {}
         self._deadlocked: dict[str, set[ObjectRef]] = {}
 
@@ -77,7 +77,7 @@ class Stalls:
         else:
             stalled_since = now
         is_excused = self._is_excused(key, status, awaits_readiness=awaits_readiness)
-        self._waits[key] = _Wait(progress, since, stalled_since, is_excused, awaits_readiness)
+        self._waits[key] = _ObjectWaits(progress, since, stalled_since, is_excused, awaits_readiness)
 
     def note_ready(self, key: ObjectRef) -> None:
         """Count it as progress that a holder of an object has become ready."""

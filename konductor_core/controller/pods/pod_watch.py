@@ -12,8 +12,8 @@ import itertools
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.objects.sweep import retry
+from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.controller.watches.reflector import NamespaceReflectors, Reflector
-from konductor_core.controller.watches.view import Pod
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import COORDINATED_LABEL
 
@@ -21,10 +21,10 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from typing import Any
 
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.kube_client import KubernetesClient
 
-__all__ = ["PodWatch"]
+__all__ = ["PodWatcher"]
 
 MINUTE: Final = 60.0
 UPGRADE: Final = frozenset({1, 10})
@@ -33,15 +33,15 @@ DAY: Final = 24 * 60
 """Minutes between further lists, for pods that users have connected."""
 
 
-class PodWatch:
-    """Keeps the pods of a `View` current. `synced` is set once it has all of them."""
+class PodWatcher:
+    """Keeps the pods of a `ClusterCache` current. `synced` is set once it has all of them."""
 
-    def __init__(self, view: View, api: KubernetesClient) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, api: KubernetesClient) -> None:
+        self._cache = cache
         self._api = api
-        self._labelled = Reflector(api, Scope("Pod", labels=COORDINATED_LABEL), view.pods, Pod.of)
+        self._labelled = Reflector(api, Scope("Pod", labels=COORDINATED_LABEL), cache.pods, Pod.of)
         self._others = NamespaceReflectors(
-            api, view.pods, {"Pod": Pod.of}, labels=f"!{COORDINATED_LABEL}", keep=_is_coordinated
+            api, cache.pods, {"Pod": Pod.of}, labels=f"!{COORDINATED_LABEL}", keep=_is_coordinated
         )
         self.synced = asyncio.Event()
 
@@ -68,7 +68,7 @@ class PodWatch:
 
     def _namespaces_of_others(self) -> set[str]:
         """Return the namespaces in which known pods without the label run."""
-        return {pod.key.namespace for pod in self._view.pods.items.values() if not pod.labelled and not pod.ended}
+        return {pod.key.namespace for pod in self._cache.pods.items.values() if not pod.labelled and not pod.ended}
 
 
 def _namespace_if_coordinated(body: Mapping[str, Any]) -> str:

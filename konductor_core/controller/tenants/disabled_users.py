@@ -14,45 +14,51 @@ from konductor_core.values.identity import ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from konductor_core.controller.datastore.redis_users import RedisUsers
-    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.datastore.redis_users import RedisUserManager
+    from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.controller.observability.monitoring import Metrics
     from konductor_core.controller.tenants.network import RedisPolicy
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
 
-__all__ = ["DisabledUsers"]
+__all__ = ["UserSuspender"]
 
 log = logging.getLogger(__name__)
 
-FIRST_BREAK: Final = 60.0
-LONGEST_BREAK: Final = 3600.0
+FIRST_SUSPENSION: Final = 60.0
+LONGEST_SUSPENSION: Final = 3600.0
 """Seconds for which a user stays disabled at least: twice as long each time, until it has behaved for a day."""
 
 
-class _Break(NamedTuple):
+class _Suspension(NamedTuple):
     """Seconds for which a user is disabled, and the moment of the event loop's clock at which they end."""
 
     seconds: float
     until: float
 
 
-class DisabledUsers:
+class UserSuspender:
     """Disables and enables users. The label `konductor.io/redis-quota=none` exempts a namespace.
 
     Methods raise `NoRights` and `Unavailable`.
     """
 
     def __init__(
-        self, view: View, users: RedisUsers, policy: RedisPolicy, *, notices: Notices, metrics: Metrics
+        self,
+        cache: ClusterCache,
+        users: RedisUserManager,
+        policy: RedisPolicy,
+        *,
+        recorder: EventRecorder,
+        metrics: Metrics,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._users = users
         self._policy = policy
-        self._notices = notices
+        self._recorder = recorder
         self._metrics = metrics
         self._disabled: set[str] = set()
-        self._breaks: dict[str, _Break] = {}
-        self.listeners: list[Callable[[], None]] = []
+        self._suspensions: dict[str, _Suspension] = {}
+        self.event_handlers: list[Callable[[], None]] = []
         """Each is called when a user has been disabled or enabled."""
 
     def __contains__(self, namespace: str) -> bool:
@@ -73,7 +79,11 @@ class DisabledUsers:
         """Yield the namespaces whose user may be enabled, if they take less now."""
         now = asyncio.get_running_loop().time()
         for namespace in tuple(self._disabled):
-            if self.is_exempt(namespace) or self._view.is_ending(namespace) or now >= self._breaks[namespace].until:
+            if (
+                self.is_exempt(namespace)
+                or self._cache.is_terminating(namespace)
+                or now >= self._suspensions[namespace].until
+            ):
                 yield namespace
 
     async def disable(self, namespace: str, excess: str, remedy: str, *, user: str = "") -> None:
@@ -93,11 +103,11 @@ class DisabledUsers:
             f"Redis is nearly full, and this namespace has {excess}. Its pods cannot use Redis for at least "
             f"{to_text(int(seconds * SECOND))}. {remedy}"
         )
-        await self._notices.tell(ObjectRef("Secret", namespace, CONNECTION_SECRET), "", "OverQuota", message)
+        await self._recorder.emit(ObjectRef("Secret", namespace, CONNECTION_SECRET), "", "OverQuota", message)
 
     async def enable(self, namespace: str) -> None:
         """Let a namespace's user log in again."""
-        if not self._view.is_ending(namespace):
+        if not self._cache.is_terminating(namespace):
             await self._users.enable(namespace)
             log.info("%s: its pods may use Redis again", namespace)
         self._disabled.discard(namespace)
@@ -106,27 +116,27 @@ class DisabledUsers:
 
     def wait_longer(self, namespace: str) -> None:
         """Keep a user disabled for another minute: its namespace still takes too much."""
-        self._breaks[namespace] = self._breaks[namespace]._replace(until=_now() + FIRST_BREAK)
+        self._suspensions[namespace] = self._suspensions[namespace]._replace(until=_now() + FIRST_SUSPENSION)
 
     def is_exempt(self, namespace: str) -> bool:
         """Tell if the operator has exempted a namespace from quotas."""
-        found = self._view.namespaces.items.get(namespace)
+        found = self._cache.namespaces.items.get(namespace)
         return found is not None and found.labels.get(QUOTA_LABEL) == "none"
 
     def _note(self, namespace: str) -> float:
         """Note a disabled user, and return the seconds for which it stays so at least."""
-        last = self._breaks.get(namespace)
-        seconds = FIRST_BREAK
+        last = self._suspensions.get(namespace)
+        seconds = FIRST_SUSPENSION
         if last is not None and _now() < last.until + DAY / SECOND:
-            seconds = min(LONGEST_BREAK, 2 * last.seconds)
-        self._breaks[namespace] = _Break(seconds, _now() + seconds)
+            seconds = min(LONGEST_SUSPENSION, 2 * last.seconds)
+        self._suspensions[namespace] = _Suspension(seconds, _now() + seconds)
         self._disabled.add(namespace)
         self._metrics.disabled.labels(namespace).set(1)
         return seconds
 
     async def _refuse(self) -> None:
         """Close the network to these namespaces: connections that do not log in count as well."""
-        for listener in self.listeners:
+        for listener in self.event_handlers:
             listener()
         try:
             await self._policy.refuse(self._disabled)

@@ -21,7 +21,7 @@ from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.controller.datastore.store import BUSY_KEYS
 from konductor_core.errors import Unavailable, quoted
 from konductor_core.flows.maintenance import guests, upkeep
-from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
+from konductor_core.kube_client import ApiUnavailable, Conflict, ObjectMissing
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import CONNECTION_SECRET, GUESTS
 from konductor_core.values.durations import DAY, MEMORY_TTL, SECOND
@@ -31,16 +31,16 @@ from konductor_core.values.identity import ObjectRef
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection
 
-    from konductor_core.controller.datastore.redis_users import RedisUsers
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.observability.faults import Faults
-    from konductor_core.controller.tenants.disabled_users import DisabledUsers
-    from konductor_core.controller.watches.view import Namespace, View
+    from konductor_core.controller.datastore.redis_users import RedisUserManager
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.observability.faults import ErrorReporter
+    from konductor_core.controller.tenants.disabled_users import UserSuspender
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
 
-__all__ = ["Access", "Guests"]
+__all__ = ["Access", "GuestAccessManager"]
 
 log = logging.getLogger(__name__)
 
@@ -56,7 +56,7 @@ class Access(NamedTuple):
     version: str
 
 
-class Guests:
+class GuestAccessManager:
     """Grants and revokes access. `note` must be called with each Secret before `adopt`, and whenever one changes.
 
     `users` is None if all namespaces share one Redis user.
@@ -64,22 +64,22 @@ class Guests:
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         api: KubernetesClient,
-        store: Store,
-        users: RedisUsers | None,
+        store: RedisStore,
+        users: RedisUserManager | None,
         *,
-        disabled: DisabledUsers,
-        faults: Faults,
-        notices: Notices,
+        disabled: UserSuspender,
+        error_reporter: ErrorReporter,
+        recorder: EventRecorder,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._api = api
         self._store = store
         self._users = users
         self._disabled = disabled
-        self._faults = faults
-        self._notices = notices
+        self._error_reporter = error_reporter
+        self._recorder = recorder
         self._secrets: dict[str, Access] = {}
         self._hosts: set[str] = set()
         """The namespaces that are shared, or whose Secret lists guests."""
@@ -98,8 +98,8 @@ class Guests:
         """The guests whose hosts are noted in Redis."""
         self._reported: dict[str, list[str]] = {}
         self._wanted = asyncio.Event()
-        view.namespaces.listeners.append(self._namespace_changed)
-        disabled.listeners.append(self._wanted.set)
+        cache.namespaces.event_handlers.append(self._namespace_changed)
+        disabled.event_handlers.append(self._wanted.set)
 
     def hosts_of(self, guest: str) -> frozenset[str]:
         """Return the namespaces that a guest has access to. One that is over its quota is closed to guests, too."""
@@ -167,7 +167,7 @@ class Guests:
             self._wanted.set()
 
     def _invited(self, host: str) -> frozenset[str]:
-        found = self._view.namespaces.items.get(host)
+        found = self._cache.namespaces.items.get(host)
         return (found.guests if found else frozenset()) | self._inherited.get(host, frozenset())
 
     def _guests_of(self, host: str) -> frozenset[str]:
@@ -185,7 +185,7 @@ class Guests:
     async def _check(self) -> bool:
         """Bring Redis and the Secrets in line with the invitations. Return False while former guests have access."""
         self._deleted = {host: entry for host, entry in self._deleted.items() if time.monotonic() < entry[1]}
-        self._hosts &= self._view.namespaces.items.keys() | self._deleted.keys() | self._inherited.keys()
+        self._hosts &= self._cache.namespaces.items.keys() | self._deleted.keys() | self._inherited.keys()
         hosts = sorted(self._hosts)
         async with self._changing_access:
             for host in self._announced.keys() - self._hosts:
@@ -195,7 +195,7 @@ class Guests:
             await self._grant()
         await self._note_hosts()
         for host in hosts:
-            async with self._faults.contained(host, "cannot record its guests"):
+            async with self._error_reporter.contained(host, "cannot record its guests"):
                 await self._record(host)
                 await self._report(host)
         if not self._wanted.is_set():
@@ -212,7 +212,7 @@ class Guests:
 
     async def _note_hosts(self) -> None:
         """Tell `koncli explain` in each guest's namespace where else to look."""
-        known = {guest for host in self._hosts for guest in self._guests_of(host)} & self._view.namespaces.items.keys()
+        known = {guest for host in self._hosts for guest in self._guests_of(host)} & self._cache.namespaces.items.keys()
         for guest in known | self._noted:
             await self._store.run(guests.note_hosts(guest, self.hosts_of(guest)))
         self._noted = known
@@ -231,19 +231,19 @@ class Guests:
             self._end_inheritance(host)
         if secret.guests != wanted:
             patch = {"metadata": {"annotations": {GUESTS: ",".join(sorted(wanted)) or None}}}
-            with suppress(Conflict, Missing):  # its watch starts the next check
+            with suppress(Conflict, ObjectMissing):  # its watch starts the next check
                 await self._api.patch(ObjectRef("Secret", host, CONNECTION_SECRET), patch, version=secret.version)
 
     def _end_inheritance(self, host: str) -> None:
         """Let an adopted host's own invitations count. The annotation with them may come after its resources."""
         until = self._inherited_until.setdefault(host, time.monotonic() + DAY / SECOND)
-        if self._view.is_shared(host) or until <= time.monotonic():
+        if self._cache.is_shared(host) or until <= time.monotonic():
             del self._inherited[host], self._inherited_until[host]
             self._wanted.set()
 
     async def _holding(self, host: str, among: frozenset[str]) -> frozenset[str]:
         """Return those of these namespaces that hold something of a host; all of them while its data is not back."""
-        homes = {pod.uid: key.namespace for key, pod in self._view.pods.items.items() if key.namespace in among}
+        homes = {pod.uid: key.namespace for key, pod in self._cache.pods.items.items() if key.namespace in among}
         found: set[str] = set()
         async for status in self._statuses(host):
             if isinstance(status, PermitStatus) and status.holders_total:
@@ -263,9 +263,9 @@ class Guests:
                         yield each
 
     async def _report(self, host: str) -> None:
-        found = self._view.namespaces.items.get(host)
+        found = self._cache.namespaces.items.get(host)
         wrong = unlisted(found.shared_with if found else None)
         if wrong and self._reported.get(host) != wrong:
             message = f"{quoted(wrong[0])} in {SHARED_WITH} invites nobody: list the names of namespaces, with commas"
-            await self._notices.tell(ObjectRef("Secret", host, CONNECTION_SECRET), "", "NotShared", message)
+            await self._recorder.emit(ObjectRef("Secret", host, CONNECTION_SECRET), "", "NotShared", message)
         self._reported[host] = wrong

@@ -16,7 +16,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.controller.datastore.redis_users import NoRights
-from konductor_core.controller.datastore.usage import ALL_SAMPLES, SAMPLES, Usage
+from konductor_core.controller.datastore.usage import ALL_SAMPLES, SAMPLES, UsageReader
 from konductor_core.errors import Unavailable
 from konductor_core.kube_client import ApiError, Scope
 from konductor_core.pods.annotations import CLEAR, CONNECTION_SECRET
@@ -25,12 +25,12 @@ from konductor_core.values.guests import namespace_of_user
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
-    from konductor_core.controller.datastore.usage import Client, Load
+    from konductor_core.controller.datastore.usage import Client, ServerLoad
     from konductor_core.controller.settings import ControllerSettings
-    from konductor_core.controller.tenants.disabled_users import DisabledUsers
+    from konductor_core.controller.tenants.disabled_users import UserSuspender
     from konductor_core.kube_client import KubernetesClient
 
-__all__ = ["Quotas"]
+__all__ = ["QuotaEnforcer"]
 
 log = logging.getLogger(__name__)
 
@@ -47,17 +47,17 @@ BASE: Final = 0.8
 """The part of the bundled Redis' memory that is no reserve."""
 
 
-class Quotas:
+class QuotaEnforcer:
     """Applies the quotas until cancelled."""
 
     def __init__(
-        self, api: KubernetesClient, usage: Usage, disabled: DisabledUsers, settings: ControllerSettings
+        self, api: KubernetesClient, usage: UsageReader, disabled: UserSuspender, settings: ControllerSettings
     ) -> None:
         self._api = api
         self._usage = usage
         self._disabled = disabled
         self._settings = settings
-        self._loads: Mapping[str, Load] = {}
+        self._loads: Mapping[str, ServerLoad] = {}
         self._measured_all = float("-inf")
 
     async def run(self) -> None:
@@ -123,7 +123,7 @@ class Quotas:
         for namespace in self._disabled.due():
             await self._reconsider(namespace)
 
-    async def _keep_reserve(self, server: str, load: Load) -> None:
+    async def _keep_reserve(self, server: str, load: ServerLoad) -> None:
         """Let the bundled Redis use its whole memory while a user is disabled, and else keep a reserve."""
         whole = self._settings.redis_maxmemory
         base = int(whole * BASE)
@@ -131,7 +131,7 @@ class Quotas:
         if load.maxmemory in {whole, base} - {wanted}:  # an operator may have set another limit
             await self._usage.set_maxmemory(server, wanted)
 
-    async def _limit_memory(self, server: str, load: Load) -> None:
+    async def _limit_memory(self, server: str, load: ServerLoad) -> None:
         """Disable the users of namespaces above their quota. If Redis is full without one, measure exactly."""
         quota, is_full = self._memory_quota(load), load.memory >= load.maxmemory
         is_found = await self._disable_large(server, quota, SAMPLES, is_urgent=is_full)
@@ -170,7 +170,7 @@ class Quotas:
             size = sizes[namespace]
         return size
 
-    def _memory_quota(self, load: Load) -> float:
+    def _memory_quota(self, load: ServerLoad) -> float:
         return self._settings.memory_quota.of(self._settings.redis_maxmemory or load.maxmemory)
 
 

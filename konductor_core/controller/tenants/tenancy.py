@@ -22,13 +22,13 @@ from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
 from konductor_core.controller.datastore.redis_users import NamesTaken, NoRights
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.tenants.guests import Access, Guests
+from konductor_core.controller.tenants.guests import Access, GuestAccessManager
+from konductor_core.controller.watches.cluster_cache import Table, moment_ms
 from konductor_core.controller.watches.reflector import Reflector
-from konductor_core.controller.watches.view import Table, moment_ms
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Owned, Unavailable
 from konductor_core.flows.maintenance import upkeep
-from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, Forbidden, Missing, Scope
+from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, Forbidden, ObjectMissing, Scope
 from konductor_core.pods.annotations import (
     CA_KEY,
     CLEAR,
@@ -54,16 +54,16 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Mapping
 
     from konductor_core.controller.datastore.redis_tls import RedisTls
-    from konductor_core.controller.datastore.redis_users import RedisUsers
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.datastore.redis_users import RedisUserManager
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.controller.script_rights import ScriptRights
     from konductor_core.controller.tenants.network import RedisPolicy
-    from konductor_core.controller.watches.view import Namespace, Pod, Resource, View
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace, Pod, Resource
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.settings.config import Settings
 
-__all__ = ["ConnectionSecrets"]
+__all__ = ["ConnectionSecretManager"]
 
 log = logging.getLogger(__name__)
 
@@ -117,28 +117,28 @@ class _Seen(NamedTuple):
         return cls(body["metadata"]["namespace"], version, access)
 
 
-class ConnectionSecrets:
+class ConnectionSecretManager:
     """Creates and repairs the Secrets and their Redis users. `adopted` is called for each inherited namespace."""
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         api: KubernetesClient,
-        store: Store,
-        users: RedisUsers,
+        store: RedisStore,
+        users: RedisUserManager,
         policy: RedisPolicy,
         *,
         tls: RedisTls,
-        guests: Guests,
+        guests: GuestAccessManager,
         clear: Callable[..., Awaitable[None]],
         await_move: Callable[[str], Awaitable[None]],
         adopted: Callable[[], None],
-        notices: Notices,
+        recorder: EventRecorder,
         settings: Settings,
         tenancy: Literal["isolated", "shared"],
         scripts: ScriptRights,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._api = api
         self._store = store
         self._users = users
@@ -148,7 +148,7 @@ class ConnectionSecrets:
         self._clear = clear
         self._await_move = await_move
         self._adopted = adopted
-        self._notices = notices
+        self._recorder = recorder
         self._settings = settings
         self._isolated = tenancy == "isolated"
         self._scripts = scripts
@@ -158,12 +158,12 @@ class ConnectionSecrets:
         self._reported: dict[str, str] = {}
         self._queue: WorkQueue[str] = WorkQueue(self._work, workers=4, outages=(Unavailable, ApiUnavailable, NoRights))
         self._secrets: Table[str, _Seen] = Table()
-        self._secrets.listeners.append(self._secret_changed)
+        self._secrets.event_handlers.append(self._secret_changed)
         self.problem = ""
         """Why namespaces cannot be connected, for the status of this replica; else empty."""
-        view.resources.listeners.append(self._resource_changed)
-        view.pods.listeners.append(self._pod_changed)
-        view.namespaces.listeners.append(self._namespace_changed)
+        cache.resources.event_handlers.append(self._resource_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
+        cache.namespaces.event_handlers.append(self._namespace_changed)
 
     async def run(self) -> None:
         """Create and repair until cancelled."""
@@ -186,7 +186,7 @@ class ConnectionSecrets:
         self._logins.clear()  # another replica may have created others meanwhile
         with suppress(NoRights):  # `_repair` reports that
             await self._note_deleted(await self._users.namespaces())
-        for namespace in {*self._uids, *self._view.namespaces_in_use(ENABLED_LABEL)}:
+        for namespace in {*self._uids, *self._cache.namespaces_in_use(ENABLED_LABEL)}:
             self._queue.add(namespace)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._queue.run())
@@ -205,8 +205,8 @@ class ConnectionSecrets:
 
     async def _note_deleted(self, namespaces: set[str]) -> None:
         """Have this installation's users removed of those of these namespaces that do not exist."""
-        for namespace in namespaces - self._view.namespaces.items.keys():
-            if await self._users.name_of(namespace) and namespace not in self._view.namespaces.items:
+        for namespace in namespaces - self._cache.namespaces.items.keys():
+            if await self._users.name_of(namespace) and namespace not in self._cache.namespaces.items:
                 self._uids.setdefault(namespace, UNRECORDED)
                 self._queue.add(namespace)
 
@@ -215,7 +215,7 @@ class ConnectionSecrets:
             self._queue.add(key.namespace)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, _after: Pod | None) -> None:
-        if before is None and key.namespace in self._view.pods.standalone and key.namespace not in self._logins:
+        if before is None and key.namespace in self._cache.pods.standalone and key.namespace not in self._logins:
             self._queue.add(key.namespace)
 
     def _secret_changed(self, namespace: str, _before: _Seen | None, after: _Seen | None) -> None:
@@ -236,7 +236,7 @@ class ConnectionSecrets:
 
     async def _work(self, namespace: str) -> float | None:
         """Create or repair one namespace's user and Secret; return the seconds until the next check, or None."""
-        found = self._view.namespaces.items.get(namespace)
+        found = self._cache.namespaces.items.get(namespace)
         uid = "" if found is None else found.uid
         if self._uids.get(namespace, uid) not in {uid, INHERITED}:
             await self._forget(namespace)
@@ -244,7 +244,7 @@ class ConnectionSecrets:
             self._queue.forget(namespace)
             return None
         is_leaving = namespace in self._secrets.items and bool(self._guests.hosts_of(namespace))
-        if not (self._view.is_in_use(namespace, ENABLED_LABEL) or is_leaving):
+        if not (self._cache.is_in_use(namespace, ENABLED_LABEL) or is_leaving):
             return RARELY * SECRETS_INTERVAL if namespace in self._logins else None
         try:
             await self._repair(namespace, uid)
@@ -252,8 +252,8 @@ class ConnectionSecrets:
             self.problem = f"{error}; grant it, or set the tenancy to shared"
             await self._report(namespace, "NoConnection", self.problem)
             raise
-        except (Missing, Forbidden, NamesTaken) as error:
-            if not self._view.is_ending(namespace):
+        except (ObjectMissing, Forbidden, NamesTaken) as error:
+            if not self._cache.is_terminating(namespace):
                 await self._report(namespace, "NoConnection", str(error))  # a quota, or admission
                 raise
             log.debug("%s: %s", namespace, error)
@@ -423,7 +423,7 @@ class ConnectionSecrets:
 
     async def _report(self, namespace: str, reason: str, message: str, uid: str = "") -> None:
         if self._reported.get(namespace) != message:
-            await self._notices.tell(_secret_of(namespace), uid, reason, message)
+            await self._recorder.emit(_secret_of(namespace), uid, reason, message)
             self._reported[namespace] = message
 
 

@@ -1,1 +1,1 @@
-"""The cluster as the controller sees it: watches of the Kubernetes API keep a `View` current."""
+"""The cluster as the controller sees it: watches of the Kubernetes API keep a `ClusterCache` current."""

@@ -9,7 +9,7 @@ from kubernetes.aio.client import Configuration
 from kubernetes.aio.config import ConfigException, load_incluster_config, load_kube_config
 
 from konductor_core.errors import InvalidInput, quoted
-from konductor_core.kube_client import KubernetesClient, Rule, rules
+from konductor_core.kube_client import KubernetesClient, RbacRule, rules
 from konductor_core.models import SPECS
 from konductor_core.pods.annotations import CONTROLLER
 
@@ -57,7 +57,9 @@ async def configuration(kubeconfig: str = "", context: str = "") -> Configuratio
 
 
 def connect(
-    settings: Configuration, observe: Callable[[Rule, int], None] | None = None, gate_kinds: Collection[ApiKind] = ()
+    settings: Configuration,
+    observe: Callable[[RbacRule, int], None] | None = None,
+    gate_kinds: Collection[ApiKind] = (),
 ) -> KubernetesClient:
     """Return a client with the controller's rules, which also reads `gate_kinds`. `observe` is the client's."""
     return KubernetesClient(

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 from konductor_core.conditions.observed_states import STATE_FROM_BODY, ObservedState, service_state
 from konductor_core.conditions.services import SERVICE_NAME, EndpointSlice, with_endpoints
+from konductor_core.controller.watches.cluster_cache import AwaitedObject, Table
 from konductor_core.controller.watches.gate_kinds import KindDiscovery
 from konductor_core.controller.watches.reflector import NamespaceReflectors
-from konductor_core.controller.watches.view import AwaitedObject, Table
 from konductor_core.kube_client import ApiError, Scope
 from konductor_core.rules.wait_for.awaited_objects import awaited_state
 from konductor_core.values.api_kinds import ApiKind
@@ -53,8 +53,8 @@ class AwaitedObjectWatcher:
         slices: Table[ObjectRef, EndpointSlice] = Table()
         self._slice_watches = NamespaceReflectors(api, slices, {"EndpointSlice": EndpointSlice.of})
         self._slices_of: defaultdict[ObjectRef, set[EndpointSlice]] = defaultdict(set)
-        table.listeners.append(self._subject_changed)
-        slices.listeners.append(self._slice_changed)
+        table.event_handlers.append(self._subject_changed)
+        slices.event_handlers.append(self._slice_changed)
 
     async def run(self) -> None:
         """Watch until cancelled."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from konductor_core.controller.watches.cluster_cache import Table
 from konductor_core.controller.watches.reflector import Reflector
-from konductor_core.controller.watches.view import Table
 from konductor_core.kube_client import Scope
 from konductor_core.values.kube_objects import KubeObject
 

@@ -1,4 +1,4 @@
-"""Lists and watches of the Kubernetes API that keep a table of the `View` current.
+"""Lists and watches of the Kubernetes API that keep a table of the `ClusterCache` current.
 
 A `Reflector` works like that of client-go. It lists the objects of a scope, then watches them from the version of the
 list on. Each watch continues where the one before it ended, so that no change is missed, deletions included. If the
@@ -20,7 +20,7 @@ from konductor_core.kube_client import GONE, ApiError, Scope
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
-    from konductor_core.controller.watches.view import Table
+    from konductor_core.controller.watches.cluster_cache import Table
     from konductor_core.kube_client import KubernetesClient
 
 __all__ = ["NamespaceReflectors", "Reflector", "read_or_skip"]

@@ -1,4 +1,4 @@
-"""Watches of Konductor's custom resources: how kopf's events change the `View`, and what keeps kopf watching."""
+"""Watches of Konductor's custom resources: how kopf's events change the cache, and what keeps kopf watching."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from konductor_core.errors import KonductorError
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator
 
-    from konductor_core.controller.watches.view import Resource, View
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Resource
 
-__all__ = ["EndlessBackoffs", "NoDiffBase", "RestartingSettings", "Watch", "WatchEnded"]
+__all__ = ["EndlessBackoffs", "NoDiffBase", "ResourceWatcher", "RestartingSettings", "WatchEnded"]
 
 HEARD_WITHIN: Final = 2.0
 """Seconds to wait for the first event of each kind."""
@@ -101,14 +101,14 @@ class NoDiffBase(kopf.DiffBaseStorage):
         """Write no annotation."""
 
 
-class Watch:
-    """Applies the events of all kinds of Konductor to the view.
+class ResourceWatcher:
+    """Applies the events of all kinds of Konductor to the cache.
 
     `heard` has the kinds of which an event has arrived: their watches run, so later changes will be seen.
     """
 
-    def __init__(self, view: View) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache) -> None:
+        self._cache = cache
         self.heard: set[str] = set()
         self._heard_more = asyncio.Event()
 
@@ -127,9 +127,9 @@ class Watch:
         if key.kind not in self.heard:
             self.heard.add(key.kind)
             self._heard_more.set()
-        current = self._view.resource(key)
+        current = self._cache.resource(key)
         if current is None or not is_older(resource.version, current.version):
-            self._view.resources.put(key, None if event == "DELETED" else resource)
+            self._cache.resources.put(key, None if event == "DELETED" else resource)
 
 
 def is_older(version: str, current: str) -> bool:

@@ -10,24 +10,24 @@ from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.values.identity import Kind
-from konductor_core.values.installation import INHERITED_OWNER, Mark
+from konductor_core.values.installation import INHERITED_OWNER, InstallationMarker
 
 __all__ = ["claim", "inherit_objects", "read_mark", "write_mark"]
 
 
-def read_mark() -> Flow[Mark | None]:
+def read_mark() -> Flow[InstallationMarker | None]:
     """Return the mark of Redis; None if it is new, has lost its data, or has only met earlier releases."""
     text = yield Command(("GET", layout.INSTALLATION))
-    return Mark.parse(text) if text else None
+    return InstallationMarker.parse(text) if text else None
 
 
-def claim(installation: str) -> Flow[Mark | None]:
+def claim(installation: str) -> Flow[InstallationMarker | None]:
     """Mark a Redis without a mark. Return the mark that it has then: another installation may have been faster."""
     yield Command(("SET", layout.INSTALLATION, installation, "NX"))
     return (yield from read_mark())
 
 
-def write_mark(mark: Mark | None) -> Flow[None]:
+def write_mark(mark: InstallationMarker | None) -> Flow[None]:
     """Replace the mark, or remove it."""
     yield Command(("SET", layout.INSTALLATION, str(mark)) if mark else ("UNLINK", layout.INSTALLATION))
 

@@ -55,12 +55,12 @@ __all__ = [
     "HOLDERS_SHOWN",
     "READERS",
     "KeysStatus",
-    "glance",
     "listeners_of",
     "read_barrier",
     "read_gate",
     "read_keys",
     "read_permits",
+    "read_summary",
     "read_waitgroup",
     "waiters_of",
 ]
@@ -299,7 +299,7 @@ READERS: Final[dict[Kind, Callable[..., Flow[Any]]]] = {
 """The reader of each kind. All take an object's keys and a limit of `waiters`."""
 
 
-def glance(keys: ObjectKeys) -> Flow[Any]:
+def read_summary(keys: ObjectKeys) -> Flow[Any]:
     """Return a snapshot with short or empty lists, which takes less time."""
     lists = {Kind.BARRIER: (0, 0), Kind.WAITGROUP: (0, 0), Kind.GATE: (0,)}
     return READERS[keys.kind](keys, *lists.get(keys.kind, (1, 0)))

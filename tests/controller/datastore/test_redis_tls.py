@@ -15,7 +15,7 @@ from cryptography import x509
 from redis.exceptions import RedisError
 
 from konductor_core import Konductor
-from konductor_core.certificates.material import Material, renewed
+from konductor_core.certificates.bundle import CertificateBundle, renewed
 from konductor_core.controller.datastore import redis_tls
 from konductor_core.pods.annotations import REDIS_CERTIFICATE, SYSTEM_NAMESPACE, TLS_SINCE
 from konductor_core.settings.config import Settings
@@ -45,7 +45,7 @@ class Bundled(Server):
     def tls_url(self) -> str:
         return f"rediss://localhost:{self.tls_port}/0?ssl_ca_certs={self.directory / 'ca.crt'}"
 
-    def mount(self, material: Material) -> None:
+    def mount(self, material: CertificateBundle) -> None:
         data = material.to_secret()
         for name in FILES.values():
             (self.directory / name).write_bytes(data[name])
@@ -73,24 +73,24 @@ def bundled(redis_server: object) -> Iterator[Bundled]:  # without Redis, that f
         yield Bundled(Path(directory))
 
 
-async def shows(server: Bundled, material: Material) -> bool:
+async def shows(server: Bundled, material: CertificateBundle) -> bool:
     """Tell if clients get to see this certificate. The controller runs on meanwhile, in this event loop."""
     return await asyncio.to_thread(server.shown) == material.certificate
 
 
-def present(stage: Stage) -> Material:
+def present(stage: Stage) -> CertificateBundle:
     """Return what the Secret has now."""
     found = stage.api.get_object(SECRETS, SYSTEM_NAMESPACE, REDIS_CERTIFICATE)
     assert found is not None
-    return Material.from_secret({name: b64decode(text) for name, text in found["data"].items()})
+    return CertificateBundle.from_secret({name: b64decode(text) for name, text in found["data"].items()})
 
 
-def made(at: datetime, before: Material | None = None) -> Material:
+def made(at: datetime, before: CertificateBundle | None = None) -> CertificateBundle:
     """Return the certificate that a controller has at a moment."""
     return renewed(before, redis_tls.names_of(SYSTEM_NAMESPACE), redis_tls.LIFETIMES, at)
 
 
-async def put(stage: Stage, material: Material) -> None:
+async def put(stage: Stage, material: CertificateBundle) -> None:
     """Create the Secret with the certificate."""
     data = {name: b64encode(text).decode() for name, text in material.to_secret().items()}
     await stage.api.add(NAMESPACES, SYSTEM_NAMESPACE)
@@ -136,7 +136,9 @@ async def test_pods_get_the_authority_of_the_certificate(bundled: Bundled) -> No
         with bundled:
             async with stage.controller():
                 await label(stage, "etl")
-                await eventually(lambda: secret(stage).get("ca.crt") == material.bundle.decode(), "the Secret has it")
+                await eventually(
+                    lambda: secret(stage).get("ca.crt") == material.ca_bundle.decode(), "the Secret has it"
+                )
 
 
 def test_a_client_that_runs_trusts_a_new_authority(bundled: Bundled, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -144,7 +146,7 @@ def test_a_client_that_runs_trusts_a_new_authority(bundled: Bundled, monkeypatch
     bundled.mount(before := made(now()))
     variables = {
         "KONDUCTOR_REDIS_URL": f"rediss://localhost:{bundled.tls_port}",
-        "KONDUCTOR_REDIS_CA": before.bundle.decode(),
+        "KONDUCTOR_REDIS_CA": before.ca_bundle.decode(),
         "KONDUCTOR_CONNECTION_DIR": str(bundled.directory),  # without a URL, as the controller has it
         "KONDUCTOR_NAMESPACE": "etl",
         "HOSTNAME": "controller",

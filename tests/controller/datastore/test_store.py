@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from konductor_core import Konductor
-from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.models import SemaphoreSpec
 from konductor_core.settings.config import Settings
@@ -23,8 +23,8 @@ X = ObjectRef(Kind.SEMAPHORE, "team-a", "x")
 UID = "11111111-0000-4000-8000-000000000001"
 
 
-def store_on(server: Server) -> Store:
-    return Store(Settings.load({"redis_url": server.url}, {"HOSTNAME": "controller"}))
+def store_on(server: Server) -> RedisStore:
+    return RedisStore(Settings.load({"redis_url": server.url}, {"HOSTNAME": "controller"}))
 
 
 async def next_of(nudges: AsyncIterator[ObjectRef | None]) -> ObjectRef | None:

@@ -1,7 +1,7 @@
 """Two clusters with one Redis."""
 
-from konductor_core.controller.datastore.redis_users import RedisUsers
-from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.datastore.redis_users import RedisUserManager
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.installation.takeover import take_over
 from konductor_core.values.identity import Kind
 from tests.controller.stage import eventually
@@ -10,7 +10,7 @@ from tests.controller.tenants.namespaces import connected
 
 async def refusal(stage, controller, reason):
     """Wait until a controller is unready for this reason. During a takeover it gives another one first."""
-    await eventually(lambda: reason in controller.claim.refusal, f"it refuses Redis: {reason}")
+    await eventually(lambda: reason in controller.ownership.refusal, f"it refuses Redis: {reason}")
     status, text = await stage.get(controller, "/readyz")
     assert status == 503
     assert reason in text
@@ -19,7 +19,10 @@ async def refusal(stage, controller, reason):
 
 async def taken_over(stage, **settings):
     settings = stage.settings(**settings)
-    async with Store(settings.redis) as store, RedisUsers(settings.redis, lambda: stage.installation) as users:
+    async with (
+        RedisStore(settings.redis) as store,
+        RedisUserManager(settings.redis, lambda: stage.installation) as users,
+    ):
         return await take_over(stage.installation, store, users, settings)
 
 

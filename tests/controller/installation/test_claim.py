@@ -105,7 +105,7 @@ async def test_the_owner_of_a_full_redis_without_a_mark_is_ready(fresh_server):
         with server.client(decode_responses=True) as admin:
             admin.config_set("maxmemory", 1)
             async with stage.controller() as controller:
-                await eventually(lambda: controller.claim.stands, "it may use Redis")
+                await eventually(lambda: controller.ownership.stands, "it may use Redis")
                 assert admin.get(keys.INSTALLATION) is None
                 admin.config_set("maxmemory", 0)
                 await eventually(lambda: admin.get(keys.INSTALLATION) == stage.installation, "it is marked")

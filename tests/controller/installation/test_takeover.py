@@ -8,14 +8,14 @@ import pytest
 from kubernetes.aio.client import Configuration
 
 from konductor_core import AsyncKonductor, Denied
-from konductor_core.controller.datastore.redis_users import RedisUsers
-from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.datastore.redis_users import RedisUserManager
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.installation import claim, commands, takeover
 from konductor_core.flows.maintenance import installation, upkeep
 from konductor_core.models import MutexSpec
 from konductor_core.storage import keys
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.installation import Mark
+from konductor_core.values.installation import InstallationMarker
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import SECRETS
 from tests.controller.emulation.sharing import share, warehouse
@@ -187,7 +187,7 @@ async def test_a_leader_that_does_not_stand_down_keeps_redis(fresh_server, monke
         await k.semaphore("konductor-controller").acquire(holder="earlier-release")
         with pytest.raises(Denied, match="still leads"):
             await taken_over(green)
-        assert await k.driver.run(installation.read_mark()) == Mark(blue.installation)
+        assert await k.driver.run(installation.read_mark()) == InstallationMarker(blue.installation)
         assert (await blue.konductor.mutex("m").status()).owner == f"cr/{blue.api.uid(Kind.MUTEX, 'm')}"
 
 
@@ -195,7 +195,9 @@ async def test_after_an_interrupted_takeover_no_controller_works_until_it_is_rep
     server = fresh_server()
     async with Stage(server.url) as blue, Stage(server.url) as green, blue.controller() as former:
         await applied(blue, {(Kind.MUTEX, "m"): {}})
-        await green.konductor.driver.run(installation.write_mark(Mark(green.installation, is_taking_over=True)))
+        await green.konductor.driver.run(
+            installation.write_mark(InstallationMarker(green.installation, is_taking_over=True))
+        )
         async with green.controller() as successor:
             for stage, controller in ((blue, former), (green, successor)):
                 await refusal(stage, controller, "take-over no longer runs there, repeat it")
@@ -239,8 +241,8 @@ async def test_every_namespace_is_inherited_and_only_unused_leftovers_are_delete
     async with Stage(server.url) as green:
         settings = green.settings()
         monkeypatch.setattr(commands, "configuration", AsyncMock(return_value=Configuration(host=green.api_url)))
-        async with Store(settings.redis) as store, RedisUsers(settings.redis, lambda: "blue") as users:
-            await store.run(installation.write_mark(Mark("blue")))
+        async with RedisStore(settings.redis) as store, RedisUserManager(settings.redis, lambda: "blue") as users:
+            await store.run(installation.write_mark(InstallationMarker("blue")))
             for namespace in namespaces:
                 await users.create(namespace, "password")
                 await store.run(upkeep.note_user(store.system, namespace, f"uid-{namespace}"))

@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core.controller.objects.gate_verdicts import restorable_status, verdict_scope
-from konductor_core.controller.watches.view import Resource
+from konductor_core.controller.watches.cluster_cache import Resource
 from konductor_core.models import Condition, GateSpec
 from tests.controller.emulation import workloads
 from tests.controller.objects.gates import G, gate, on, says

@@ -10,7 +10,7 @@ import pytest
 
 from koncli.output.views import view_of
 from konductor_core.conditions.observed_states import ObservedState
-from konductor_core.controller.watches.view import AwaitedObject
+from konductor_core.controller.watches.cluster_cache import AwaitedObject
 from konductor_core.errors import GateFailed, WaitTimeout
 from konductor_core.values.identity import ObjectRef
 from tests.controller.emulation import pods, workloads
@@ -173,10 +173,10 @@ async def test_the_api_is_asked_again_before_a_gate_opens_for_good(any_server: S
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await workloads.job(stage, "j")
         await gate(stage, "other", on("Job/other"))
-        await eventually(lambda: controller.view.workloads.items, "the jobs of the namespace are watched")
+        await eventually(lambda: controller.cache.workloads.items, "the jobs of the namespace are watched")
         key = ObjectRef("Job", "etl", "j")
         outdated = AwaitedObject(key, "9999999", ObservedState("Complete", frozenset({"Complete"}), 1))
-        controller.view.workloads.put(key, outdated)
+        controller.cache.workloads.put(key, outdated)
         await gate(stage, "g", on("Job/j"))
         await says(stage, "g", "Running, 0/1 completions")
 

@@ -43,10 +43,10 @@ async def test_a_change_opens_the_gate_and_ends_the_watch(any_server: Server, ki
         await says(stage, "g", "does not exist")
         await databases.create(stage.api, kind, "db")
         await begins(stage, "has no condition Ready" if kind == "Database" else "NotReady")
-        await eventually(lambda: controller.view.workloads.items, "it is watched")
+        await eventually(lambda: controller.cache.workloads.items, "it is watched")
         await databases.make_ready(stage.api, kind, "db")
         await stage.shown("g", G, phase="Open")
-        await eventually(lambda: not controller.view.workloads.items, "nothing is watched")
+        await eventually(lambda: not controller.cache.workloads.items, "nothing is watched")
 
 
 async def test_a_gate_of_koncli_waits_for_the_crd_and_the_right_to_read_it(any_server: Server) -> None:
@@ -99,7 +99,7 @@ async def test_a_watch_that_lags_opens_no_gate(any_server: Server) -> None:
         await databases.create(stage.api, "Database", "db")
         await gate(stage, "g", DATABASE, on("Mutex/m"))
         async with stage.controller(gate_kinds=LISTED) as controller:
-            table = controller.view.workloads
+            table = controller.cache.workloads
             await eventually(lambda: table.items, "it is watched")
             (seen,) = table.items.values()
             stale = resource_state({"status": {"conditions": [{"type": "Ready", "status": "True"}]}})

@@ -165,7 +165,7 @@ async def test_a_late_reply_to_a_status_patch_does_not_hide_a_newer_spec(any_ser
         reply = await patch(key, *arguments, **options)
         if reply["spec"]["expected"] == 1:
             await stage.api.apply(B, "b", {"expected": 2})
-            await eventually(lambda: controller.view.resource(key).generation == 2, "the watch shows the new spec")
+            await eventually(lambda: controller.cache.resource(key).generation == 2, "the watch shows the new spec")
         return reply
 
     async with Stage(any_server.url) as stage, stage.controller() as controller:

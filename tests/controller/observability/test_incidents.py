@@ -263,7 +263,7 @@ async def test_the_work_of_the_active_replica_is_no_backlog_of_the_standby(any_s
     async with Stage(any_server.url) as stage, stage.controller() as active:
         await eventually(lambda: active.leader.leads, "it leads")
         async with stage.controller(instance="controller-1") as standby:
-            await eventually(lambda: standby.view.synced, "it stands by")
+            await eventually(lambda: standby.cache.synced, "it stands by")
             await stage.api.apply(B, "b", {"expected": 1})
             await stage.shown("b", arrived=0)
             await eventually(standby.queue.backlog, "the standby has heard of it")

@@ -8,7 +8,7 @@ import pytest
 
 from konductor_core import Konductor
 from konductor_core.controller.observability.monitoring import Metrics
-from konductor_core.kube_client import Rule
+from konductor_core.kube_client import RbacRule
 from konductor_core.models import SPECS
 from konductor_core.values.identity import Kind, ObjectRef
 
@@ -69,7 +69,7 @@ def test_the_number_of_labels_is_bounded(any_server: Server) -> None:
 @pytest.mark.parametrize("status, up", [(200, 1), (404, 1), (0, 0), (503, 0)])
 def test_an_api_that_answers_is_up_even_if_it_refuses(status: int, up: int) -> None:
     metrics = Metrics(1)
-    metrics.called(Rule("list", "", "pods"), status)
+    metrics.called(RbacRule("list", "", "pods"), status)
     lines = metrics.text().decode().splitlines()
     assert f"konductor_api_up {up}.0" in lines
     assert f'konductor_api_requests_total{{code="{status}",resource="pods",verb="list"}} 1.0' in lines

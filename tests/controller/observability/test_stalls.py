@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from konductor_core import Konductor
-from konductor_core.controller.observability.stalls import Stalls
+from konductor_core.controller.observability.stalls import StallDetector
 from konductor_core.models import Listener
 from konductor_core.values.identity import Kind, ObjectRef
 
@@ -43,7 +43,7 @@ def waited_for(server: Server, minutes: int) -> BarrierStatus:
 
 def test_a_wait_without_progress_grows_between_snapshots(any_server: Server) -> None:
     clock = Clock()
-    stalls = Stalls(clock=clock)
+    stalls = StallDetector(clock=clock)
     stalls.note(B, waited_for(any_server, 5))
     clock.now += 60
     assert stalls.stalled() == {B: 360}
@@ -52,7 +52,7 @@ def test_a_wait_without_progress_grows_between_snapshots(any_server: Server) -> 
 
 def test_an_arrival_is_progress_and_the_wait_goes_on(any_server: Server) -> None:
     clock = Clock()
-    stalls = Stalls(clock=clock)
+    stalls = StallDetector(clock=clock)
     status = waited_for(any_server, 5)
     stalls.note(B, status)
     clock.now += 60
@@ -63,13 +63,13 @@ def test_an_arrival_is_progress_and_the_wait_goes_on(any_server: Server) -> None
 
 
 def test_a_new_controller_knows_when_the_last_one_has_arrived(any_server: Server) -> None:
-    stalls = Stalls(clock=Clock())
+    stalls = StallDetector(clock=Clock())
     stalls.note(B, waited_for(any_server, 90))
     assert stalls.stalled() == {B: 3600}
 
 
 def test_where_no_request_waits_nothing_stalls(any_server: Server) -> None:
-    stalls = Stalls(clock=Clock())
+    stalls = StallDetector(clock=Clock())
     status = waited_for(any_server, 5)
     stalls.note(B, status)
     stalls.note(B, replace(status, waiting=0, waiters=()))
@@ -82,7 +82,7 @@ def test_a_standby_waits_on_purpose(any_server: Server, request: pytest.FixtureR
         ObjectRef(kind, "etl", name)
         for kind, name in ((Kind.SEMAPHORE, "leader"), (Kind.LEASE, "l"), (Kind.SEMAPHORE, "paused"))
     )
-    stalls = Stalls(standby=election, clock=Clock())
+    stalls = StallDetector(standby=election, clock=Clock())
     with Konductor(any_server.url, namespace="etl", holder=request.node.name) as konductor:
         konductor.semaphore("leader").define(1)
         konductor.semaphore("paused").define(1)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.settings.config import Settings
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.identity import Kind
@@ -36,7 +36,7 @@ async def arrived(stage: Stage, *wanted: str, name: str = "b") -> None:
 
 async def server_time(stage: Stage, shift: float = 0.0) -> str:
     """Return the time of Redis plus `seconds`, in RFC 3339."""
-    async with Store(Settings.load({"redis_url": stage.redis_url}, {"HOSTNAME": "h"})) as store:
+    async with RedisStore(Settings.load({"redis_url": stage.redis_url}, {"HOSTNAME": "h"})) as store:
         return rfc3339(await store.now_ms("etl") + int(shift * 1000))
 
 

@@ -30,8 +30,8 @@ async def test_pods_that_do_not_concern_konductor_are_not_sent(any_server: Serve
         stage.api.refuse = watched
         async with stage.controller() as controller:
             await pods.new(stage, "ours")
-            await eventually(lambda: asked and controller.view.pods.items, "a pod is seen")
-            assert [key.name for key in controller.view.pods.items] == ["ours"]
+            await eventually(lambda: asked and controller.cache.pods.items, "a pod is seen")
+            assert [key.name for key in controller.cache.pods.items] == ["ours"]
         assert set(asked) == {COORDINATED_LABEL}
 
 

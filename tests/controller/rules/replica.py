@@ -13,7 +13,7 @@ from konductor_core.flows.maintenance import installation
 from konductor_core.settings.config import Settings
 from konductor_core.storage.keys import ALL_NUDGES, namespace_of
 from konductor_core.values.identity import Kind
-from konductor_core.values.installation import Mark
+from konductor_core.values.installation import InstallationMarker
 from tests.controller.rules.world import OURS, ref
 
 M = "mutex/m"
@@ -39,7 +39,7 @@ class Replica:
         self._published.psubscribe(ALL_NUDGES)
 
     async def stand_by(self):
-        self._world.start(self.controller.ledger)
+        self._world.start(self.controller.attempt_cache)
         self._world.start(SimpleNamespace(run=self.controller._work_without_redis))
         return self
 
@@ -73,15 +73,15 @@ class Replica:
 
 @pytest.fixture(autouse=True)
 def _without_sockets(world, monkeypatch):
-    monkeypatch.setattr(wiring, "View", lambda: world.view)
-    monkeypatch.setattr(wiring, "Store", lambda _: world.store)
+    monkeypatch.setattr(wiring, "ClusterCache", lambda: world.cache)
+    monkeypatch.setattr(wiring, "RedisStore", lambda _: world.store)
     monkeypatch.setattr(wiring, "connect", lambda *_: world.api)
     monkeypatch.setattr(wiring, "FunctionLoader", lambda *_: None)
     monkeypatch.setattr(wiring, "Leader", lambda _store, _settings, work: SimpleNamespace(leads=True, run=work))
-    for part in (wiring.ConnectionSecrets, wiring.RedisTls, wiring.Quotas):
+    for part in (wiring.ConnectionSecretManager, wiring.RedisTls, wiring.QuotaEnforcer):
         monkeypatch.setattr(part, "run", idle)
-    world.view.synced = True
-    world.k.driver.run(installation.write_mark(Mark(OURS)))
+    world.cache.synced = True
+    world.k.driver.run(installation.write_mark(InstallationMarker(OURS)))
 
 
 async def lose_data(world, namespaces="*"):

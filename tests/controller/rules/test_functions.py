@@ -18,7 +18,7 @@ OWN = {NAME, RESERVE}
 
 
 class Masters(list):
-    """Stands for `Fleet`. Each master has the names of its libraries, with the time of their last call."""
+    """Stands for `RedisServers`. Each master has the names of its libraries, with the time of their last call."""
 
     async def run(self, *words, **_):
         return {number: answer(libraries, words) for number, libraries in enumerate(self)}
@@ -44,9 +44,9 @@ def answer(libraries, words):
 async def start(world, monkeypatch, *others):
     """Let the loader check once on masters that have these other versions. Nothing has called its own for long."""
     masters = Masters(dict.fromkeys(OWN, LONG_AGO) | libraries for libraries in others)
-    monkeypatch.setattr(functions, "Fleet", lambda *_: masters)
+    monkeypatch.setattr(functions, "RedisServers", lambda *_: masters)
     world.store.driver = None
-    world.start(functions.FunctionLoader(None, world.store, world.view))
+    world.start(functions.FunctionLoader(None, world.store, world.cache))
     await world.wait(INTERVAL / 2)
     return masters
 
@@ -60,7 +60,7 @@ async def test_every_version_is_loaded_again_on_the_one_master_that_has_lost_it(
 
 
 async def test_each_other_version_that_no_master_has_run_for_a_month_is_removed_for_good(world, monkeypatch):
-    world.view.synced = True
+    world.cache.synced = True
     unused = dict.fromkeys("abc", LONG_AGO)
     masters = await start(world, monkeypatch, unused, unused | {"b": NOW})
     assert masters.names() == [{*OWN, "b"}] * 2
@@ -74,7 +74,7 @@ async def test_a_version_stays_until_the_pods_are_listed_and_none_of_its_time_ru
     connected = {"spec": {"containers": [{"name": "app", "env": [url]}]}}
     world.add_pod("new", connected)
     world.add_pod("old", connected, {"metadata": {"creationTimestamp": rfc3339(LONG_AGO - DAY)}})
-    world.view.synced = True
+    world.cache.synced = True
     await world.wait(INTERVAL)
     assert masters.names() == [{*OWN, "a"}]
     world.end_pod("old")

@@ -7,18 +7,18 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from konductor_core.controller.datastore.redis_users import user_of
-from konductor_core.controller.datastore.usage import Client, Load
+from konductor_core.controller.datastore.usage import Client, ServerLoad
 from konductor_core.controller.settings import quota
-from konductor_core.controller.tenants.disabled_users import FIRST_BREAK, DisabledUsers
-from konductor_core.controller.tenants.quotas import INTERVAL, SCAN_INTERVAL, Quotas
-from konductor_core.controller.watches.view import Namespace
+from konductor_core.controller.tenants.disabled_users import FIRST_SUSPENSION, UserSuspender
+from konductor_core.controller.tenants.quotas import INTERVAL, SCAN_INTERVAL, QuotaEnforcer
+from konductor_core.controller.watches.cluster_cache import Namespace
 from konductor_core.pods.annotations import QUOTA_LABEL
 
 pytestmark = pytest.mark.skipping_loop
 
 
 class Servers:
-    """Stands for `Usage` and `RedisUsers`. Each server takes 100 connections and 100 bytes; the quotas are 25."""
+    """Stands for `UsageReader` and `RedisUserManager`. A server takes 100 connections and bytes; quotas are 25."""
 
     def __init__(self):
         self.connections = {"first": Counter(), "second": Counter()}
@@ -27,7 +27,7 @@ class Servers:
 
     async def loads(self):
         return {
-            server: Load(self.connections[server].total(), 100, sizes.total(), 100, is_master=True, eviction="")
+            server: ServerLoad(self.connections[server].total(), 100, sizes.total(), 100, is_master=True, eviction="")
             for server, sizes in self.sizes.items()
         }
 
@@ -54,10 +54,10 @@ def start(world, servers):
     """Apply the quotas. Return a list that gets each set of namespaces to which the network is closed."""
     refused = []
     policy = Mock(refuse=AsyncMock(side_effect=lambda namespaces: refused.append(set(namespaces))))
-    disabled = DisabledUsers(world.view, servers, policy, notices=world.notices, metrics=Mock())
+    disabled = UserSuspender(world.cache, servers, policy, recorder=world.recorder, metrics=Mock())
     share = quota("25%")
     settings = SimpleNamespace(tenancy="isolated", redis_maxmemory=0, connection_quota=share, memory_quota=share)
-    world.start(Quotas(world.api, servers, disabled, settings))
+    world.start(QuotaEnforcer(world.api, servers, disabled, settings))
     return refused
 
 
@@ -66,12 +66,14 @@ async def test_each_namespace_above_its_quota_on_a_nearly_full_server_is_disable
     servers = Servers()
     for name in ("alone", "a", "b", "small"):
         world.add_namespace(name)
-    world.view.namespaces.put("exempt", Namespace.of({"metadata": {"name": "exempt", "labels": {QUOTA_LABEL: "none"}}}))
+    world.cache.namespaces.put(
+        "exempt", Namespace.of({"metadata": {"name": "exempt", "labels": {QUOTA_LABEL: "none"}}})
+    )
     getattr(servers, resource).update(first=Counter(alone=50), second=Counter(a=27, small=10, exempt=26, b=26))
     refused = start(world, servers)
     await world.wait(SCAN_INTERVAL)
     assert servers.off == refused[-1] == {"a", "b"}
-    assert [notice.about.namespace for notice in world.notices] == ["a", "b"]
+    assert [notice.about.namespace for notice in world.recorder] == ["a", "b"]
 
 
 async def test_a_new_leader_enables_each_disabled_user_after_a_break_unless_it_still_has_too_much(world):
@@ -81,7 +83,7 @@ async def test_a_new_leader_enables_each_disabled_user_after_a_break_unless_it_s
         servers.off.add(name)
     servers.sizes["second"]["b"] = 26
     refused = start(world, servers)
-    await world.wait(FIRST_BREAK - INTERVAL / 2)
+    await world.wait(FIRST_SUSPENSION - INTERVAL / 2)
     assert servers.off == refused[-1] == {"a", "b", "c"}
     await world.wait(INTERVAL)
     assert servers.off == refused[-1] == {"b"}

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from konductor_core.controller.pods.arrivals.ledger import Ledger
+from konductor_core.controller.pods.arrivals.attempt_cache import AttemptCache
 from konductor_core.pods.annotations import ACQUIRER
 from konductor_core.rule_flows.superseded import are_superseded
 from konductor_core.rules.arrivals.attempts import Exit
@@ -21,24 +21,24 @@ SKIPPED, CRASHED = Exit(ACQUIRER, 7), Exit("main", 1)
 
 
 @pytest.fixture
-def ledger(world):
-    return Ledger(world.view, world.api, world.store.system, lambda: False)
+def attempt_cache(world):
+    return AttemptCache(world.cache, world.api, world.store.system, lambda: False)
 
 
-def fail_deploy(ledger, end=SKIPPED, *, uid="deploy", run="", created=CREATED, **fields):
+def fail_deploy(attempt_cache, end=SKIPPED, *, uid="deploy", run="", created=CREATED, **fields):
     body = job_body("Failed", uid=uid, created=created)
     body["metadata"]["labels"] = {"example.com/step": "deploy"}
     job = replace(Job.of(body), **fields)
-    ledger.living.put(job.key, job)
+    attempt_cache.living.put(job.key, job)
     if end:
-        ledger._put_pod(replace(pod("crash", name=f"pod-{uid}", job=uid), exit=end, run=run))
+        attempt_cache._put_pod(replace(pod("crash", name=f"pod-{uid}", job=uid), exit=end, run=run))
     return job
 
 
-def is_excused(ledger, wait_for, run=""):
+def is_excused(attempt_cache, wait_for, run=""):
     waiter = replace(gated(wait_for, run=run, phase="Pending"), gone=True)
     with pytest.raises(StopIteration) as stop:
-        next(are_superseded("etl", fatal_waits([waiter]), partial(ledger.find_jobs, "etl")))
+        next(are_superseded("etl", fatal_waits([waiter]), partial(attempt_cache.find_jobs, "etl")))
     return stop.value.value
 
 
@@ -60,28 +60,30 @@ def is_excused(ledger, wait_for, run=""):
         ("job[example.com/step=build]", "", {}, False),
     ],
 )
-async def test_only_a_superseded_job_that_keeps_the_pod_waiting_excuses_it(ledger, wait_for, run, deploy, expected):
-    fail_deploy(ledger, **deploy)
-    assert is_excused(ledger, wait_for, run) == expected
+async def test_only_a_superseded_job_that_keeps_the_pod_waiting_excuses_it(
+    attempt_cache, wait_for, run, deploy, expected
+):
+    fail_deploy(attempt_cache, **deploy)
+    assert is_excused(attempt_cache, wait_for, run) == expected
 
 
 @pytest.mark.parametrize("wait_for", ["job/deploy", SELECTOR])
-async def test_a_deleted_job_counts_until_another_attempt_replaces_it(ledger, wait_for):
-    ledger.living.put(fail_deploy(ledger).key, None)
-    assert is_excused(ledger, wait_for)
-    fail_deploy(ledger, CRASHED, uid="deploy#2")
-    assert not is_excused(ledger, wait_for)
+async def test_a_deleted_job_counts_until_another_attempt_replaces_it(attempt_cache, wait_for):
+    attempt_cache.living.put(fail_deploy(attempt_cache).key, None)
+    assert is_excused(attempt_cache, wait_for)
+    fail_deploy(attempt_cache, CRASHED, uid="deploy#2")
+    assert not is_excused(attempt_cache, wait_for)
 
 
-async def test_a_newer_attempt_under_another_name_decides_in_a_selector(ledger):
-    fail_deploy(ledger, CRASHED, uid="repeat", work="deploy", created=CREATED + 1)
-    fail_deploy(ledger)
-    assert not is_excused(ledger, SELECTOR)
+async def test_a_newer_attempt_under_another_name_decides_in_a_selector(attempt_cache):
+    fail_deploy(attempt_cache, CRASHED, uid="repeat", work="deploy", created=CREATED + 1)
+    fail_deploy(attempt_cache)
+    assert not is_excused(attempt_cache, SELECTOR)
 
 
 @pytest.mark.parametrize("wait_for", ["job/deploy, job/broken", SELECTOR])
 @pytest.mark.parametrize("has_pod", [True, False])
-async def test_a_real_failure_beside_superseded_work_needs_action(ledger, wait_for, has_pod):
-    fail_deploy(ledger)
-    fail_deploy(ledger, CRASHED if has_pod else None, uid="broken")
-    assert not is_excused(ledger, wait_for)
+async def test_a_real_failure_beside_superseded_work_needs_action(attempt_cache, wait_for, has_pod):
+    fail_deploy(attempt_cache)
+    fail_deploy(attempt_cache, CRASHED if has_pod else None, uid="broken")
+    assert not is_excused(attempt_cache, wait_for)

@@ -12,7 +12,7 @@ from konductor_core.flows.acquisition import permits
 from konductor_core.flows.maintenance import installation, pod_notes, upkeep
 from konductor_core.models import MutexSpec
 from konductor_core.pods.annotations import SCHEDULING_GATE
-from konductor_core.values.installation import Mark
+from konductor_core.values.installation import InstallationMarker
 from konductor_core.values.members import PodRole
 from tests.controller.rules.replica import SOON, M, Replica, _without_sockets, idle, lose_data
 from tests.controller.rules.world import OURS, containers, ref
@@ -112,13 +112,13 @@ async def test_a_new_leader_deletes_each_pod_that_has_lost_any_of_its_leases_bef
 
 async def test_a_new_leader_deletes_nothing_if_redis_was_taken_over_since_its_last_check(world):
     replica = Replica(world)
-    await replica.controller.claim._check()
-    assert replica.controller.claim.stands
-    world.k.driver.run(installation.write_mark(Mark("another-installation")))
+    await replica.controller.ownership._check()
+    assert replica.controller.ownership.stands
+    world.k.driver.run(installation.write_mark(InstallationMarker("another-installation")))
     await world.store.define(ref(M), MutexSpec(), {}, "cr/of-the-other-cluster")
     await replica.lead()
     assert len(world.k.objects()) == 1
-    world.k.driver.run(installation.write_mark(Mark(OURS)))
+    world.k.driver.run(installation.write_mark(InstallationMarker(OURS)))
     await world.wait(claim.INTERVAL + SOON)
     assert world.k.objects() == [], "in its own Redis, an object ends with its resource"
 
@@ -313,7 +313,7 @@ async def test_a_failed_run_stays_visible_without_an_alarm_once_a_later_run_has_
     world.handle("barrier/b/v1").fail("by hand")
     world.handle("barrier/b/v2").delete()
     await replica.notice("barrier/b")
-    status = world.view.resource(ref("barrier/b")).status
+    status = world.cache.resource(ref("barrier/b")).status
     assert (status["phase"], status.get("blockedBy"), status["keys"][0]["phase"]) == ("Open", None, "Failed")
     assert alarms(world, replica) == (False, False)
 

@@ -267,7 +267,7 @@ async def test_a_recreated_resource_has_the_leases_however_late(world, spec, loc
     await replica.notice(S)
     before = leases(world, lock)
     world.api.put(ref(S), None)
-    world.view.resources.put(ref(S), None)
+    world.cache.resources.put(ref(S), None)
     await settle(replica, S)
     flows = []
     world.store.before_flow = lambda flow: flows.append(flow.__name__)

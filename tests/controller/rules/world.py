@@ -6,7 +6,7 @@ world.start(part)                       runs the part until the test ends
 await world.show(part, "mutex/m")       gives it a snapshot, as the reconciler does
 await world.wait(60)                    lets a minute pass, for Redis too
 
-The test decides what the part has seen: with `watched=False`, a change does not reach the view.
+The test decides what the part has seen: with `watched=False`, a change does not reach the cache.
 Tests need the marker `skipping_loop`.
 """
 
@@ -21,19 +21,19 @@ from unittest.mock import AsyncMock, Mock
 import fakeredis
 
 from konductor_core import Konductor
-from konductor_core.controller.datastore.store import Store, keys_of
+from konductor_core.controller.datastore.store import RedisStore, keys_of
 from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
 from konductor_core.controller.observability.clock import wall_clock_ms
-from konductor_core.controller.observability.faults import Faults
-from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGates
+from konductor_core.controller.observability.faults import ErrorReporter
+from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGateController
 from konductor_core.controller.pods.waiting.wait_for.tracker import WaitForTracker
 from konductor_core.controller.watches.access import RULES
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace, Pod, Resource
 from konductor_core.controller.watches.nodes import UnreadyNodes
-from konductor_core.controller.watches.view import Namespace, Pod, Resource, View
 from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition import permits
 from konductor_core.flows.maintenance import upkeep
-from konductor_core.kube_client import ApiUnavailable, Conflict, KubernetesClient, Missing
+from konductor_core.kube_client import ApiUnavailable, Conflict, KubernetesClient, ObjectMissing
 from konductor_core.pods.annotations import COORDINATED_LABEL, ENABLED_LABEL, KEEPER
 from konductor_core.values.durations import HOUR, rfc3339
 from konductor_core.values.guests import SHARED_WITH
@@ -93,14 +93,14 @@ class Notices(list):
         self._identities = set()
         self.calls = 0
 
-    async def tell(self, about, uid, reason, message, *, identity="", **_):
+    async def emit(self, about, uid, reason, message, *, identity="", **_):
         self.calls += 1
         if (identity := (uid, reason, identity or message)) not in self._identities:
             self._identities.add(identity)
             self.append(Notice(about, uid, reason, message))
 
 
-class MemoryStore(Store):
+class MemoryStore(RedisStore):
     """`flows` counts the flows that were run. `before_flow` is called with each.
 
     Its subscription gets the objects that the test puts into `messages`, where None stands for a gap.
@@ -132,12 +132,12 @@ class MemoryApi(KubernetesClient):
     """Checks the controller's rights, uids and versions. A deleted pod stays, as in its grace period.
 
     `calls` has verb and kind of each call. `before_call` is called with the verb, and may change the objects. Unless
-    it `has_watch`, the view does not learn of the controller's own writes.
+    it `has_watch`, the cache does not learn of the controller's own writes.
     """
 
-    def __init__(self, view):
+    def __init__(self, cache):
         self._agent, self._granted = "controller", RULES
-        self._view = view
+        self._cache = cache
         self._versions = itertools.count(1)
         self.objects = {}
         self.calls = []
@@ -156,7 +156,7 @@ class MemoryApi(KubernetesClient):
         else:
             body = self.objects[key] = merged(body, {"metadata": {"resourceVersion": str(next(self._versions))}})
         if watched and key.kind == "Pod":
-            self._view.pods.put(key, body and Pod.of(body))
+            self._cache.pods.put(key, body and Pod.of(body))
         for scope, changes in self._watches if watched else ():
             if scope.kind == key.kind and scope.namespace in {"", key.namespace}:
                 changes.put_nowait(("MODIFIED", body) if body else ("DELETED", before))
@@ -194,7 +194,7 @@ class MemoryApi(KubernetesClient):
             self.put(ObjectRef(kind, namespace, name), merged(body, {"metadata": metadata}))
         key = ObjectRef(kind, namespace, name)
         if key not in self.objects:
-            raise Missing(f"{key} not found", 404)
+            raise ObjectMissing(f"{key} not found", 404)
         if verb not in {"get", "create"}:
             self._write(verb, key, body, part)
         return self.objects.get(key, {})
@@ -232,13 +232,13 @@ class World:
         monkeypatch.setattr(time, "time", lambda: START + self.now)
         self.redis = fakeredis.FakeRedis(server=fakeredis.FakeServer(server_type="redis"), decode_responses=True)
         self.k = Konductor(self.redis, namespace="etl", holder="tester")
-        self.view = View()
-        self.api = MemoryApi(self.view)
+        self.cache = ClusterCache()
+        self.api = MemoryApi(self.cache)
         self.store = MemoryStore(self.k)
-        self.notices = Notices()
-        self.faults = Faults(self.notices, Mock())
+        self.recorder = Notices()
+        self.error_reporter = ErrorReporter(self.recorder, Mock())
         self.nodes = UnreadyNodes(self.api)
-        self.view.namespaces.put(ID_NAMESPACE, Namespace.of({"metadata": {"name": ID_NAMESPACE, "uid": OURS}}))
+        self.cache.namespaces.put(ID_NAMESPACE, Namespace.of({"metadata": {"name": ID_NAMESPACE, "uid": OURS}}))
         self.add_namespace("etl")
         self.add_namespace("warehouse", "etl,team-b")
 
@@ -253,14 +253,14 @@ class World:
 
     def add_namespace(self, name, guests="", *, enabled="true"):
         metadata = {"name": name, "labels": {ENABLED_LABEL: enabled}, "annotations": {SHARED_WITH: guests}}
-        self.view.namespaces.put(name, Namespace.of({"metadata": metadata}))
+        self.cache.namespaces.put(name, Namespace.of({"metadata": metadata}))
         self.k.driver.run(upkeep.mark(self.store.system, name))
 
     def add_resource(self, name, spec, status=None):
         key = ref(name)
         metadata = {"name": key.name, "namespace": key.namespace, "uid": "uid-resource"}
         self.api.put(key, {"metadata": metadata, "spec": spec, "status": status})
-        self.view.resources.put(key, Resource.of(Kind(key.kind), self.api.objects[key]))
+        self.cache.resources.put(key, Resource.of(Kind(key.kind), self.api.objects[key]))
 
     def add_pod(self, name, *patches, uid="", phase="Running", watched=True, **annotations):
         """Create a pod, or replace the one of that name."""
@@ -327,12 +327,12 @@ class World:
 
     def scheduling_gates(self):
         """Return that part. Its `state_reader` watch nothing: the test reports changes."""
-        self.state_reader = ObservedStateReader(self.view, self.api, self.store, AsyncMock(return_value=[]), ())
+        self.state_reader = ObservedStateReader(self.cache, self.api, self.store, AsyncMock(return_value=[]), ())
         self.conditions = WaitForTracker(
-            self.view, self.api, self.store, self.notices, self.state_reader, on_end=Mock()
+            self.cache, self.api, self.store, self.recorder, self.state_reader, on_end=Mock()
         )
-        parts = self.view, self.api, self.store, self.notices, Mock()
-        return SchedulingGates(*parts, nodes=self.nodes, conditions=self.conditions)
+        parts = self.cache, self.api, self.store, self.recorder, Mock()
+        return SchedulingGateController(*parts, nodes=self.nodes, conditions=self.conditions)
 
     def start(self, part):
         self._tasks.append(asyncio.create_task(part.run()))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.datastore.redis_users import NamesTaken, RedisUsers
+from konductor_core.controller.datastore.redis_users import NamesTaken, RedisUserManager
 from konductor_core.settings.config import Settings
 from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.storage import acl
@@ -12,7 +12,7 @@ from tests.controller.tenants.namespaces import connected, label, usable
 
 
 def users_of(url, installation):
-    return RedisUsers(Settings.load({"redis_url": url, "namespace": "konductor-system"}), lambda: installation)
+    return RedisUserManager(Settings.load({"redis_url": url, "namespace": "konductor-system"}), lambda: installation)
 
 
 def rules(admin, *names):

@@ -4,8 +4,8 @@ import pytest
 import redis
 
 from konductor_core import Konductor, NotShared, WouldBlock
-from konductor_core.controller.datastore.redis_users import RedisUsers
-from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.datastore.redis_users import RedisUserManager
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.flows.maintenance import guests
 from konductor_core.storage import acl
 from konductor_core.storage.keys import ObjectKeys
@@ -85,7 +85,7 @@ async def test_an_invitation_during_a_check_gives_no_access_before_the_functions
         result = await run(store, flow)
         if getattr(flow, "__name__", "") == "note_guests" and not invitations:
             invitations.append(await share(stage, "team-b,etl"))
-            await eventually(lambda: controller.view.invites("warehouse", "etl"), "the controller sees the invitation")
+            await eventually(lambda: controller.cache.invites("warehouse", "etl"), "the controller sees the invitation")
         return result
 
     async def acquire_at_once(users, namespace, hosts):
@@ -97,14 +97,14 @@ async def test_an_invitation_during_a_check_gives_no_access_before_the_functions
                 except NotShared as error:
                     outcomes.append(error)
 
-    run, grant, invitations, outcomes = Store.run, RedisUsers.set_hosts, [], []
+    run, grant, invitations, outcomes = RedisStore.run, RedisUserManager.set_hosts, [], []
     async with Stage(guarded.url) as stage, stage.controller() as controller:
         await warehouse(stage, "team-b")
         await label(stage, "etl")
         url = await connected(stage)
         await until_shown(stage)
-        monkeypatch.setattr(Store, "run", invite_meanwhile)
-        monkeypatch.setattr(RedisUsers, "set_hosts", acquire_at_once)
+        monkeypatch.setattr(RedisStore, "run", invite_meanwhile)
+        monkeypatch.setattr(RedisUserManager, "set_hosts", acquire_at_once)
         await share(stage, "team-b,team-c")
         await eventually(lambda: outcomes, "it has access")
     assert outcomes[0] == "@etl/p"
@@ -239,7 +239,7 @@ async def test_a_new_password_keeps_the_access(guarded):
 
 
 async def test_guests_cannot_write_to_a_namespace_that_is_over_its_quota(guarded, monkeypatch):
-    monkeypatch.setattr("konductor_core.controller.tenants.disabled_users.FIRST_BREAK", 3600.0)
+    monkeypatch.setattr("konductor_core.controller.tenants.disabled_users.FIRST_SUSPENSION", 3600.0)
     async with Stage(guarded.url) as stage, stage.controller() as controller:
         await warehouse(stage)
         url, _ = await invited(stage)

@@ -10,7 +10,7 @@ import pytest
 import redis
 
 from konductor_core import AsyncKonductor, Konductor
-from konductor_core.controller.datastore.redis_users import RedisUsers
+from konductor_core.controller.datastore.redis_users import RedisUserManager
 from konductor_core.controller.datastore.usage import KEYS_AT_ONCE
 from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.flows.maintenance import upkeep
@@ -118,7 +118,7 @@ async def test_a_namespace_keeps_its_user_until_it_is_deleted(guarded: Server) -
 
 
 def labels(controller: Any) -> dict[str, str]:
-    return dict(controller.view.namespaces.items["etl"].labels)
+    return dict(controller.cache.namespaces.items["etl"].labels)
 
 
 async def test_without_the_right_to_create_users_the_reason_is_reported_and_no_secret_created(
@@ -253,7 +253,7 @@ def sends_scripts(url: str) -> bool:
 
 async def test_a_new_leader_removes_all_that_each_deleted_namespace_has_left(guarded):
     async with Stage(guarded.url) as stage, stage.namespace("gone") as k:
-        async with RedisUsers(stage.settings().redis, lambda: stage.installation) as users:
+        async with RedisUserManager(stage.settings().redis, lambda: stage.installation) as users:
             for namespace in ("gone", "unrecorded-1", "unrecorded-2"):
                 await users.create(namespace, "password")
         await k.driver.run(upkeep.note_user("konductor-system", "gone", "uid-gone"))

@@ -5,9 +5,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from konductor_core.controller.observability.faults import Faults
+from konductor_core.controller.observability.faults import ErrorReporter
+from konductor_core.controller.watches.cluster_cache import Pod, Table
 from konductor_core.controller.watches.reflector import Reflector
-from konductor_core.controller.watches.view import Pod, Table
 from konductor_core.errors import Unreadable
 from konductor_core.kube_client import ApiError, Scope
 
@@ -28,7 +28,7 @@ def tracebacks(caplog):
 
 def test_a_failing_listener_hides_no_change_from_the_others(caplog):
     table, error, later = Table(), KeyError("played"), Mock()
-    table.listeners += [Mock(side_effect=error), later]
+    table.event_handlers += [Mock(side_effect=error), later]
     table.put("pod", 1)
     later.assert_called_once_with("pod", None, 1)
     assert tracebacks(caplog) == [error]
@@ -53,7 +53,7 @@ async def test_a_watch_logs_the_traceback_of_an_unknown_error(caplog, error, cou
 
 @pytest.mark.parametrize("error, count", ERRORS)
 async def test_the_fault_of_a_namespace_logs_the_traceback_of_an_unknown_error(caplog, error, count):
-    faults = Faults(AsyncMock(), Mock())
+    faults = ErrorReporter(AsyncMock(), Mock())
     for _ in range(2):
         async with faults.contained("etl", "cannot read what waits"):
             raise error

@@ -11,8 +11,8 @@ import pytest
 from aiohttp import web
 from kubernetes.aio.client import Configuration
 
+from konductor_core.controller.watches.cluster_cache import Namespace, Table
 from konductor_core.controller.watches.reflector import NAMESPACES, NamespaceReflectors, Reflector
-from konductor_core.controller.watches.view import Namespace, Table
 from konductor_core.kube_client import KubernetesClient, Scope, rules
 from tests.controller.stage import eventually
 from tests.support.http_servers import AbruptServer

@@ -123,7 +123,7 @@ def test_a_reason_names_three_and_counts_the_rest() -> None:
     assert verdict.reason.endswith("mutex/m2: does not exist; and 2 more")
 
 
-@pytest.mark.parametrize("amount, spent, phase", [(3, False, "Open"), (3, True, "Open"), (2, False, "Waiting")])
+@pytest.mark.parametrize("amount, is_final, phase", [(3, False, "Open"), (3, True, "Open"), (2, False, "Waiting")])
 def test_a_value_is_the_least_amount(amount: int, is_final: bool, phase: str) -> None:  # noqa: FBT001 - a table
     observed_states = {JOB: ObservedState("Running", amount=amount, is_final=is_final)}
     assert judge(spec("job/migrate:3"), HOME, observed_states).phase == phase

@@ -26,7 +26,7 @@ def test_a_replica_that_knows_less_loses_even_with_a_later_version(better, worse
 
 
 @pytest.mark.parametrize(
-    "runs, waiters, needed",
+    "runs, dependents, needed",
     [
         (["v1"], {}, ""),
         (["v1"], {"0": ["v1"]}, "0"),

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from datetime import datetime
 
-    from konductor_core.certificates.material import Lifetimes
+    from konductor_core.certificates.bundle import Lifetimes
     from konductor_webhook.kube.cluster import Cluster
 
 __all__ = ["Certificate", "Files", "Shared", "Source", "keep_loaded"]
@@ -72,10 +72,10 @@ class Shared(Source):
 
     async def pair(self) -> tuple[bytes, bytes]:
         """Renew the certificate if it is due, publish its authorities, and return the chain and key."""
-        material = await self._secret.current()
-        self._bundle = material.bundle
-        await self._cluster.publish(material.bundle)
-        data = material.to_secret()
+        bundle = await self._secret.current()
+        self._bundle = bundle.ca_bundle
+        await self._cluster.publish(bundle.ca_bundle)
+        data = bundle.to_secret()
         return data["tls.crt"], data["tls.key"]
 
     async def pause(self, seconds: float) -> None:

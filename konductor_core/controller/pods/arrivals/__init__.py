@@ -1,1 +1,1 @@
-"""Arrivals and failures of pods and Jobs: `ledger` remembers them, and `counting` reports them to Redis."""
+"""Arrivals and failures of pods and Jobs: `attempt_cache` remembers them, and `counting` reports them to Redis."""

@@ -10,23 +10,23 @@ from konductor_core.explain.live.sentences import named
 from konductor_core.flows.reading import gated_pods
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.controller.observability.monitoring import Metrics
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Blocked"]
+__all__ = ["BlockedLatches"]
 
 
-class Blocked:
+class BlockedLatches:
     """Contains the objects and keys that cannot open."""
 
-    def __init__(self, view: View, store: Store, notices: Notices, metrics: Metrics) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, store: RedisStore, recorder: EventRecorder, metrics: Metrics) -> None:
+        self._cache = cache
         self._store = store
-        self._notices = notices
+        self._recorder = recorder
         self._metrics = metrics
         self._lost: dict[ObjectRef, int] = {}
         """The arrivals that count for the alert. A past failure stays with 0, because a waiter may still come."""
@@ -46,7 +46,7 @@ class Blocked:
     async def note(self, target: ObjectRef, lost: int) -> None:
         """Take over the number of arrivals without which an object cannot open, 0 if it can."""
         if lost:
-            status = await self._store.glance(target)
+            status = await self._store.read_summary(target)
             self._lost[target] = 0 if await self._is_past(target, status) else lost
             self._measure(target.parent)
             await self._tell(target, status)
@@ -71,7 +71,7 @@ class Blocked:
 
     async def _tell(self, target: ObjectRef, status: Status | None) -> None:
         """Write an Event about the object, unless it has one on these failures."""
-        resource = self._view.resource(target.parent)
+        resource = self._cache.resource(target.parent)
         failures = [each for each in statuses.failures(status) if each.lost and each.needs_action]
         identity = f"{target} {sorted({(each.job, each.at_ms) for each in failures})}"
         if resource is None or not failures or self._told.get(target) == identity:
@@ -79,5 +79,5 @@ class Blocked:
         subject = f"Key {target.key}" if target.key else "It"
         others = f" Also failed: {named([each.shown for each in failures[1:]])}." if failures[1:] else ""
         text = f"{subject} cannot open, because {failures[0].sentence(target.namespace)}.{others}"
-        await self._notices.tell(target.parent, resource.uid, "CannotOpen", text, identity=identity)
+        await self._recorder.emit(target.parent, resource.uid, "CannotOpen", text, identity=identity)
         self._told[target] = identity

@@ -11,8 +11,8 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.pods.arrivals import ledger as memory
-from konductor_core.controller.pods.arrivals.epochs import Epochs
+from konductor_core.controller.pods.arrivals import attempt_cache as memory
+from konductor_core.controller.pods.arrivals.epochs import EpochCache
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import BelowZero, InvalidInput, NotFound, Unavailable
 from konductor_core.explain.live.statuses import failures
@@ -30,10 +30,10 @@ from konductor_core.values.participants import Participant
 from konductor_core.values.similar import kind_advice
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.pods.arrivals.blocked import Blocked
-    from konductor_core.controller.pods.arrivals.epochs import Start
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.pods.arrivals.blocked import BlockedLatches
+    from konductor_core.controller.pods.arrivals.epochs import EpochStart
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
     from konductor_core.rules.arrivals.attempts import ArrivalTarget, Attempt
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from konductor_core.rules.arrivals.participants import Entry
     from konductor_core.rules.arrivals.roster import Roster
 
-__all__ = ["Arrivals"]
+__all__ = ["ArrivalReporter"]
 
 log = logging.getLogger(__name__)
 
@@ -51,17 +51,22 @@ LIST_SPACING: Final = 1.0
 """Seconds between two lists of who is missing at one object. A list costs Redis time for each pod."""
 
 
-class Arrivals:
+class ArrivalReporter:
     """Reports for the pods of a ledger. `note` must be called with every snapshot of an object or a key."""
 
     def __init__(
-        self, ledger: memory.Ledger, api: KubernetesClient, store: Store, notices: Notices, blocked: Blocked
+        self,
+        attempt_cache: memory.AttemptCache,
+        api: KubernetesClient,
+        store: RedisStore,
+        recorder: EventRecorder,
+        blocked: BlockedLatches,
     ) -> None:
-        self._ledger = ledger
+        self._attempt_cache = attempt_cache
         self._store = store
-        self._notices = notices
+        self._recorder = recorder
         self._blocked = blocked
-        self._epochs = Epochs(api, store)
+        self._epochs = EpochCache(api, store)
         self._queue = object_queue(self._work, workers=8, spacing=0.02, longest_spacing=0.1)
         self._crowded: set[str] = set()
         self._unreported: set[ObjectRef] = set()
@@ -80,16 +85,16 @@ class Arrivals:
         """When the work ended for which this replica has arrived at each object, in ms since 1970."""
         self._by_status: defaultdict[ObjectRef, set[str]] = defaultdict(set)
         """The attempts that each object has been told of, and the Jobs whose status it has."""
-        ledger.pods.listeners.append(self._pod_changed)
+        attempt_cache.pods.event_handlers.append(self._pod_changed)
 
     async def run(self) -> None:
         """Report until cancelled, first for the pods that ended while this replica was not active."""
-        ledger = self._ledger
-        self._seen_running = {uid for uid, pod in ledger.pods.items.items() if not pod.is_over}
-        ledger.changed = self._add
-        ledger.is_reported = lambda place: self._unreported.isdisjoint({place, place.parent})
+        attempt_cache = self._attempt_cache
+        self._seen_running = {uid for uid, pod in attempt_cache.pods.items.items() if not pod.is_over}
+        attempt_cache.changed = self._add
+        attempt_cache.is_reported = lambda place: self._unreported.isdisjoint({place, place.parent})
         try:
-            for parent in ledger.places:
+            for parent in attempt_cache.places:
                 self._add_keys(parent)
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._queue.run())
@@ -97,20 +102,20 @@ class Arrivals:
                     await asyncio.sleep(memory.INTERVAL)
                     try:
                         await self._report_crowded()
-                        await ledger.clear_tombstones()
+                        await attempt_cache.clear_tombstones()
                     except (ApiError, Unavailable) as error:
                         log.debug("cannot delete tombstones: %s", error)
         finally:
-            ledger.changed, ledger.is_reported = lambda _: None, None
+            attempt_cache.changed, attempt_cache.is_reported = lambda _: None, None
             for told in (self._settled, self._withdrawn, self._repeats, self._arrived_work, self._by_status):
                 told.clear()
 
     async def _report_crowded(self) -> None:
         """Write an Event in each namespace that has just reached its limit of tombstones."""
-        crowded = set(self._ledger.crowded())
+        crowded = set(self._attempt_cache.crowded())
         for namespace in crowded - self._crowded:
             about = ObjectRef("Secret", namespace, CONNECTION_SECRET)
-            await self._notices.tell(about, "", "TooManyTombstones", tombstones.limit_reached())
+            await self._recorder.emit(about, "", "TooManyTombstones", tombstones.limit_reached())
         self._crowded = crowded
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
@@ -130,14 +135,14 @@ class Arrivals:
 
     def repeat(self, namespace: str) -> None:
         """Arrive again for all pods of a restored namespace. Arrivals that were not lost count once."""
-        for uid, pod in self._ledger.pods.items.items():
+        for uid, pod in self._attempt_cache.pods.items.items():
             if pod.namespace == namespace and uid in self._settled:
                 del self._settled[uid]
                 self._seen_running.discard(uid)
         for place in {*self._repeats, *self._by_status}:
             if place.namespace == namespace:
                 self._forget(place)
-        for parent in self._ledger.places:
+        for parent in self._attempt_cache.places:
             if parent.namespace == namespace:
                 self._add_keys(parent)
 
@@ -160,7 +165,7 @@ class Arrivals:
 
     def _add_keys(self, ref: ObjectRef) -> None:
         """Queue one key, or all keys of an object, as far as pods arrive there."""
-        keys = self._ledger.places.get(ref.parent, {})
+        keys = self._attempt_cache.places.get(ref.parent, {})
         for key in keys.keys() & {ref.key} if ref.key else keys:
             self._add(ref._replace(key=key))
 
@@ -169,7 +174,7 @@ class Arrivals:
         parent = await self._store.run(upkeep.epoch_of(keys_of(place.parent)))
         pods = self._pods_at(place, is_keyed=parent is None or parent.key_ttl_ms > 0)
         for pod, _ in pods:
-            await self._ledger.fetch_job(pod)
+            await self._attempt_cache.fetch_job(pod)
         try:
             pause = None if parent is None else await self._report(place, parent, pods)
         except NotFound:
@@ -195,23 +200,26 @@ class Arrivals:
 
     def _pods_at(self, place: ObjectRef, *, is_keyed: bool) -> list[tuple[Attempt, ArrivalTarget]]:
         """Return the pods of one key. The pods of all runs arrive at an object that is not keyed."""
-        keys = self._ledger.places.get(place.parent, {})
+        keys = self._attempt_cache.places.get(place.parent, {})
         chosen = [keys.get(place.key, {})] if is_keyed or place.key else keys.values()
         if place.key and not is_keyed:
             self._add(place.parent)
-        pods, targets = self._ledger.pods.items, (item for each in chosen for item in each.items())
+        pods, targets = self._attempt_cache.pods.items, (item for each in chosen for item in each.items())
         return [(pods[uid], target) for uid, target in targets if is_keyed or target.object == place.id]
 
     async def _report(self, place: ObjectRef, parent: upkeep.Epoch, pods: list[tuple[Attempt, ArrivalTarget]]) -> float:
         """Return the seconds until the rest may be reported, or 0. Raises `NotFound`, `InvalidInput`."""
         # Before any call: a Job that is newer than its pods would hide that Konductor has stopped one of them.
-        jobs = {uid: self._ledger.jobs[uid] for uid in {pod.job_uid for pod, _ in pods} & self._ledger.jobs.keys()}
+        jobs = {
+            uid: self._attempt_cache.jobs[uid]
+            for uid in {pod.job_uid for pod, _ in pods} & self._attempt_cache.jobs.keys()
+        }
         keys = keys_of(place)
         own = await self._store.run(upkeep.epoch_of(keys)) if place.key else parent
         start = await self._epochs.start(place, own, parent)
         times = await self._times(place, start, jobs)
-        jobs = {uid: self._ledger.date_deletion(job, times.now_ms) for uid, job in jobs.items()}
-        if await self._ledger.lacks_pod_ends(jobs.values(), [pod for pod, _ in pods]):
+        jobs = {uid: self._attempt_cache.date_deletion(job, times.now_ms) for uid, job in jobs.items()}
+        if await self._attempt_cache.lacks_pod_ends(jobs.values(), [pod for pod, _ in pods]):
             return LIST_SPACING
         found = roster(pods, jobs, times, self._by_status[place])
         replaceable = [replaceable_until(job) - times.now_ms for job in jobs.values()]
@@ -226,7 +234,7 @@ class Arrivals:
         now = asyncio.get_running_loop().time()
         if place in self._listed_at and (pause := self._listed_at[place] + LIST_SPACING - now) > 0:
             return pause
-        before, find_jobs = self._failures.get(place, ()), partial(self._ledger.find_jobs, place.namespace)
+        before, find_jobs = self._failures.get(place, ()), partial(self._attempt_cache.find_jobs, place.namespace)
         expected = await self._store.run(with_followers(place, found.expected.values(), before, find_jobs))
         self._failures[place] = [row.failure for row in expected if row.failure]
         epoch = own.id if own else ""
@@ -238,7 +246,7 @@ class Arrivals:
         await self._blocked.note(place, lost or 0)
         return LIST_SPACING if max(replaceable, default=0) > 0 else 0.0
 
-    async def _times(self, place: ObjectRef, start: Start, jobs: dict[str, Job]) -> Times:
+    async def _times(self, place: ObjectRef, start: EpochStart, jobs: dict[str, Job]) -> Times:
         """Return the times of an object. Only Jobs that have ended depend on more than its epoch."""
         if all(job.is_active for job in jobs.values()):
             return Times(epoch_ms=start.at_ms)
@@ -276,7 +284,7 @@ class Arrivals:
         for repeat in own:
             ended_ms.pop(repeat.work, None)
 
-    async def _arrive_for_pod(self, place: ObjectRef, entry: Entry, start: Start) -> None:
+    async def _arrive_for_pod(self, place: ObjectRef, entry: Entry, start: EpochStart) -> None:
         """Arrive for a pod. Raises `NotFound`.
 
         An arrival that the pod has made itself is repeated where Redis has only its uid, to tell which work that was.
@@ -294,7 +302,7 @@ class Arrivals:
             return  # an earlier release has counted it, and its Job is no longer there to say how
         await self._arrive(place, entry, f"ended/{pod.uid}", renames=not is_due)
 
-    async def _arrive_by_status(self, place: ObjectRef, stand_ins: list[Entry], start: Start) -> None:
+    async def _arrive_by_status(self, place: ObjectRef, stand_ins: list[Entry], start: EpochStart) -> None:
         """Arrive for those participants of one Job whose pods are not known, unless these have counted."""
         if not stand_ins or not start.includes(stand_ins[0].pod):
             return
@@ -318,7 +326,7 @@ class Arrivals:
             arrived = await self._store.run(upkeep.arrive_once(keys, participant, request, renames=renames))
         except (BelowZero, InvalidInput) as error:  # the last one for a wrong or a missing key
             text = f"{error}: {error.hint}" if error.hint else str(error)
-            await self._notices.tell(*subject, "NotCounted", text)
+            await self._recorder.emit(*subject, "NotCounted", text)
             return
         if arrived.counted:
             log.info("%s: arrived for pod %s, %s", place, pod.name, arrived.summary)
@@ -328,7 +336,7 @@ class Arrivals:
             if not is_normal:
                 remedy = f"koncli {keys.kind.key} reopen {place.target} -n {place.namespace}"
                 text += f". The arrival is kept, and takes effect after: {remedy}"
-            await self._notices.tell(*subject, "NotCounted", text, is_normal=is_normal)
+            await self._recorder.emit(*subject, "NotCounted", text, is_normal=is_normal)
 
     async def _tell_absence(self, place: ObjectRef, pods: list[tuple[Attempt, ArrivalTarget]]) -> None:
         """Tell the pods that have succeeded, once their object has been missing for a while."""
@@ -336,8 +344,8 @@ class Arrivals:
         if now < self._absent_since.setdefault(place, now) + RETRY:
             return
         text = kind_advice(place) or f"{place.parent.id} does not exist yet: apply its manifest, or correct the name"
-        done = roster(pods, self._ledger.jobs, Times(), self._ledger.jobs).done
+        done = roster(pods, self._attempt_cache.jobs, Times(), self._attempt_cache.jobs).done
         for pod, target, _ in filter(attrgetter("is_by_controller"), done):
             if self._settled[pod.uid].isdisjoint({target.object, text}):
-                await self._notices.tell(pod.key, pod.uid, "NotCounted", text)
+                await self._recorder.emit(pod.key, pod.uid, "NotCounted", text)
                 self._settled[pod.uid].add(text)

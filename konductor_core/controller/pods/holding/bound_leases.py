@@ -15,26 +15,26 @@ from konductor_core.flows.acquisition.binding import SHORTEST_GRACE
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.models.storing import Record
     from konductor_core.pods.grants import BoundLease
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["BoundLeases"]
+__all__ = ["BoundLeaseRestorer"]
 
 
-class BoundLeases:
-    """Follows the pods of a view. `has_lost` tells by its uid if a pod has lost its lease of an object."""
+class BoundLeaseRestorer:
+    """Follows the pods of a cache. `has_lost` tells by its uid if a pod has lost its lease of an object."""
 
-    def __init__(self, view: View, has_lost: Callable[[str, ObjectRef], bool]) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, has_lost: Callable[[str, ObjectRef], bool]) -> None:
+        self._cache = cache
         self._has_lost = has_lost
         self._holders: dict[ObjectRef, Pod] = {}
-        view.pods.listeners.append(self._pod_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     def note(self, pod: Pod, grants: Sequence[BoundLease]) -> None:
         """Record leases that the pod does not show yet. Redis may lose them while the pod's gate is being removed."""
-        present = self._view.pod(pod.key)
+        present = self._cache.pod(pod.key)
         if present and present.uid == pod.uid and _may_hold(present):
             self._holders[pod.key] = replace(pod, bound_leases=tuple(grants))
 
@@ -49,7 +49,7 @@ class BoundLeases:
         records: list[Record] = []
         for pod in self._holders.values():
             # Users can write these annotations, and the controller's own rights reach every namespace.
-            if not self._view.invites(key.namespace, pod.key.namespace):
+            if not self._cache.invites(key.namespace, pod.key.namespace):
                 continue
             for acquire, grant in zip(pod.wanted.acquires, pod.bound_leases, strict=True):
                 ref = acquire.ref(pod.key.namespace)
@@ -69,7 +69,7 @@ class BoundLeases:
             "slots": " ".join(grant.slots),
             "ttl": 0,
             "grace": max(pod.grace_ms, SHORTEST_GRACE),
-            "installation": self._view.installation,
+            "installation": self._cache.installation,
         }
 
 

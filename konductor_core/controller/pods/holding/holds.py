@@ -22,16 +22,16 @@ from konductor_core.rules.lifecycle.decisions import keeps_hold
 from konductor_core.values.holds import HoldEnd
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.faults import Faults
-    from konductor_core.controller.pods.arrivals.ledger import Ledger
-    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.faults import ErrorReporter
+    from konductor_core.controller.pods.arrivals.attempt_cache import AttemptCache
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.flows.holds import TendedHold, Verdict
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Holds"]
+__all__ = ["HoldManager"]
 
 RETRY: Final = 1.0
 """Seconds until the next look at a namespace that is not restored yet, or at a Job that the API did not show."""
@@ -39,15 +39,22 @@ API_TIMEOUT: Final = 2.0
 """Seconds for which the renewals of a namespace wait for the API."""
 
 
-class Holds:
-    """`note` must be called with every snapshot. `ledger` watches the Jobs."""
+class HoldManager:
+    """`note` must be called with every snapshot. `attempt_cache` watches the Jobs."""
 
-    def __init__(self, view: View, api: KubernetesClient, store: Store, ledger: Ledger, faults: Faults) -> None:
-        self._view = view
+    def __init__(
+        self,
+        cache: ClusterCache,
+        api: KubernetesClient,
+        store: RedisStore,
+        attempt_cache: AttemptCache,
+        error_reporter: ErrorReporter,
+    ) -> None:
+        self._cache = cache
         self._api = api
         self._store = store
-        self._ledger = ledger
-        self._faults = faults
+        self._attempt_cache = attempt_cache
+        self._error_reporter = error_reporter
         self._queue: WorkQueue[str] = WorkQueue(
             self._work, workers=4, spacing=0.05, longest_spacing=0.2, group=str, outages=(Unavailable,)
         )
@@ -55,13 +62,13 @@ class Holds:
         self._due: dict[tuple[str, str], float] = {}
         """The next renewal by namespace and holder. A hold that is not here is due."""
         self._ended_by: defaultdict[ObjectRef, set[tuple[str, str]]] = defaultdict(set)
-        view.pods.listeners.append(self._pod_changed)
-        ledger.living.listeners.append(lambda key, *_: self._look_at(key))
+        cache.pods.event_handlers.append(self._pod_changed)
+        attempt_cache.living.event_handlers.append(lambda key, *_: self._look_at(key))
 
     async def run(self) -> None:
         """Renew and end holds until cancelled, first those of the replica that was active before."""
         self._due.clear()
-        for namespace in self._view.namespaces_in_use(ENABLED_LABEL):
+        for namespace in self._cache.namespaces_in_use(ENABLED_LABEL):
             self._queue.add(namespace)
         await self._queue.run()
 
@@ -89,13 +96,13 @@ class Holds:
         pod = after or before
         if pod and Annotation.HOLD_UNTIL in pod.annotations and (before and before.phase) != (after and after.phase):
             host = pod.annotations.get(Annotation.ACQUIRE_NAMESPACE, "").strip() or key.namespace
-            if self._view.invites(host, key.namespace):
+            if self._cache.invites(host, key.namespace):
                 self._queue.add(host)
 
     async def _work(self, namespace: str) -> float | None:
         """Renew the holds of a namespace that are due, then judge them; return the seconds until the next."""
         known = self._known[namespace]
-        if not self._view.is_in_use(namespace, ENABLED_LABEL):
+        if not self._cache.is_in_use(namespace, ENABLED_LABEL):
             for hold in known.values():
                 hold.seen.clear()
         elif not await self._store.run(upkeep.is_marked(namespace)):
@@ -117,7 +124,7 @@ class Holds:
     async def _tend(self, namespace: str, due: list[TendedHold]) -> None:
         now, has_api = asyncio.get_running_loop().time(), True
         for hold in due:
-            async with self._faults.contained(namespace, f"cannot renew the leases of {hold.holder}"):
+            async with self._error_reporter.contained(namespace, f"cannot renew the leases of {hold.holder}"):
                 await self._store.run(holds.renew(hold))
             self._due[namespace, hold.holder] = now + hold.pause
         for hold in due:
@@ -135,15 +142,15 @@ class Holds:
     async def _judge(self, hold: TendedHold, *, has_api: bool) -> Verdict:
         """Return whether a hold goes on. Users of a namespace can list any hold there, so others' names are checked."""
         end = HoldEnd.of(hold.holder, hold.namespace)
-        if end is None or not self._view.invites(hold.namespace, end.ref.namespace):
+        if end is None or not self._cache.invites(hold.namespace, end.ref.namespace):
             return "Unknown" if end is None else "give-up"
         self._ended_by[end.ref.parent].add((hold.namespace, hold.holder))
         if not end.uid:
             is_whole = await self._store.run(upkeep.is_marked(end.ref.namespace))
-            is_restoring = not is_whole and self._view.is_in_use(end.ref.namespace, ENABLED_LABEL)
+            is_restoring = not is_whole and self._cache.is_in_use(end.ref.namespace, ENABLED_LABEL)
             return "keep" if is_restoring else await self._store.run(judge_hold(hold, end.ref))
-        self._ledger.watch(end.ref.namespace)
-        if keeps_hold(self._ledger.living.items.get(end.ref), end):
+        self._attempt_cache.watch(end.ref.namespace)
+        if keeps_hold(self._attempt_cache.living.items.get(end.ref), end):
             return "keep"
         if not has_api:
             raise TimeoutError

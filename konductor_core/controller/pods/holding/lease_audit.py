@@ -26,13 +26,13 @@ from konductor_core.values.guests import holder_in
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.pods.holding.lost_leases import LostLeases
-    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.models import Event
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["LeaseAudit"]
+__all__ = ["LeaseAuditor"]
 
 HISTORY: Final = 1_000
 RESTORING: Final = 1.0
@@ -44,30 +44,30 @@ BOUND_INTERVAL: Final = 300.0
 _ENDS: Final = frozenset({"expired", "force-released", "released", "left", "reclaimed"})
 
 
-class LeaseAudit:
+class LeaseAuditor:
     """Tells `lost_leases` of the leases that pods have, and of those that they have lost."""
 
-    def __init__(self, view: View, store: Store, lost_leases: LostLeases) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, store: RedisStore, lost_leases: LostLeaseHandler) -> None:
+        self._cache = cache
         self._store = store
         self._lost_leases = lost_leases
         self._queue = object_queue(self._work, workers=2)
         self._untraced: dict[ObjectRef, str] = {}
         """The uid of each pod that lacked a lease at the last look, without a trace of its end."""
-        view.pods.listeners.append(self._pod_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
         lost_leases.doubted.append(self._queue.add)
 
     async def run(self) -> None:
         """Compare until cancelled."""
         self._untraced.clear()
-        for key, pod in self._view.pods.items.items():
+        for key, pod in self._cache.pods.items.items():
             if _relies_on_leases(pod):
                 self._queue.add(key)
         await self._queue.run()
 
     def compare_bound(self) -> None:
         """Compare the pods without a sidecar, because Redis may have lost their leases."""
-        for key, pod in self._view.pods.items.items():
+        for key, pod in self._cache.pods.items.items():
             if pod.bound_leases and pod.is_active:
                 self._queue.add(key)
 
@@ -87,14 +87,14 @@ class LeaseAudit:
             self._queue.add(key)
 
     async def _work(self, key: ObjectRef) -> float | None:
-        pod, untraced_uid = self._view.pod(key), self._untraced.pop(key, None)
+        pod, untraced_uid = self._cache.pod(key), self._untraced.pop(key, None)
         if pod is None or not _relies_on_leases(pod):
             self._queue.forget(key)
             return None
         wanted, untraced = pod.wanted, []
         for ref in pod.acquires:
             if not await self._store.run(upkeep.is_marked(ref.namespace)):
-                return RESTORING if self._view.is_in_use(ref.namespace, ENABLED_LABEL) else None
+                return RESTORING if self._cache.is_in_use(ref.namespace, ENABLED_LABEL) else None
             if not await self._account_for(pod, ref):
                 untraced.append(ref)
         if not pod.is_bound:
@@ -119,7 +119,7 @@ class LeaseAudit:
                 self._lost_leases.hold(pod.uid, ref, holder, *lease)
                 return True
         status = await self._store.read(ref, holders=ALL_HOLDERS)  # this ends an expired lease, or gives it its grace
-        defined = status or await self._store.glance(ref.parent)
+        defined = status or await self._store.read_summary(ref.parent)
         if defined is None or (isinstance(defined.spec, SemaphoreSpec) and defined.spec.window_ms):
             return True  # a deleted object has no next holder, and a start no lease
         for held in status.holders if isinstance(status, PermitStatus) else ():

@@ -23,15 +23,15 @@ from konductor_core.rules.lifecycle.decisions import stop_after_loss
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.controller.watches.nodes import UnreadyNodes
-    from konductor_core.controller.watches.view import Pod, View
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models import Event
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["LostLeases", "cause_of"]
+__all__ = ["LostLeaseHandler", "cause_of"]
 
 log = logging.getLogger(__name__)
 
@@ -52,7 +52,7 @@ class _Object:
     created_ms: int = 0
 
 
-class LostLeases:
+class LostLeaseHandler:
     """`note` must be called with every snapshot and `hear` with every history event. Repeated calls do no harm.
 
     A pod of the namespace can write a report about another pod, so a report counts only if a snapshot has shown that
@@ -60,25 +60,27 @@ class LostLeases:
     that none has shown.
     """
 
-    def __init__(self, view: View, api: KubernetesClient, notices: Notices, nodes: UnreadyNodes) -> None:
-        self._view = view
+    def __init__(
+        self, cache: ClusterCache, api: KubernetesClient, recorder: EventRecorder, nodes: UnreadyNodes
+    ) -> None:
+        self._cache = cache
         self._nodes = nodes
         self._api = api
-        self._notices = notices
+        self._recorder = recorder
         self._queue = object_queue(self._work, workers=4)
         self._held: defaultdict[str, dict[ObjectRef, _Lease]] = defaultdict(dict)
         """The leases of each pod by its uid."""
         self._objects: defaultdict[ObjectRef, _Object] = defaultdict(_Object)
         self._lost: dict[str, dict[ObjectRef, str]] = {}
         """How each lost lease has ended, by the uid of its pod."""
-        self._pods = {pod.uid: key for key, pod in view.pods.items.items()}
+        self._pods = {pod.uid: key for key, pod in cache.pods.items.items()}
         self.doubted: list[Callable[[ObjectRef], None]] = []
-        view.pods.listeners.append(self._pod_changed)
-        nodes.listeners.append(self._node_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
+        nodes.event_handlers.append(self._node_changed)
 
     async def run(self) -> None:
         """Report until cancelled."""
-        for key, resource in self._view.resources.items.items():  # seen by the replica that was active before
+        for key, resource in self._cache.resources.items.items():  # seen by the replica that was active before
             for each in resource.status.get("holders") or []:
                 for uid in (member.get("uid", "") for member in each.get("members") or [each]):
                     if key not in self._held.get(uid, ()):
@@ -143,7 +145,7 @@ class LostLeases:
 
     def _pod(self, uid: str) -> Pod | None:
         """Return a pod unless it has ended."""
-        pod = self._view.pod(self._pods[uid]) if uid in self._pods else None
+        pod = self._cache.pod(self._pods[uid]) if uid in self._pods else None
         return pod if pod and pod.uid == uid and not pod.ended else None
 
     def hear(self, key: ObjectRef, event: Event) -> None:
@@ -186,7 +188,7 @@ class LostLeases:
 
     async def _work(self, key: ObjectRef) -> None:
         self._queue.forget(key)
-        pod = self._view.pod(key)
+        pod = self._cache.pod(key)
         if pod is None or pod.ended or pod.uid not in self._lost:
             return
         stop, is_stranded = stop_after_loss(pod), pod.node in self._nodes
@@ -206,7 +208,7 @@ class LostLeases:
         for lost, cause in tuple(self._lost[pod.uid].items()):
             message = f"lost its lease of {lost.relative_to(pod.key.namespace)}: {cause}{outcome}"
             identity = f"{lost} {bool(stop)} {is_stranded}"
-            await self._notices.tell(pod.key, pod.uid, LEASE_LOST, message, identity=identity)
+            await self._recorder.emit(pod.key, pod.uid, LEASE_LOST, message, identity=identity)
         if stop and pod.is_active:
             await stop_pod(self._api, pod, stop)
 

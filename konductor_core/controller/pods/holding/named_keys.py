@@ -16,12 +16,12 @@ from konductor_core.flows.opening.gates import OPENING
 from konductor_core.values.holds import HoldEnd
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["NamedKeys", "keys_named_by"]
+__all__ = ["KeyRenewer", "keys_named_by"]
 
 RENEWALS: Final = 4
 """Renewals within one keyTTL. So a key of a minute outlasts 45 s without a leader."""
@@ -40,11 +40,11 @@ def keys_named_by(pod: Pod | None) -> set[ObjectRef]:
     return {ref for ref in keys if ref.key}
 
 
-class NamedKeys:
+class KeyRenewer:
     """Renews each key at the same rate, however many pods name it. `note` needs every snapshot of an object."""
 
-    def __init__(self, view: View, store: Store) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, store: RedisStore) -> None:
+        self._cache = cache
         self._store = store
         self._pods: dict[ObjectRef, Counter[str]] = {}
         """For each key, the number of pods that name it, by their namespace."""
@@ -55,7 +55,7 @@ class NamedKeys:
     async def run(self) -> None:
         """Renew until cancelled."""
         self._pods.clear()
-        with self._view.pods.followed_by(self._pod_changed):
+        with self._cache.pods.followed_by(self._pod_changed):
             await self._queue.run()
 
     def note(self, ref: ObjectRef, status: Status | None) -> None:
@@ -97,5 +97,5 @@ class NamedKeys:
 
     def _may_name(self, key: ObjectRef, home: str) -> bool:
         """Tell if pods of the namespace `home` may keep a key. Uninvited ones must not fill another team's quota."""
-        namespace = self._view.namespaces.items.get(key.namespace)
+        namespace = self._cache.namespaces.items.get(key.namespace)
         return key.namespace == home or (namespace is not None and may_look(namespace.gates_from, home))

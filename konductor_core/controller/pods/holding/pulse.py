@@ -18,11 +18,11 @@ from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.values.durations import MINUTE
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Pulse"]
+__all__ = ["ControllerHeartbeat"]
 
 log = logging.getLogger(__name__)
 
@@ -34,20 +34,20 @@ SECRET_DELAY: Final = 3 * MINUTE
 """Time in ms within which a pod reads a changed Secret. Kubelets usually take up to two minutes."""
 
 
-class Pulse:
-    """Follows the pods of a view."""
+class ControllerHeartbeat:
+    """Follows the pods of a cache."""
 
-    def __init__(self, view: View, store: Store) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, store: RedisStore) -> None:
+        self._cache = cache
         self._store = store
         self._pod_counts: Counter[str] = Counter()
         self._started: set[str] = set()
         self._wanted = asyncio.Event()
-        view.pods.listeners.append(self._pod_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     async def run(self) -> None:
         """Send the pulse until cancelled. It is left in Redis then, for the next replica."""
-        self._started |= self._view.namespaces_in_use(ENABLED_LABEL)  # an earlier replica may have left one
+        self._started |= self._cache.namespaces_in_use(ENABLED_LABEL)  # an earlier replica may have left one
         while True:
             self._wanted.clear()
             namespaces = sorted({*self._pod_counts, *self._started})

@@ -18,14 +18,14 @@ from konductor_core.flows.maintenance import pod_notes
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["KnownPods"]
 
 MEMORY: Final = 900.0
-"""Seconds for which a pod that is not in the view is remembered: more than a complete check of all objects takes."""
+"""Seconds for which a pod that is not in the cache is remembered: more than a complete check of all objects takes."""
 REFRESH: Final = 3_600.0
 """Seconds after which the note of a pod that still holds something is written again."""
 
@@ -33,19 +33,19 @@ REFRESH: Final = 3_600.0
 class KnownPods:
     """`places` has namespace and name of each known pod by its uid. `holds` tells if a pod holds or awaits permits."""
 
-    def __init__(self, view: View, store: Store, holds: Callable[[ObjectRef], bool]) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, store: RedisStore, holds: Callable[[ObjectRef], bool]) -> None:
+        self._cache = cache
         self._store = store
         self._holds = holds
-        self.places = {pod.uid: key for key, pod in view.pods.items.items()}
+        self.places = {pod.uid: key for key, pod in cache.pods.items.items()}
         self._outside_view: OrderedDict[str, float] = OrderedDict()
-        """When each pod that the view lacks was last seen, the latest last."""
+        """When each pod that the cache lacks was last seen, the latest last."""
         self.stopped: set[str] = set()
-        """The uids of those pods whose containers were known to have stopped when they left the view."""
+        """The uids of those pods whose containers were known to have stopped when they left the cache."""
         self._notes: WorkQueue[tuple[str, str]] = WorkQueue(
             self._write_note, workers=2, group=itemgetter(0), outages=(Unavailable,)
         )
-        view.pods.listeners.append(self._pod_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     async def run(self) -> None:
         """Write notes until cancelled."""
@@ -63,7 +63,7 @@ class KnownPods:
     def add(self, uid: str, place: ObjectRef) -> None:
         """Remember a pod of this cluster, and forget those that have not been seen for long."""
         self.places[uid] = place
-        if (watched := self._view.pod(place)) is not None and watched.uid == uid:
+        if (watched := self._cache.pod(place)) is not None and watched.uid == uid:
             return
         now = asyncio.get_running_loop().time()
         self._outside_view[uid] = now
@@ -80,12 +80,12 @@ class KnownPods:
 
     async def is_noted(self, namespace: str, uid: str) -> bool:
         """Tell if a namespace has a note that a pod is of this cluster. Raises `Unavailable`."""
-        return await self._store.run(pod_notes.installation_of(namespace, uid)) == self._view.installation
+        return await self._store.run(pod_notes.installation_of(namespace, uid)) == self._cache.installation
 
     async def _write_note(self, note: tuple[str, str]) -> float | None:
         namespace, uid = note
         if uid not in self.places or not self._holds(self.places[uid]):
             self._notes.forget(note)
             return None
-        await self._store.run(pod_notes.note(namespace, uid, self._view.installation))
+        await self._store.run(pod_notes.note(namespace, uid, self._cache.installation))
         return REFRESH

@@ -1,4 +1,4 @@
-"""`early-release: ready`: records on a pod that it has been ready. Only then does `Reclaim` release its leases.
+"""`early-release: ready`: records on a pod that it has been ready. Only then does `LeaseReclaimer` release its leases.
 
 Kubernetes does not remember that a pod was ready. Without the record, a pod that is unready again would look like a
 holder that has lost its lease. Every replica records, because that needs no Redis and is safe to repeat.
@@ -6,31 +6,31 @@ holder that has lost its lease. Every replica records, because that needs no Red
 
 from contextlib import suppress
 
-from konductor_core.controller.observability.events import Notices
-from konductor_core.controller.watches.view import Pod, View
+from konductor_core.controller.observability.events import EventRecorder
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 from konductor_core.controller.work_queue import object_queue
-from konductor_core.kube_client import ApiError, Conflict, KubernetesClient, Missing
+from konductor_core.kube_client import ApiError, Conflict, KubernetesClient, ObjectMissing
 from konductor_core.pods.coordination import WHEN_READY
 from konductor_core.pods.grants import RELEASED
 from konductor_core.values.identity import ObjectRef
 
-__all__ = ["ReadyPods"]
+__all__ = ["ReadinessRecorder"]
 
 
-class ReadyPods:
-    """Follows the pods of a view while it runs."""
+class ReadinessRecorder:
+    """Follows the pods of a cache while it runs."""
 
-    def __init__(self, view: View, api: KubernetesClient, notices: Notices) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, api: KubernetesClient, recorder: EventRecorder) -> None:
+        self._cache = cache
         self._api = api
-        self._notices = notices
+        self._recorder = recorder
         self._unrecorded: dict[ObjectRef, str] = {}
         """The uid of each pod that was seen ready. It may be unready again by the time of the patch."""
         self._queue = object_queue(self._work, workers=4)
 
     async def run(self) -> None:
         """Record until cancelled."""
-        with self._view.pods.followed_by(self._pod_changed):
+        with self._cache.pods.followed_by(self._pod_changed):
             await self._queue.run()
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
@@ -39,7 +39,7 @@ class ReadyPods:
             self._queue.add(key)
 
     async def _work(self, key: ObjectRef) -> None:
-        pod, uid = self._view.pod(key), self._unrecorded.get(key)
+        pod, uid = self._cache.pod(key), self._unrecorded.get(key)
         if pod and pod.uid == uid and not pod.lease_use.is_release_recorded:
             await self._record(pod)
         if self._unrecorded.get(key) == uid:  # else a later pod of that name has become ready during the patch
@@ -50,10 +50,10 @@ class ReadyPods:
         patch = {"metadata": {"uid": pod.uid, "annotations": {RELEASED: WHEN_READY}}}
         try:
             # The watch delivers the result. It would take a stored reply back with each older change of the pod.
-            with suppress(Missing, Conflict):  # the pod is gone
+            with suppress(ObjectMissing, Conflict):  # the pod is gone
                 await self._api.patch(pod.key, patch)
         except ApiError as error:
             if error.is_refusal:
                 message = f"is ready, but keeps its locks: the API server refuses the annotation {RELEASED}: {error}"
-                await self._notices.tell(pod.key, pod.uid, "ReleaseRefused", message, identity="once")
+                await self._recorder.emit(pod.key, pod.uid, "ReleaseRefused", message, identity="once")
             raise

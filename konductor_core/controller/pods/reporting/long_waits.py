@@ -23,16 +23,16 @@ from konductor_core.values.identity import ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.observability.dependencies import RedisCheck
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.observability.faults import Faults
-    from konductor_core.controller.observability.stalls import Stalls
-    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.observability.faults import ErrorReporter
+    from konductor_core.controller.observability.stalls import StallDetector
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.explain.live.causes import Cause
     from konductor_core.explain.live.waits import Wait
 
-__all__ = ["LongWaits"]
+__all__ = ["LongWaitReporter"]
 
 log = logging.getLogger(__name__)
 
@@ -49,16 +49,23 @@ EVENTS_AT_ONCE: Final = 50
 _ASKS: Final = frozenset({*WAITS.values(), *ACQUIRES.values()})
 
 
-class LongWaits:
+class LongWaitReporter:
     """Checks the namespaces in use. `stalls` has the waits that snapshots show."""
 
     def __init__(
-        self, view: View, store: Store, faults: Faults, notices: Notices, *, stalls: Stalls, redis: RedisCheck
+        self,
+        cache: ClusterCache,
+        store: RedisStore,
+        error_reporter: ErrorReporter,
+        recorder: EventRecorder,
+        *,
+        stalls: StallDetector,
+        redis: RedisCheck,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._store = store
-        self._faults = faults
-        self._notices = notices
+        self._error_reporter = error_reporter
+        self._recorder = recorder
         self._stalls = stalls
         self._redis = redis
         self._told: defaultdict[str, set[tuple[str, int]]] = defaultdict(set)
@@ -71,7 +78,7 @@ class LongWaits:
         while True:
             try:
                 for namespace in await self._namespaces():
-                    async with self._faults.contained(namespace, "cannot read what waits"):
+                    async with self._error_reporter.contained(namespace, "cannot read what waits"):
                         await self._check(namespace)
                         await self._report_refusal(namespace)
             except Unavailable as error:
@@ -82,10 +89,10 @@ class LongWaits:
 
     async def _namespaces(self) -> set[str]:
         """Return the namespaces with something to report. Where no request waits for long, one call asks for all."""
-        used = self._view.namespaces_in_use(ENABLED_LABEL)
+        used = self._cache.namespaces_in_use(ENABLED_LABEL)
         if self._redis.refusal or self._stalls.undefined() or await self._store.has_awaited(used):
             return used
-        gated = {key.namespace for key, pod in self._view.pods.items.items() if pod.gates and pod.wanted.conditions}
+        gated = {key.namespace for key, pod in self._cache.pods.items.items() if pod.gates and pod.wanted.conditions}
         return used & (gated | self._stalls.namespaces(LONG))
 
     async def _check(self, namespace: str) -> None:
@@ -125,23 +132,23 @@ class LongWaits:
                     diagnoses[read] = Diagnosis(WaitGraph(await self._store.run(read(graph.namespace))))
                 text = _with_cause(graph, wait, diagnoses[read].causes([wait]))
                 text = sentences.elsewhere(graph.namespace, text) if wait.namespace else text
-                await self._notices.tell(pod.key, pod.uid, "LongWait", text, identity=f"{mark}")
+                await self._recorder.emit(pod.key, pod.uid, "LongWait", text, identity=f"{mark}")
             known.add(mark)
 
     def _pod_of(self, wait: Wait) -> Pod | None:
         """Return the pod that waits. A holder may claim any namespace, so that of a guest must be invited."""
-        if wait.namespace and not self._view.invites(wait.ref.namespace, wait.namespace):
+        if wait.namespace and not self._cache.invites(wait.ref.namespace, wait.namespace):
             return None
-        return self._view.pod(ObjectRef("Pod", wait.namespace or wait.ref.namespace, wait.pod))
+        return self._cache.pod(ObjectRef("Pod", wait.namespace or wait.ref.namespace, wait.pod))
 
     async def _report_refusal(self, namespace: str) -> None:
         """Tell the pods that cannot start why, while Redis refuses writes."""
         if not self._redis.refusal:
             return
-        waiting = [pod for pod in self._view.pods_of(namespace) if _is_starting(pod) and pod.uid not in self._refused]
+        waiting = [pod for pod in self._cache.pods_of(namespace) if _is_starting(pod) and pod.uid not in self._refused]
         for pod in waiting[:EVENTS_AT_ONCE]:
             self._refused.add(pod.uid)
-            await self._notices.tell(pod.key, pod.uid, "Refused", f"cannot wait or acquire: {self._redis.refusal}")
+            await self._recorder.emit(pod.key, pod.uid, "Refused", f"cannot wait or acquire: {self._redis.refusal}")
 
 
 def _with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) -> str:

@@ -19,13 +19,13 @@ from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeJob
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.watches.view import Pod, Table, View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod, Table
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.rules.arrivals.jobs import Job
 
-__all__ = ["OpenBarriers"]
+__all__ = ["OpenBarrierReporter"]
 
 REMEMBERED: Final = 10_000
 """Pairs of a Job and a barrier that are not checked again. A second check only costs time."""
@@ -37,23 +37,28 @@ class _JobUse(NamedTuple):
     use: BarrierUse
 
 
-class OpenBarriers:
+class OpenBarrierReporter:
     """Checks each Job once at each of its barriers: by its template, or else by its first pod."""
 
     def __init__(
-        self, view: View, jobs: Table[ObjectRef, Job], api: KubernetesClient, store: Store, notices: Notices
+        self,
+        cache: ClusterCache,
+        jobs: Table[ObjectRef, Job],
+        api: KubernetesClient,
+        store: RedisStore,
+        recorder: EventRecorder,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._jobs = jobs
         self._api = api
         self._store = store
-        self._notices = notices
+        self._recorder = recorder
         self._seen: set[tuple[str, ObjectRef]] = set()
         self._queue = WorkQueue(self._work, workers=2, outages=(Unavailable, ApiUnavailable))
 
     async def run(self) -> None:
         """Check until cancelled."""
-        with self._jobs.followed_by(self._job_changed), self._view.pods.followed_by(self._pod_changed):
+        with self._jobs.followed_by(self._job_changed), self._cache.pods.followed_by(self._pod_changed):
             await self._queue.run()
 
     def _job_changed(self, key: ObjectRef, before: Job | None, job: Job | None) -> None:
@@ -91,4 +96,4 @@ class OpenBarriers:
         if job.uid != due.uid or not isinstance(barrier, BarrierStatus):
             return
         if warning := earlier_run_warning(job, due.use, barrier.spec, barrier.to_dict(), job.created_ms):
-            await self._notices.tell(due.job, due.uid, "BarrierAlreadyOpen", warning, identity=ref.id)
+            await self._recorder.emit(due.job, due.uid, "BarrierAlreadyOpen", warning, identity=ref.id)

@@ -11,12 +11,12 @@ from konductor_core.rule_flows.superseded import are_superseded
 from konductor_core.values import legacy
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["PodFailures"]
+__all__ = ["PodFailureReporter"]
 
 REASONS: Final = {
     WaitTimeout.exit_code: ("WaitTimedOut", "its wait has timed out"),
@@ -27,19 +27,19 @@ REASONS: Final = {
 """The Event's reason for each exit code of an init container, and its text if the container has left no message."""
 
 
-class PodFailures:
+class PodFailureReporter:
     """Writes one Event for each pod and cause."""
 
-    def __init__(self, view: View, store: Store, notices: Notices) -> None:
+    def __init__(self, cache: ClusterCache, store: RedisStore, recorder: EventRecorder) -> None:
         self._store = store
-        self._view = view
-        self._notices = notices
+        self._cache = cache
+        self._recorder = recorder
         self._queue = object_queue(self._work, workers=2)
         self._due: dict[ObjectRef, tuple[Pod, str, str]] = {}
 
     async def run(self) -> None:
         """Write Events until cancelled, first for the pods that exist."""
-        with self._view.pods.followed_by(self._pod_changed):
+        with self._cache.pods.followed_by(self._pod_changed):
             await self._queue.run()
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
@@ -52,7 +52,7 @@ class PodFailures:
         if due := self._due.get(key):
             pod, reason, text = due
             is_normal = await self._is_normal(pod)
-            await self._notices.tell(
+            await self._recorder.emit(
                 key, pod.uid, reason, text, identity=pod.failed_wait.container, is_normal=is_normal
             )
             if self._due[key] is due:

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from typing import Final
 
 from konductor_core.controller.observability.clock import wall_clock_ms
-from konductor_core.controller.observability.events import Notices
-from konductor_core.controller.watches.view import View
+from konductor_core.controller.observability.events import EventRecorder
+from konductor_core.controller.watches.cluster_cache import ClusterCache
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.pods.plan import Plan
 from konductor_core.values.durations import HOUR
 
-__all__ = ["RedisOutage"]
+__all__ = ["RedisOutageReporter"]
 
 INTERVAL: Final = 5.0
 """Seconds between two checks."""
@@ -20,12 +20,12 @@ EVENTS_AT_ONCE: Final = 50
 """Events in one namespace for each check."""
 
 
-class RedisOutage:
+class RedisOutageReporter:
     """`is_down` tells if Redis is away."""
 
-    def __init__(self, view: View, notices: Notices, is_down: Callable[[], bool]) -> None:
-        self._view = view
-        self._notices = notices
+    def __init__(self, cache: ClusterCache, recorder: EventRecorder, is_down: Callable[[], bool]) -> None:
+        self._cache = cache
+        self._recorder = recorder
         self._is_down = is_down
         self._told: dict[str, int] = {}
         """For each pod, by its uid, the hour of its age in which it was told. Clusters keep Events for an hour."""
@@ -41,7 +41,7 @@ class RedisOutage:
 
     async def _tell(self) -> None:
         events: Counter[str] = Counter()
-        for pod in [pod for pod in self._view.pods.items.values() if SCHEDULING_GATE in pod.gates and pod.is_active]:
+        for pod in [pod for pod in self._cache.pods.items.values() if SCHEDULING_GATE in pod.gates and pod.is_active]:
             hour = max(0, wall_clock_ms() - pod.created_ms) // HOUR
             if self._told.get(pod.uid) == hour or events[pod.key.namespace] >= EVENTS_AT_ONCE:
                 continue
@@ -49,4 +49,4 @@ class RedisOutage:
             if needed := Plan.of(pod.wanted, is_gated=True).gate.in_redis:
                 events[pod.key.namespace] += 1
                 message = f"the controller cannot reach Redis, which the pod needs for {', '.join(needed)}; it waits on"
-                await self._notices.tell(pod.key, pod.uid, "RedisUnavailable", message, identity=str(hour))
+                await self._recorder.emit(pod.key, pod.uid, "RedisUnavailable", message, identity=str(hour))

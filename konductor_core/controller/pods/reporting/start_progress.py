@@ -1,20 +1,20 @@
-"""Tells `Stalls` what only pods show: which objects wait for the readiness of their holders, and when that comes."""
+"""Tells `StallDetector` what only pods show: which objects wait for their holders to be ready, and when they are."""
 
-from konductor_core.controller.observability.stalls import Stalls
-from konductor_core.controller.watches.view import Pod, View
+from konductor_core.controller.observability.stalls import StallDetector
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 from konductor_core.models import Holder, PermitStatus, Status
 from konductor_core.values.identity import ObjectRef
 
-__all__ = ["StartProgress"]
+__all__ = ["StartProgressTracker"]
 
 
-class StartProgress:
+class StartProgressTracker:
     """`note` must be called with every snapshot, and passes it on."""
 
-    def __init__(self, view: View, stalls: Stalls) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, stalls: StallDetector) -> None:
+        self._cache = cache
         self._stalls = stalls
-        view.pods.listeners.append(self._pod_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Apply a snapshot of an object, or None if it was deleted."""
@@ -23,7 +23,7 @@ class StartProgress:
         self._stalls.note(key, status, awaits_readiness=awaits_readiness)
 
     def _releases_when_ready(self, key: ObjectRef, holder: Holder) -> bool:
-        pod = self._view.pod(ObjectRef("Pod", holder.namespace or key.namespace, holder.pod))
+        pod = self._cache.pod(ObjectRef("Pod", holder.namespace or key.namespace, holder.pod))
         if pod is None or pod.uid != holder.uid or holder.client:  # a program in the pod releases by itself
             return False
         return pod.wanted.releases_when_ready and key in pod.acquires

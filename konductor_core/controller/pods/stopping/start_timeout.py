@@ -6,10 +6,10 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from konductor_core.controller.datastore.store import Store
-from konductor_core.controller.observability.events import Notices
+from konductor_core.controller.datastore.store import RedisStore
+from konductor_core.controller.observability.events import EventRecorder
 from konductor_core.controller.pods.stopping.stopping import delete_unchanged_pod, stop_pod
-from konductor_core.controller.watches.view import Pod, View
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import InvalidInput
 from konductor_core.flows import holds
@@ -23,7 +23,7 @@ from konductor_core.rules.lifecycle.decisions import START_TIMED_OUT, FailedStar
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import MEMBERS_LIMIT
 
-__all__ = ["StuckPods", "UnstartedHolders", "judge_with_events"]
+__all__ = ["StuckPodChecker", "UnstartedHolderChecker", "judge_with_events"]
 
 log = logging.getLogger(__name__)
 
@@ -31,22 +31,22 @@ INTERVAL: Final = 5.0
 """Seconds between two looks for waiters, once a pod is past its timeout."""
 
 
-class UnstartedHolders:
+class UnstartedHolderChecker:
     """Follows the pods with bound leases that have no node or no sandbox yet."""
 
-    def __init__(self, view: View, api: KubernetesClient, store: Store, notices: Notices) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, api: KubernetesClient, store: RedisStore, recorder: EventRecorder) -> None:
+        self._cache = cache
         self._api = api
         self._store = store
-        self._notices = notices
+        self._recorder = recorder
         self._starts: dict[ObjectRef, FailedStart] = {}
         self._queue = object_queue(self._work, workers=2)
         self.run = self._queue.run
-        view.pods.listeners.append(self._pod_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     def note(self, pod: Pod, _leases: Sequence[BoundLease]) -> None:
         """Start the `schedule-timeout` of a pod that has its leases. The API server may refuse to remove its gate."""
-        present = self._view.pod(pod.key)
+        present = self._cache.pod(pod.key)
         if present and present.uid == pod.uid and present.is_active and pod.key not in self._starts:
             self._starts[pod.key] = FailedStart(pod, "", _now())
             self._queue.add(pod.key)
@@ -74,14 +74,16 @@ class UnstartedHolders:
         if self._starts.get(key) is start:  # else it has made progress meanwhile
             self._starts[key] = judged
             if verdict.action == "delete":
-                await _delete(self._api, self._notices, start.pod, _message(held, verdict))
+                await _delete(self._api, self._recorder, start.pod, _message(held, verdict))
         return None if verdict.left is None else INTERVAL
 
     async def _held_by(self, pod: Pod) -> list[PermitStatus]:
         """Return the objects that the end of a pod would free. A start in a window ends by itself."""
         held = []
         for ref in pod.acquires:
-            status = await self._store.glance(ref) if self._view.invites(ref.namespace, pod.key.namespace) else None
+            status = (
+                await self._store.read_summary(ref) if self._cache.invites(ref.namespace, pod.key.namespace) else None
+            )
             if isinstance(status, PermitStatus) and not getattr(status.spec, "window_ms", None):
                 held.append(status)
         return held
@@ -92,21 +94,26 @@ def _holds_without_sandbox(pod: Pod) -> bool:
     return bool(pod.bound_leases) and pod.relies_on_leases and pod.is_active and not pod.containers.has_sandbox
 
 
-class StuckPods:
+class StuckPodChecker:
     """Follows the pods with a container that fails to start. `on_news` is called with the namespace of each."""
 
     def __init__(
-        self, view: View, api: KubernetesClient, store: Store, notices: Notices, on_news: Callable[[str], None]
+        self,
+        cache: ClusterCache,
+        api: KubernetesClient,
+        store: RedisStore,
+        recorder: EventRecorder,
+        on_news: Callable[[str], None],
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._api = api
         self._store = store
-        self._notices = notices
+        self._recorder = recorder
         self._on_news = on_news
         self._stuck: defaultdict[str, dict[str, FailedStart]] = defaultdict(dict)
         self._unstarted: defaultdict[str, deque[Pod]] = defaultdict(lambda: deque(maxlen=MEMBERS_LIMIT))
         """Pods of holds that have ended without a start, until Redis knows that."""
-        view.pods.listeners.append(self._pod_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         known = self._stuck[key.namespace].pop(before.uid, None) if before and key.namespace in self._stuck else None
@@ -126,7 +133,7 @@ class StuckPods:
     async def check(self, namespace: str) -> list[Obstacle]:
         """Return why pods of a namespace cannot start, those with permits first. Delete those whose time is up."""
         for pod in tuple(self._unstarted.get(namespace, ())):
-            locks = [ref for ref in pod.acquires if self._view.invites(ref.namespace, namespace)]
+            locks = [ref for ref in pod.acquires if self._cache.invites(ref.namespace, namespace)]
             await self._store.run(holds.note_unstarted(locks, pod.hold, pod.uid))
             self._unstarted[namespace].popleft()
         if not self._unstarted[namespace]:
@@ -163,11 +170,11 @@ class StuckPods:
 
     async def _delete_stuck_pod(self, pod: Pod, message: str) -> None:
         if not pod.lease_use.awaits_readiness:
-            await _delete(self._api, self._notices, pod, message)
+            await _delete(self._api, self._recorder, pod, message)
             return
         # The watch may lag behind the next run of a crashed container. If so, its event brings a new verdict.
         if await delete_unchanged_pod(self._api, pod):
-            await _tell(self._notices, pod, message)
+            await _tell(self._recorder, pod, message)
 
 
 async def judge_with_events(
@@ -197,13 +204,13 @@ def _message(held: Sequence[PermitStatus], verdict: StartVerdict) -> str:
     return f"holds {names}, which others need, and {verdict.cause}, so it is being deleted"
 
 
-async def _delete(api: KubernetesClient, notices: Notices, pod: Pod, message: str) -> None:
-    await _tell(notices, pod, message)
+async def _delete(api: KubernetesClient, recorder: EventRecorder, pod: Pod, message: str) -> None:
+    await _tell(recorder, pod, message)
     await stop_pod(api, pod, START_TIMED_OUT)
 
 
-async def _tell(notices: Notices, pod: Pod, message: str) -> None:
-    await notices.tell(pod.key, pod.uid, START_TIMED_OUT.reason, message, identity="once")
+async def _tell(recorder: EventRecorder, pod: Pod, message: str) -> None:
+    await recorder.emit(pod.key, pod.uid, START_TIMED_OUT.reason, message, identity="once")
 
 
 def _now() -> float:

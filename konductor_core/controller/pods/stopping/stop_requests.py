@@ -19,12 +19,12 @@ from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
 
-__all__ = ["StopRequests"]
+__all__ = ["StopRequestHandler"]
 
 KUBELET_PATIENCE: Final = 60.0
 """Seconds beyond a pod's grace period in which its kubelet must report that the deadline has ended the pod."""
@@ -37,13 +37,13 @@ class _Expiry(NamedTuple):
     delete_at: float
 
 
-class StopRequests:
+class StopRequestHandler:
     """`note` must be called with every snapshot."""
 
-    def __init__(self, view: View, api: KubernetesClient, notices: Notices) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, api: KubernetesClient, recorder: EventRecorder) -> None:
+        self._cache = cache
         self._api = api
-        self._notices = notices
+        self._recorder = recorder
         self._queue = object_queue(self._work, workers=4)
         self._due: dict[ObjectRef, dict[ObjectRef, PermitStatus]] = {}
         """The objects that ask each pod to stop."""
@@ -66,10 +66,10 @@ class StopRequests:
 
     async def _work(self, key: ObjectRef) -> float | None:
         """Stop one pod; return the seconds until it must have ended, or None."""
-        asking, pod = self._due.get(key, {}), self._view.pod(key)
+        asking, pod = self._due.get(key, {}), self._cache.pod(key)
         delay = None
         if pod and not pod.ended and not pod.deleting:
-            if pod.is_expiring or self._expiry_of(pod):  # the view may lag behind the patch
+            if pod.is_expiring or self._expiry_of(pod):  # the cache may lag behind the patch
                 delay = await self._await_expiry(pod)
             elif stop := self._decide(pod, asking):
                 delay = await self._stop(pod, stop)
@@ -82,7 +82,7 @@ class StopRequests:
 
     def _decide(self, pod: Pod, asking: dict[ObjectRef, PermitStatus]) -> Stop | None:
         for status in asking.values():
-            resource = self._view.resource(status.ref.parent)
+            resource = self._cache.resource(status.ref.parent)
             if resource and (stop := stop_if_asked(pod, status, resource.spec)):
                 return stop
         return None
@@ -92,7 +92,7 @@ class StopRequests:
             await self._delete(pod, stop)
             return None
         message = f"{printable(stop.cause)}, and being stopped"
-        await self._notices.tell(pod.key, pod.uid, stop.reason, message, identity="stopped")
+        await self._recorder.emit(pod.key, pod.uid, stop.reason, message, identity="stopped")
         if refusal := await expire_pod(self._api, pod, stop):
             await self._delete(pod, stop._replace(cause="is refused its activeDeadlineSeconds"), f": {refusal}")
             return None
@@ -115,5 +115,5 @@ class StopRequests:
 
     async def _delete(self, pod: Pod, stop: Stop, detail: str = "") -> None:
         message, is_normal = f"{printable(stop.cause)}, and being deleted{detail}", stop.reason == SUPERSEDED
-        await self._notices.tell(pod.key, pod.uid, stop.reason, message, identity="deleted", is_normal=is_normal)
+        await self._recorder.emit(pod.key, pod.uid, stop.reason, message, identity="deleted", is_normal=is_normal)
         await stop_pod(self._api, pod, stop)

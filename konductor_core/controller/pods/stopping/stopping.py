@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 from konductor_core.errors import Superseded
-from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing
+from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, ObjectMissing
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED
 from konductor_core.rules.arrivals.attempts import PASSED_DEADLINE
 from konductor_core.rules.lifecycle.decisions import Stop
@@ -14,7 +14,7 @@ from konductor_core.values.durations import rfc3339
 async def stop_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> None:
     """Delete a pod with its grace period. A later pod of the same name is left alone."""
     if stop.is_marked:
-        with suppress(Missing, Conflict):
+        with suppress(ObjectMissing, Conflict):
             await api.patch(pod.key, {"metadata": {"uid": pod.uid, "annotations": {STOPPED: stop.reason}}})
     await api.delete(pod.key, pod.uid)
 
@@ -34,7 +34,7 @@ async def expire_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> str:
         await api.patch(pod.key, {"metadata": metadata, "spec": {"activeDeadlineSeconds": PASSED_DEADLINE}})
     except ApiUnavailable:
         raise
-    except (Missing, Conflict):
+    except (ObjectMissing, Conflict):
         return ""  # the pod is gone
     except ApiError as error:  # an admission webhook chooses its own HTTP status
         return str(error)
@@ -59,7 +59,7 @@ async def delete_gated_pod(api: KubernetesClient, pod: Pod) -> str:
 
 
 async def fail_gated_pod(api: KubernetesClient, pod: Pod, reason: str, message: str, now_ms: int) -> Pod:
-    """Fail a pod that has no kubelet yet, and return it. Raises `Missing`, and `Conflict` if the pod has changed."""
+    """Fail a pod that has no kubelet yet, and return it. Raises `ObjectMissing`, or `Conflict` if it has changed."""
     why, now = {"reason": reason, "message": message[:1_000]}, rfc3339(now_ms)
     condition = {"type": "PodScheduled", "status": "False", "lastTransitionTime": now, **why}  # kubectl shows it
     status: dict[str, object] = {"phase": "Failed", "conditions": [condition], **why}

@@ -19,12 +19,12 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.pods.stopping.stopping import fail_gated_pod
-from konductor_core.controller.pods.waiting.parked_requests import BOUND, TAKEN, ParkedRequests
-from konductor_core.controller.watches.view import Pod
+from konductor_core.controller.pods.waiting.parked_requests import BOUND, TAKEN, ParkedRequestManager
+from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import InvalidInput
 from konductor_core.flows.maintenance import upkeep
-from konductor_core.kube_client import ApiError, Conflict, Missing
+from konductor_core.kube_client import ApiError, Conflict, ObjectMissing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.grants import BoundLease, grant_annotations
@@ -40,17 +40,17 @@ if TYPE_CHECKING:
 
     from prometheus_client import Histogram
 
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.controller.pods.waiting.wait_for.tracker import WaitForTracker
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.controller.watches.nodes import UnreadyNodes
-    from konductor_core.controller.watches.view import View
     from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["SchedulingGates"]
+__all__ = ["SchedulingGateController"]
 
 log = logging.getLogger(__name__)
 
@@ -105,7 +105,7 @@ def _phase_of(status: Status | None) -> _Phase | None:
     return None
 
 
-class SchedulingGates:
+class SchedulingGateController:
     """Removes the scheduling gates. `note` must be called with every snapshot of an object, `note_keys` with its keys.
 
     Each function in `binding` is called with a pod and its bound leases, before the pod's gate is removed.
@@ -113,27 +113,27 @@ class SchedulingGates:
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         api: KubernetesClient,
-        store: Store,
-        notices: Notices,
+        store: RedisStore,
+        recorder: EventRecorder,
         waited: Histogram,
         *,
         nodes: UnreadyNodes,
         conditions: WaitForTracker,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._api = api
         self._store = store
-        self._notices = notices
+        self._recorder = recorder
         self._waited = waited
         # With one queue, the checks that wait for a frozen Redis would use up the workers.
         self._queue = object_queue(self._check_with_redis, workers=8, spacing=0.02)
         self._queue_without_redis = object_queue(self._check_without_redis, workers=8, spacing=0.02)
         self._leads = False
         self._conditions = conditions
-        conditions.listeners.append(self._add)
-        self.permits = ParkedRequests(view, api, store, notices, self._queue.add, nodes=nodes)
+        conditions.event_handlers.append(self._add)
+        self.permits = ParkedRequestManager(cache, api, store, recorder, self._queue.add, nodes=nodes)
         self.binding: list[Callable[[Pod, Sequence[BoundLease]], None]] = []
         self._waiting: dict[ObjectRef, _WaitingPod] = {}
         self._left: dict[ObjectRef, list[_WaitingPod]] = {}
@@ -141,9 +141,9 @@ class SchedulingGates:
         self._phases: dict[ObjectRef, _Phase] = {}
         self._key_phases: dict[ObjectRef, dict[str, _Phase | None]] = {}
         self._unchanged_keys: dict[ObjectRef, set[str]] = {}
-        for key, pod in view.pods.items.items():
+        for key, pod in cache.pods.items.items():
             self._pod_changed(key, None, pod)
-        view.pods.listeners.append(self._pod_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     @property
     def waiting(self) -> int:
@@ -310,7 +310,7 @@ class SchedulingGates:
         return False
 
     async def _report_other_gates(self, key: ObjectRef, pod: _WaitingPod) -> None:
-        found = self._view.pod(key)
+        found = self._cache.pod(key)
         if others := [gate for gate in found.gates if gate != SCHEDULING_GATE] if found else []:
             message = f"waits for another tool to remove the scheduling gate {', '.join(others)}"
             if pod.gate.acquires:
@@ -344,7 +344,7 @@ class SchedulingGates:
 
     async def _remove_gate(self, key: ObjectRef, pod: _WaitingPod, leases: Sequence[BoundLease]) -> bool:
         """Remove Konductor's scheduling gate and record the `leases`; return whether that was done. Needs no Redis."""
-        found = self._view.pod(key)
+        found = self._cache.pod(key)
         if found is None or found.uid != pod.uid or SCHEDULING_GATE not in found.gates:
             return False
         others = [{"name": gate} for gate in found.gates if gate != SCHEDULING_GATE]
@@ -353,11 +353,11 @@ class SchedulingGates:
             patch["metadata"] = {"annotations": grant_annotations(leases)}
         try:
             body = await self._api.patch(key, patch, version=found.version)
-        except Missing:
+        except ObjectMissing:
             return False
-        except Conflict:  # the pod has changed since the view saw it
+        except Conflict:  # the pod has changed since the cache saw it
             present = await self._api.get(key)
-            self._view.pods.put_reply(key, None if present is None else Pod.of(present), earlier=found)
+            self._cache.pods.put_reply(key, None if present is None else Pod.of(present), earlier=found)
             self._add(key)
             return False
         except ApiError as error:
@@ -366,7 +366,7 @@ class SchedulingGates:
                 message = f"has finished waiting, but the API server refuses to remove its scheduling gate: {error}"
                 await self._tell_once(key, pod, "GateRemovalRefused", message)
             raise
-        self._view.pods.put_reply(key, Pod.of(body), earlier=found)
+        self._cache.pods.put_reply(key, Pod.of(body), earlier=found)
         return True
 
     def _record_wait(self, key: ObjectRef, pod: _WaitingPod) -> None:
@@ -391,18 +391,18 @@ class SchedulingGates:
         return left
 
     async def _is_of_cron_job(self, key: ObjectRef) -> bool:
-        found = self._view.pod(key)
+        found = self._cache.pod(key)
         job = await self._api.get(key._replace(kind="Job", name=found.job)) if found and found.job else None
         return job is not None and bool(cron_job_of(job["metadata"]))
 
     async def _fail(self, key: ObjectRef, pod: _WaitingPod, reason: str, message: str) -> None:
         """Fail a pod that can fail, so that its Job counts that. Raises `Conflict` if it has changed meanwhile."""
-        found = self._view.pod(key)
+        found = self._cache.pod(key)
         if found is None or found.uid != pod.uid or found.ended or not found.can_fail:
             return
-        with suppress(Missing):
+        with suppress(ObjectMissing):
             failed = await fail_gated_pod(self._api, found, reason, message, wall_clock_ms())
-            self._view.pods.put_reply(key, failed, earlier=found)
+            self._cache.pods.put_reply(key, failed, earlier=found)
 
     async def _report(
         self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef, reason: str, message: str, *, fails: bool
@@ -420,5 +420,5 @@ class SchedulingGates:
         self, key: ObjectRef, pod: _WaitingPod, reason: str, message: str, *, is_normal: bool = False
     ) -> None:
         if message not in pod.reported:
-            await self._notices.tell(key, pod.uid, reason, message, is_normal=is_normal)
+            await self._recorder.emit(key, pod.uid, reason, message, is_normal=is_normal)
             pod.reported.add(message)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.settings.config import Settings
 from konductor_core.storage.keys import ObjectKeys
@@ -227,7 +227,7 @@ async def test_a_pod_that_is_no_member_of_its_wait_group_is_told_what_to_do(any_
 
 async def test_two_active_controllers_count_a_pod_once_even_if_it_opened_a_cycle(any_server: Server) -> None:
     settings = Settings.load({"redis_url": any_server.url}, {"HOSTNAME": "h"})
-    async with Store(settings) as one, Store(settings) as two, Stage(any_server.url) as stage:
+    async with RedisStore(settings) as one, RedisStore(settings) as two, Stage(any_server.url) as stage:
         await stage.konductor.barrier("rounds").define(1, cyclic=True)
         key = ObjectKeys("etl", B, "rounds")
         await asyncio.gather(*(store.run(upkeep.arrive_once(key, "uid", "pod/uid")) for store in (one, two)))

@@ -64,9 +64,11 @@ class Night:
         return barrier, finished
 
     def is_quiet(self):
-        objects, ledger = self.stage.api.objects.items(), self.controller.ledger
+        objects, attempt_cache = self.stage.api.objects.items(), self.controller.attempt_cache
         living = {each.raw["metadata"]["uid"] for key, each in objects if key[0] in (JOBS, PODS) and not each.deleted}
-        known = {each.uid for each in (*ledger.pods.items.values(), *ledger.jobs.values()) if not each.gone}
+        known = {
+            each.uid for each in (*attempt_cache.pods.items.values(), *attempt_cache.jobs.values()) if not each.gone
+        }
         return living == known and not self.controller.arrivals._unreported
 
     async def is_exact(self):

@@ -46,7 +46,9 @@ async def test_a_job_that_is_deleted_in_mid_work_fails_its_barrier(any_server, m
         await defined(stage, expected=1, onFailure="Fail")
         job = await Job(stage, "j", arrive_barrier="b").create()
         await stage.shown("b", missing=[{"id": "j", "name": "j"}])
-        await eventually(lambda: controller.ledger.jobs, "the Job is known: no webhook leaves its tombstone here")
+        await eventually(
+            lambda: controller.attempt_cache.jobs, "the Job is known: no webhook leaves its tombstone here"
+        )
         await job.suspend()
         await workloads.remove_job(stage, "j")
         await eventually(lambda: told(stage, "b", "CannotOpen"), "it has an Event")

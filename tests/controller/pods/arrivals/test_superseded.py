@@ -144,39 +144,44 @@ async def test_the_barrier_of_a_superseded_hold_times_out_without_an_alert(any_s
 async def test_a_stopped_job_opens_nothing_when_it_is_deleted_long_after_its_pod(any_server, monkeypatch, mark):
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await defined(stage, expected=1)
-        job, ledger = await Job(stage, "v1", acquire_mutex="m", arrive_barrier="b").create(), controller.ledger
+        job, attempt_cache = (
+            await Job(stage, "v1", acquire_mutex="m", arrive_barrier="b").create(),
+            controller.attempt_cache,
+        )
         name = job.running[0]
         uid = stage.api.get_object(PODS, "etl", name)["metadata"]["uid"]
-        await eventually(lambda: uid in ledger.pods.items, "a controller stops only pods that it has seen")
-        await eventually(lambda: ledger.jobs, "the Job is known: no webhook leaves its tombstone here")
+        await eventually(lambda: uid in attempt_cache.pods.items, "a controller stops only pods that it has seen")
+        await eventually(lambda: attempt_cache.jobs, "the Job is known: no webhook leaves its tombstone here")
         marked = {"metadata": {"annotations": {STOPPED: mark}}}
         await stage.api._send("PATCH", f"/api/v1/namespaces/etl/pods/{name}", marked)
         await job.succeed(0)
         await pods.delete(stage, name)
-        await eventually(lambda: uid in ledger._gone, "the pod is gone")
-        ledger._gone[uid] -= 3_600
+        await eventually(lambda: uid in attempt_cache._gone, "the pod is gone")
+        attempt_cache._gone[uid] -= 3_600
         job.pods.clear()
         await job.delete()
-        await eventually(lambda: all(job.gone for job in ledger.jobs.values()), "the Job is gone")
+        await eventually(lambda: all(job.gone for job in attempt_cache.jobs.values()), "the Job is gone")
         await quiet(stage, controller)
-        ledger.is_reported = lambda _: True
-        ledger._forget()
-        assert uid in ledger.pods.items, "without it, the status of the Job would count"
-        monkeypatch.setattr("konductor_core.controller.pods.arrivals.ledger.KEPT", 0)
+        attempt_cache.is_reported = lambda _: True
+        attempt_cache._forget()
+        assert uid in attempt_cache.pods.items, "without it, the status of the Job would count"
+        monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.KEPT", 0)
         for _ in ("template", "pod", "Job"):
-            ledger._forget()
-        assert (uid in ledger.pods.items, ledger.jobs) == (False, {})
+            attempt_cache._forget()
+        assert (uid in attempt_cache.pods.items, attempt_cache.jobs) == (False, {})
         assert (await stage.konductor.barrier("b").status()).arrived == 0
 
 
 async def test_a_job_whose_failure_is_seen_before_its_pod_is_still_superseded(any_server, monkeypatch):
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await defined(stage, expected=1, onFailure="Fail")
-        ledger, late = controller.ledger, []
-        put = ledger._put_pod
-        monkeypatch.setattr(ledger, "_put_pod", lambda pod: (late.append if pod.name.startswith("v1-") else put)(pod))
+        attempt_cache, late = controller.attempt_cache, []
+        put = attempt_cache._put_pod
+        monkeypatch.setattr(
+            attempt_cache, "_put_pod", lambda pod: (late.append if pod.name.startswith("v1-") else put)(pod)
+        )
         await give_up(await Job(stage, "v1", arrive_barrier="b").create())
-        await eventually(lambda: any(job.outcome for job in ledger.jobs.values()), "the failure is seen")
+        await eventually(lambda: any(job.outcome for job in attempt_cache.jobs.values()), "the failure is seen")
         await eventually(lambda: late and late[-1].ended, "the end of the pod is held back")
         await quiet(stage, controller)
         assert (await stage.konductor.barrier("b").status()).phase == "Waiting"
@@ -188,8 +193,8 @@ async def test_a_job_whose_failure_is_seen_before_its_pod_is_still_superseded(an
 async def test_a_job_that_is_stopped_during_a_report_is_not_judged_without_its_pod(any_server, monkeypatch):
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await defined(stage, expected=1)
-        ledger, epochs, late = controller.ledger, controller.arrivals._epochs, []
-        put, start, has_begun, may_go_on = ledger._put_pod, epochs.start, asyncio.Event(), asyncio.Event()
+        attempt_cache, epochs, late = controller.attempt_cache, controller.arrivals._epochs, []
+        put, start, has_begun, may_go_on = attempt_cache._put_pod, epochs.start, asyncio.Event(), asyncio.Event()
 
         async def slow_start(*arguments):
             has_begun.set()
@@ -198,13 +203,13 @@ async def test_a_job_that_is_stopped_during_a_report_is_not_judged_without_its_p
 
         await quiet(stage, controller)
         monkeypatch.setattr(epochs, "start", slow_start)
-        monkeypatch.setattr(ledger, "_put_pod", lambda pod: (put if pod.is_template else late.append)(pod))
+        monkeypatch.setattr(attempt_cache, "_put_pod", lambda pod: (put if pod.is_template else late.append)(pod))
         job = await Job(stage, "v1", acquire_mutex="m", arrive_barrier="b").create()
         await has_begun.wait()
         marked = {"metadata": {"annotations": {STOPPED: "Superseded"}}}
         await stage.api._send("PATCH", f"/api/v1/namespaces/etl/pods/{job.running[0]}", marked)
         await job.succeed(0)
-        await eventually(lambda: any(job.outcome for job in ledger.jobs.values()), "the end of the Job is seen")
+        await eventually(lambda: any(job.outcome for job in attempt_cache.jobs.values()), "the end of the Job is seen")
         await eventually(lambda: late and late[-1].ended, "the end of the pod is held back")
         put(late[-1])
         may_go_on.set()

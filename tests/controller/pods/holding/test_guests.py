@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from konductor_core.controller.pods.releasing.reclaim import Reclaim
+from konductor_core.controller.pods.releasing.reclaim import LeaseReclaimer
 from konductor_core.errors import WouldBlock
 from konductor_core.flows.acquisition import leases
 from konductor_core.storage.keys import ObjectKeys
@@ -34,7 +34,7 @@ async def checked(stage, *living):
 
 @pytest.fixture(autouse=True)
 def _frequent_sweeps(monkeypatch):
-    monkeypatch.setattr("konductor_core.controller.controller.Reclaim", partial(Reclaim, sweep_interval=0.5))
+    monkeypatch.setattr("konductor_core.controller.controller.Reclaim", partial(LeaseReclaimer, sweep_interval=0.5))
 
 
 @pytest.mark.parametrize("labelled", [True, False])
@@ -80,7 +80,7 @@ async def test_after_a_restore_guests_keep_their_leases_until_their_pods_are_see
         with server.client() as admin:
             admin.flushall()
         async with stage.controller() as controller:
-            await eventually(lambda: controller.view.synced, "it has seen the pods")
+            await eventually(lambda: controller.cache.synced, "it has seen the pods")
             await pods.delete(stage, "p", "team-b")
             await until_shown(stage, "@etl/p")
             await checked(stage, "@etl/p")

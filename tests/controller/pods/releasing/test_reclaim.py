@@ -9,7 +9,7 @@ import kmock
 import pytest
 
 from konductor_core import Konductor
-from konductor_core.controller.watches.view import Pod
+from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.flows.maintenance import pod_notes, presence
@@ -135,8 +135,8 @@ async def test_a_late_deletion_event_does_not_affect_a_new_pod_of_the_same_name(
         body = stage.api.get_object(PODS, "etl", "a")
         assert body is not None
         await stage.shown("s", S, inUse=1)
-        controller.view.pods.put(ObjectRef("Pod", "etl", "a"), None)  # a late event of the watch
-        controller.view.pods.put(ObjectRef("Pod", "etl", "a"), Pod.of(body))
+        controller.cache.pods.put(ObjectRef("Pod", "etl", "a"), None)  # a late event of the watch
+        controller.cache.pods.put(ObjectRef("Pod", "etl", "a"), Pod.of(body))
         await pods.acquire(stage, "mark", pod="mark", uid="11111111-0000-4000-8000-000000000003", marked=True)
         await eventually(lambda: holders_without(stage, "mark"), "the holder `mark`, whose pod never existed, is gone")
         assert await holders(stage) == {"a"}

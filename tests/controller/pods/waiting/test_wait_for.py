@@ -26,12 +26,12 @@ async def test_a_watched_change_starts_the_pod_and_ends_the_watch(any_server, ki
         databases.install_crd(stage.api)
         await databases.create(stage.api, kind, "db")
         await waiter(stage, condition)
-        await eventually(lambda: controller.view.workloads.items, "it is watched")
+        await eventually(lambda: controller.cache.workloads.items, "it is watched")
         await eventually(lambda: stage.konductor.driver.run(gated_pods.read("etl")), "the wait is noted")
         await eventually(lambda: stage.api.get_object(SECRETS, "etl", CONNECTION_SECRET), "koncli can connect")
         await databases.make_ready(stage.api, kind, "db")
         await eventually(lambda: not stage.api.get_object(PODS, "etl", "web")["spec"]["schedulingGates"], "it starts")
-        await eventually(lambda: not controller.view.workloads.items, "nothing is watched")
+        await eventually(lambda: not controller.cache.workloads.items, "nothing is watched")
 
 
 async def test_a_long_wait_for_a_missing_job_has_an_event_and_a_metric(any_server, monkeypatch):

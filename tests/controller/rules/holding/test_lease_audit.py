@@ -3,8 +3,8 @@
 import pytest
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.pods.holding.lease_audit import RESTORING, STATUS_DELAY, LeaseAudit
-from konductor_core.controller.pods.holding.lost_leases import LostLeases
+from konductor_core.controller.pods.holding.lease_audit import RESTORING, STATUS_DELAY, LeaseAuditor
+from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
 from konductor_core.flows.acquisition.leases import lost_detail
 from konductor_core.flows.maintenance import upkeep
 from tests.controller.rules.world import DELETING, containers, ref
@@ -17,8 +17,8 @@ NOT_STARTED = {"waiting": {"reason": "PodInitializing"}}
 
 
 async def lead(world):
-    part = world.start(LostLeases(world.view, world.api, world.notices, world.nodes))
-    world.start(LeaseAudit(world.view, world.store, part))
+    part = world.start(LostLeaseHandler(world.cache, world.api, world.recorder, world.nodes))
+    world.start(LeaseAuditor(world.cache, world.store, part))
     await world.wait(1)
     return part
 
@@ -36,7 +36,7 @@ def forget_history(world, name):
 
 
 def causes(world):
-    return [notice.message.partition(": ")[2].partition(";")[0] for notice in world.notices]
+    return [notice.message.partition(": ")[2].partition(";")[0] for notice in world.recorder]
 
 
 @pytest.mark.parametrize("name", [M, KEY])
@@ -74,7 +74,7 @@ async def test_a_held_lease_is_no_loss_and_its_later_end_is_one(world, name, hol
     holding(world, name, as_holder=holder.replace(" ", "-"), ttl_ms=3_600_000, **annotations)
     part = await lead(world)
     await world.wait(LATER)
-    assert world.notices == []
+    assert world.recorder == []
     world.handle(name).force_release(holder.replace(" ", "-"))
     part.hear(ref(name).parent, world.handle(name.removesuffix("/a")).events()[-1])
     await world.wait(1)
@@ -101,7 +101,7 @@ async def test_without_a_history_only_an_app_that_runs_on_and_cannot_release_has
     world.handle(name).release("p")
     forget_history(world, name)
     await lead(world)
-    assert world.notices == []
+    assert world.recorder == []
     await world.wait(LATER)
     assert causes(world) == ["Redis no longer has it"] * is_lost
 
@@ -128,7 +128,7 @@ async def test_a_missing_lease_with_a_reason_is_no_loss(world, reason):
     if reason == "ends before the second look":
         world.end_pod("p")
     await world.wait(LATER)
-    assert world.notices == []
+    assert world.recorder == []
 
 
 async def test_a_start_in_a_window_is_no_lease(world):
@@ -136,7 +136,7 @@ async def test_a_start_in_a_window_is_no_lease(world):
     world.add_pod("p", containers(), acquire_semaphore="s", on_lost="delete-pod")
     await lead(world)
     await world.wait(LATER)
-    assert world.notices == []
+    assert world.recorder == []
 
 
 async def test_nothing_is_judged_before_the_namespace_is_restored(world):
@@ -145,7 +145,7 @@ async def test_nothing_is_judged_before_the_namespace_is_restored(world):
     world.k.driver.run(upkeep.unmark(world.store.system, "etl"))
     await lead(world)
     await world.wait(LATER)
-    assert world.notices == []
+    assert world.recorder == []
     world.k.driver.run(upkeep.mark(world.store.system, "etl"))
     await world.wait(2 * RESTORING)
     assert world.deleted() == ["uid-p"]

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from konductor_core.controller.pods.holding.lost_leases import LostLeases
+from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
 from konductor_core.flows.acquisition.leases import lost_detail
 from konductor_core.models import Event
 from konductor_core.pods.annotations import LEASE_LOST, STOPPED
@@ -23,7 +23,7 @@ WORKS_ON = "; it works on, maybe beside the next holder: stop it, or set konduct
 
 
 def started(world):
-    return world.start(LostLeases(world.view, world.api, world.notices, world.nodes))
+    return world.start(LostLeaseHandler(world.cache, world.api, world.recorder, world.nodes))
 
 
 async def holding(world, *patches, on_lost="delete-pod", **annotations):
@@ -45,7 +45,7 @@ async def hear(world, part, kind, name=S, holder="p", **fields):
 
 
 def messages(world):
-    return [notice.message for notice in world.notices]
+    return [notice.message for notice in world.recorder]
 
 
 def node_fails(world, name="node-1"):
@@ -69,7 +69,7 @@ def node_fails(world, name="node-1"):
 async def test_a_pod_is_deleted_if_nothing_else_stops_it_as_it_asks(world, on_lost, patch, outcome):
     part, _ = await holding(world, patch, on_lost=on_lost)
     await hear(world, part, "expired")
-    assert world.notices == [(pod_key("p"), "uid-p", "LeaseLost", EXPIRED + outcome)]
+    assert world.recorder == [(pod_key("p"), "uid-p", "LeaseLost", EXPIRED + outcome)]
     assert world.api.calls == ["patch Pod", "delete Pod"] * (outcome == DELETED)
     assert world.deleted() == ["uid-p"] * (outcome == DELETED)
 
@@ -99,7 +99,7 @@ async def test_a_pod_that_goes_between_the_loss_and_its_turn_is_left_alone(world
     else:
         (world.end_pod if change == "ended" else world.remove_pod)("p")
     await world.wait(1)
-    assert (world.api.calls, world.notices, part.still_running()) == ([], [], {})
+    assert (world.api.calls, world.recorder, part.still_running()) == ([], [], {})
 
 
 async def test_a_pod_that_vanishes_meanwhile_is_no_failure(world):
@@ -116,7 +116,7 @@ async def test_a_release_by_force_counts_for_the_lease_with_its_token_alone(worl
     await hear(world, part, "force-released", holder="other", token=token)
     await hear(world, part, "force-released", "semaphore/other", token=token)
     await hear(world, part, "force-released", token=token, key="k")
-    assert world.notices == []
+    assert world.recorder == []
     await hear(world, part, "force-released", token=token, detail="by admin")
     assert messages(world) == [f"lost its lease of semaphore/s: it was released by force, by admin{DELETED}"]
 
@@ -136,7 +136,7 @@ async def test_the_latest_lease_of_its_holder_counts_and_not_those_of_its_progra
     await world.show(part, S)
     await hear(world, part, "force-released", token=former)
     await hear(world, part, "force-released", holder="p/0123456789", token=own)
-    assert world.notices == []
+    assert world.recorder == []
     await hear(world, part, "force-released", token=token)
     assert world.deleted() == ["uid-p"]
 
@@ -166,7 +166,7 @@ async def test_the_first_lease_is_the_one_of_its_annotations(world):
 async def test_an_expiry_concerns_only_a_running_app_that_relies_on_the_lease(world, patch):
     part, _ = await holding(world, patch)
     await hear(world, part, "expired")
-    assert (world.api.calls, world.notices) == ([], [])
+    assert (world.api.calls, world.recorder) == ([], [])
 
 
 async def test_every_member_loses_a_shared_lease_and_one_that_has_gone_does_not_matter(world):
@@ -217,13 +217,13 @@ async def test_a_keepers_report_counts_once_and_only_for_a_lease_that_was_seen(w
     await hear(world, part, "lost", detail=lost_detail("it has ended", "uid-unknown"))
     await hear(world, part, "lost")
     await hear(world, part, "granted", detail=lost_detail("it has ended", "uid-p"))
-    assert world.notices == []
+    assert world.recorder == []
     await hear(world, part, "lost", detail=lost_detail("it has\nended", "uid-p"))
     await hear(world, part, "expired")
     (message,) = messages(world)
     assert message.startswith("lost its lease of semaphore/s: its keeper reports that it has")
     assert "\n" not in message
-    assert (world.notices.calls, part.still_running()) == (1, {"etl": 1})
+    assert (world.recorder.calls, part.still_running()) == (1, {"etl": 1})
 
 
 @pytest.mark.parametrize("host,counts", [("warehouse", True), ("", False)])
@@ -242,7 +242,7 @@ async def test_a_report_in_a_shared_namespace_counts_only_for_a_pod_that_acquire
 async def test_only_leases_of_annotations_count_in_the_metric(world):
     part, _ = await holding(world, on_lost="continue", acquire_semaphore="other")
     await hear(world, part, "lost", detail=lost_detail("it has ended", "uid-p"))
-    assert (len(world.notices), part.still_running()) == (1, {})
+    assert (len(world.recorder), part.still_running()) == (1, {})
 
 
 @pytest.mark.parametrize(
@@ -270,7 +270,7 @@ async def test_other_snapshots_are_no_loss(world, end):
         world.handle(S).reset()
         world.hold(S, "p")
     await world.show(part, S)
-    assert world.notices == []
+    assert world.recorder == []
 
 
 async def test_a_signalled_pod_is_deleted_when_its_keeper_dies_later(world):
@@ -278,7 +278,7 @@ async def test_a_signalled_pod_is_deleted_when_its_keeper_dies_later(world):
     await hear(world, part, "expired")
     world.change_pod("p", {"metadata": {"labels": {"team": "a"}}})
     await world.wait(1)
-    assert world.notices.calls == 1
+    assert world.recorder.calls == 1
     world.change_pod("p", KEEPER_DOWN)
     await world.wait(1)
     assert (messages(world), world.api.calls) == ([EXPIRED, EXPIRED + DELETED], ["patch Pod", "delete Pod"])
@@ -292,7 +292,7 @@ async def test_a_node_that_fails_afterwards_is_named(world, on_lost, outcome, st
     await hear(world, part, "expired")
     node_fails(world, "node-2")
     await world.wait(1)
-    assert world.notices.calls == 1
+    assert world.recorder.calls == 1
     node_fails(world)
     await world.wait(1)
     stranded = f"; its node node-1 is not ready, so {stops} stops the app: check that the node is off"
@@ -325,7 +325,7 @@ async def test_a_replica_that_leads_again_prefers_what_it_has_seen_to_an_older_s
 async def test_a_report_about_a_pod_that_holds_nothing_is_ignored(world):
     world.add_pod("p", containers(), acquire_semaphore="s", on_lost="delete-pod")
     await hear(world, started(world), "lost", detail=lost_detail("it has ended", "uid-p"))
-    assert (world.deleted(), world.notices) == ([], [])
+    assert (world.deleted(), world.recorder) == ([], [])
 
 
 async def test_a_new_leader_deletes_nothing_for_a_new_epoch_that_it_cannot_date(world):

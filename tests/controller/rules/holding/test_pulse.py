@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.pods.holding.pulse import AT_ONCE, INTERVAL, SECRET_DELAY, Pulse
+from konductor_core.controller.pods.holding.pulse import AT_ONCE, INTERVAL, SECRET_DELAY, ControllerHeartbeat
 from konductor_core.errors import KonductorError
 from konductor_core.flows.maintenance import pulse
 from konductor_core.storage import keys
@@ -32,7 +32,7 @@ def age(world, namespace="etl"):
     ids=["own namespace", "shared namespace", "acquires nothing", "invalid"],
 )
 async def test_the_pulse_begins_at_once_in_the_namespace_of_the_leases(world, annotations, namespaces):
-    world.start(Pulse(world.view, world.store))
+    world.start(ControllerHeartbeat(world.cache, world.store))
     await world.wait()
     world.add_pod("p", **annotations)
     await world.wait()
@@ -40,7 +40,7 @@ async def test_the_pulse_begins_at_once_in_the_namespace_of_the_leases(world, an
 
 
 async def test_the_pulse_goes_on_until_the_last_pod_has_ended(world):
-    world.start(Pulse(world.view, world.store))
+    world.start(ControllerHeartbeat(world.cache, world.store))
     for name in ("a", "b"):
         world.add_pod(name, acquire_mutex="m")
     world.change_pod("a", {"spec": {"nodeName": "node-1"}})
@@ -56,7 +56,7 @@ async def test_the_pulse_goes_on_until_the_last_pod_has_ended(world):
 
 
 async def test_further_pods_cause_no_further_pulses(world):
-    world.start(Pulse(world.view, world.store))
+    world.start(ControllerHeartbeat(world.cache, world.store))
     world.add_pod("a", acquire_mutex="m")
     await world.wait()
     flows = world.store.flows
@@ -67,14 +67,17 @@ async def test_further_pods_cause_no_further_pulses(world):
 
 async def test_the_pulse_of_an_earlier_replica_is_ended_where_no_pod_is_left(world):
     world.k.driver.run(pulse.note("etl"))
-    world.start(Pulse(world.view, world.store))
+    world.start(ControllerHeartbeat(world.cache, world.store))
     await world.wait()
     assert pulsing(world) == []
 
 
 async def test_each_of_many_namespaces_gets_one_pulse_although_one_refuses_it(world):
-    part, names = Pulse(world.view, world.store), [f"team-{number:02}" for number in range(2 * AT_ONCE + 1)]
-    world.view.namespaces.items.clear()
+    part, names = (
+        ControllerHeartbeat(world.cache, world.store),
+        [f"team-{number:02}" for number in range(2 * AT_ONCE + 1)],
+    )
+    world.cache.namespaces.items.clear()
     for name in names:
         world.add_pod(f"{name}:p", acquire_mutex="m")
 
@@ -89,7 +92,7 @@ async def test_each_of_many_namespaces_gets_one_pulse_although_one_refuses_it(wo
 
 
 async def test_the_pulse_returns_after_an_outage(world):
-    world.start(Pulse(world.view, world.store))
+    world.start(ControllerHeartbeat(world.cache, world.store))
     world.add_pod("p", acquire_mutex="m")
     world.store.is_down = True
     await world.wait(10)
@@ -99,7 +102,7 @@ async def test_the_pulse_returns_after_an_outage(world):
 
 
 async def test_leases_await_a_move_only_where_pods_hold_some(world):
-    part = Pulse(world.view, world.store)
+    part = ControllerHeartbeat(world.cache, world.store)
     world.add_pod("p", acquire_mutex="m")
     for namespace in ("etl", "warehouse"):
         await part.await_move(namespace)
@@ -110,6 +113,6 @@ async def test_leases_await_a_move_only_where_pods_hold_some(world):
 async def test_a_pulse_that_an_earlier_replica_has_left_in_a_labelled_namespace_is_stopped(world):
     world.add_namespace("labelled")
     world.k.driver.run(pulse.note("labelled"))
-    world.start(Pulse(world.view, world.store))
+    world.start(ControllerHeartbeat(world.cache, world.store))
     await world.wait()
     assert pulsing(world) == []

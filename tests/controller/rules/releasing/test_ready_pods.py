@@ -109,7 +109,7 @@ async def test_an_outdated_status_does_not_restore_a_released_lock(world, host, 
     await settle(replica, lock)
     world.api.refusals["patch Mutex"] = Forbidden("the status stays", 403)
     await change(world, replica, "a", READY, lock=lock)
-    assert "uid-a" in str(world.view.resource(ref(lock)).status)
+    assert "uid-a" in str(world.cache.resource(ref(lock)).status)
     world.store.before_flow = lambda _: seen.update(world.redis.keys("*:lease:*"))
     await lose_data(world, host)
     assert (seen, world.handle(lock).status().name) == (set(), "m")

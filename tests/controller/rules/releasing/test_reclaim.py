@@ -5,7 +5,7 @@ import pytest
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.releasing import reclaim
 from konductor_core.controller.pods.releasing.known_pods import MEMORY, REFRESH
-from konductor_core.controller.pods.releasing.reclaim import SETTLE, SWEEP_INTERVAL, Reclaim
+from konductor_core.controller.pods.releasing.reclaim import SETTLE, SWEEP_INTERVAL, LeaseReclaimer
 from konductor_core.flows.acquisition import parked
 from konductor_core.flows.maintenance import pod_notes, presence
 from konductor_core.storage import keys
@@ -21,7 +21,7 @@ SOON = SETTLE + 0.5
 async def started(world, permits=5):
     for name in (S, SHARED):
         world.handle(name).define(permits)
-    part = world.start(Reclaim(world.view, world.api, world.store, world.faults))
+    part = world.start(LeaseReclaimer(world.cache, world.api, world.store, world.error_reporter))
     await world.wait()
     return part
 
@@ -80,11 +80,11 @@ async def test_the_api_is_asked_about_a_pod_that_is_missing_but_not_about_one_th
     assert world.holders(S) == []
 
 
-@pytest.mark.parametrize("view", ["lacks it", "has its ended predecessor", "has its running predecessor"])
-async def test_a_pod_that_the_watch_has_not_shown_yet_keeps_its_lease(world, view):
+@pytest.mark.parametrize("cache", ["lacks it", "has its ended predecessor", "has its running predecessor"])
+async def test_a_pod_that_the_watch_has_not_shown_yet_keeps_its_lease(world, cache):
     part = await started(world)
-    if view != "lacks it":
-        world.add_pod("a", uid="uid-former", phase="Failed" if "ended" in view else "Running")
+    if cache != "lacks it":
+        world.add_pod("a", uid="uid-former", phase="Failed" if "ended" in cache else "Running")
     world.add_pod("a", watched=False)
     world.hold(S, "a/0123456789", pod="a")
     assert await left(world, part, seconds=2 * SWEEP_INTERVAL) == ["a/0123456789"]
@@ -171,7 +171,9 @@ async def test_a_pod_of_another_namespace_keeps_its_lease_until_it_ends(world, i
 @pytest.mark.parametrize("watched", [True, False])
 @pytest.mark.parametrize("meanwhile", ["nothing", "a day", "a loss of the note"])
 async def test_the_next_leader_knows_the_pods_that_this_one_has_seen(world, watched, meanwhile):
-    part = world.start(Reclaim(world.view, world.api, world.store, world.faults, sweep_interval=MEMORY / 2))
+    part = world.start(
+        LeaseReclaimer(world.cache, world.api, world.store, world.error_reporter, sweep_interval=MEMORY / 2)
+    )
     world.handle(S).define(1)
     world.add_pod("a", watched=watched)
     world.hold(S, "a", ttl_ms=0)
@@ -188,7 +190,7 @@ async def test_the_next_leader_knows_the_pods_that_this_one_has_seen(world, watc
 
 
 async def test_a_standby_remembers_a_deleted_pod_for_a_while(world):
-    part = Reclaim(world.view, world.api, world.store, world.faults)
+    part = LeaseReclaimer(world.cache, world.api, world.store, world.error_reporter)
     world.handle(S).define(2)
     for name in ("long-ago", "just-now"):
         await world.wait(MEMORY + 1)
@@ -298,7 +300,7 @@ async def test_an_object_that_cannot_be_read_is_reported_and_delays_no_other(wor
     part.note(ref(SHARED), world.handle(SHARED).status())
     await world.wait(SOON)
     assert world.holders(SHARED) == []
-    (notice,) = world.notices
+    (notice,) = world.recorder
     assert (notice.about.namespace, notice.message.partition(":")[0]) == ("etl", f"cannot read the holders of {S}")
 
 
@@ -312,9 +314,9 @@ async def test_nothing_is_remembered_of_a_lease_that_has_ended(world, end):
     await world.show(part, S)
     world.remove_pod("a")
     await world.wait(2 * SWEEP_INTERVAL)
-    holdings = part._holdings
-    assert not (holdings._by_key)
-    assert not (holdings._by_pod)
+    lease_index = part._lease_index
+    assert not (lease_index._by_key)
+    assert not (lease_index._by_pod)
     assert not (world.api.calls)
 
 
@@ -420,7 +422,7 @@ async def test_the_sweep_ends_a_lease_whose_pod_has_gone_without_an_event(world)
     world.hold(S, "a")
     assert await left(world, part) == ["a"]
     world.remove_pod("a", watched=False)
-    world.view.pods.put(pod_key("a"), None, silently=True)
+    world.cache.pods.put(pod_key("a"), None, silently=True)
     await world.wait(SWEEP_INTERVAL + SOON)
     assert world.holders(S) == []
 

@@ -4,8 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from konductor_core.controller.pods.reporting.obstacles.idle_work import IdleReports
-from konductor_core.controller.pods.reporting.obstacles.stranded_pods import StrandedPods
+from konductor_core.controller.pods.reporting.obstacles.idle_work import IdleWorkReporter
+from konductor_core.controller.pods.reporting.obstacles.stranded_pods import StrandedPodWatcher
 from konductor_core.flows.reading.scenes import read_awaited
 from konductor_core.pods.annotations import ACQUIRER, RELEASER
 from konductor_core.pods.grants import BoundLease, grant_annotations
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.skipping_loop
 
 async def test_a_holder_without_a_sidecar_is_reported_while_no_node_fits(world):
     news = []
-    part = StrandedPods(world.view, world.nodes, news.append)
+    part = StrandedPodWatcher(world.cache, world.nodes, news.append)
     granted = {"metadata": {"annotations": grant_annotations([BoundLease(1, 1, ())])}}
     no_node = {"status": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]}}
     lock = {"acquire_mutex": "m", "acquire_namespace": "warehouse", "phase": "Pending"}
@@ -31,7 +31,7 @@ async def test_a_holder_without_a_sidecar_is_reported_while_no_node_fits(world):
 
 
 async def test_helpers_keep_no_lock_of_a_pod_that_has_released(world):
-    world.start(IdleReports(world.view, Mock(), world.store))
+    world.start(IdleWorkReporter(world.cache, Mock(), world.store))
     states = [{"name": "app", "state": {"terminated": {"exitCode": 0}}}, {"name": "helper", "state": RUNS}]
     for name, covered, init in (("holds", "app", [ACQUIRER]), ("released", "a", [ACQUIRER, "a", RELEASER])):
         spec = {

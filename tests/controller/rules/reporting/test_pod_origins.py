@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core.controller.pods.reporting.notes import REPEAT
-from konductor_core.controller.pods.reporting.pod_origins import PodOrigins
+from konductor_core.controller.pods.reporting.pod_origins import PodOriginPublisher
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.protocol.steps import Command
 from konductor_core.flows.reading import origins
@@ -27,7 +27,7 @@ def command(*words):
 
 
 async def start(world):
-    world.start(PodOrigins(world.view, world.store))
+    world.start(PodOriginPublisher(world.cache, world.store))
     await world.wait()
 
 

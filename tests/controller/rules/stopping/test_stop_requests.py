@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.pods.stopping.stop_requests import StopRequests
+from konductor_core.controller.pods.stopping.stop_requests import StopRequestHandler
 from konductor_core.kube_client import Forbidden, Invalid
 from konductor_core.pods.annotations import STOPPED
 from tests.controller.rules.world import DELETING, containers, pod_key, ref
@@ -16,7 +16,7 @@ def superseded(world, name="mutex/m", holder="old", **terms):
     world.handle(parent).define(on_conflict="Replace", keyed=parent != name)
     world.add_resource(parent, {"onConflict": "Replace"})
     world.hold(name, holder, **terms)
-    return world.start(StopRequests(world.view, world.api, world.notices))
+    return world.start(StopRequestHandler(world.cache, world.api, world.recorder))
 
 
 async def replace(world, part, name="mutex/m"):
@@ -35,7 +35,7 @@ async def test_the_holder_is_told_marked_and_deleted(world, name):
     assert world.deleted() == ["uid-old"]
     assert world.pod("old")["metadata"]["annotations"][STOPPED] == "Superseded"
     message = f"is superseded at mutex/{name} by new, and being deleted"
-    assert world.notices == [(pod_key("old"), "uid-old", "Superseded", message)]
+    assert world.recorder == [(pod_key("old"), "uid-old", "Superseded", message)]
 
 
 async def test_a_guest_is_deleted_in_its_own_namespace(world):
@@ -43,7 +43,7 @@ async def test_a_guest_is_deleted_in_its_own_namespace(world):
     world.add_pod("warehouse:old", uid="uid-namesake", acquire_mutex="m")
     await replace(world, superseded(world, "warehouse:mutex/m", "@team-b/old", pod="old"), "warehouse:mutex/m")
     assert world.deleted() == ["uid-old"]
-    assert world.notices[0].message.startswith(f"is superseded at {ref('warehouse:mutex/m').relative_to('team-b')} ")
+    assert world.recorder[0].message.startswith(f"is superseded at {ref('warehouse:mutex/m').relative_to('team-b')} ")
 
 
 async def test_each_pod_of_a_shared_lease_is_deleted(world):
@@ -63,7 +63,7 @@ async def test_a_later_pod_of_the_same_name_is_neither_marked_nor_deleted(world,
     await replace(world, part)
     assert world.deleted() == []
     assert STOPPED not in world.pod("old")["metadata"]["annotations"]
-    assert "uid-later" not in [notice.uid for notice in world.notices]
+    assert "uid-later" not in [notice.uid for notice in world.recorder]
     assert world.retries() == []
 
 
@@ -81,14 +81,14 @@ async def test_a_later_pod_of_the_same_name_is_neither_marked_nor_deleted(world,
 async def test_a_pod_that_has_ended_or_has_not_asked_for_the_mutex_is_left_alone(world, change):
     world.add_pod("old", change, acquire_mutex="m")
     await replace(world, superseded(world))
-    assert (world.api.calls, world.notices) == ([], [])
+    assert (world.api.calls, world.recorder) == ([], [])
 
 
 @pytest.mark.parametrize("spec", [None, {"onConflict": "Queue"}])
 async def test_replace_in_redis_alone_deletes_nothing(world, spec):
     world.add_pod("old", acquire_mutex="m")
     part = superseded(world)
-    world.view.resources.put(ref("mutex/m"), None)
+    world.cache.resources.put(ref("mutex/m"), None)
     if spec:
         world.add_resource("mutex/m", spec)
     await replace(world, part)
@@ -121,14 +121,14 @@ async def test_the_deletion_is_repeated_after_an_outage_with_one_event(world):
     await world.show(part, "mutex/m")
     world.api.is_down = False
     await world.wait(1)
-    assert (world.deleted(), len(world.notices)) == (["uid-old"], 1)
+    assert (world.deleted(), len(world.recorder)) == (["uid-old"], 1)
 
 
 @pytest.mark.parametrize("spec, deleted", [({"maxHold": "1m"}, ["uid-old"]), ({}, [])], ids=["asked", "only in Redis"])
 async def test_max_hold_deletes_only_the_holder_that_has_exceeded_it(world, spec, deleted):
     world.handle("semaphore/s").define(2, "1h", max_hold="1m")
     world.add_resource("semaphore/s", {"permits": 2, **spec})
-    part = world.start(StopRequests(world.view, world.api, world.notices))
+    part = world.start(StopRequestHandler(world.cache, world.api, world.recorder))
     for name in ("old", "young"):
         world.add_pod(name, acquire_semaphore="s")
         world.hold("semaphore/s", name)
@@ -136,7 +136,7 @@ async def test_max_hold_deletes_only_the_holder_that_has_exceeded_it(world, spec
     await world.show(part, "semaphore/s")
     assert world.deleted() == deleted
     message = "is past the maxHold of semaphore/s, which is 1m, and being deleted"
-    assert world.notices == [(pod_key("old"), uid, "MaxHoldExceeded", message) for uid in deleted]
+    assert world.recorder == [(pod_key("old"), uid, "MaxHoldExceeded", message) for uid in deleted]
 
 
 async def test_max_hold_deletes_every_overdue_holder_whichever_of_its_objects_may_ask(world):
@@ -148,7 +148,7 @@ async def test_max_hold_deletes_every_overdue_holder_whichever_of_its_objects_ma
         world.add_pod(pod, acquire_semaphore="only-in-redis/k, s/k")
         world.hold(" ".join(names), pod)
     await world.wait(61)
-    part = StopRequests(world.view, world.api, world.notices)
+    part = StopRequestHandler(world.cache, world.api, world.recorder)
     for name in names:
         await world.show(part, name)
     world.start(part)
@@ -168,7 +168,7 @@ async def overdue(world, *patches, **annotations):
     world.add_pod("old", *patches, acquire_mutex="m", **annotations)
     world.hold("mutex/m", "old")
     await world.wait(61)
-    part = world.start(StopRequests(world.view, world.api, world.notices))
+    part = world.start(StopRequestHandler(world.cache, world.api, world.recorder))
     await world.show(part, "mutex/m")
     return part
 
@@ -179,12 +179,12 @@ async def test_max_hold_stops_the_pod_of_a_job_by_its_deadline(world, spec, side
     part = await overdue(world, *WORKS, {"spec": spec}, sidecar=sidecar)
     assert world.pod("old")["spec"]["activeDeadlineSeconds"] == 1
     assert world.pod("old")["metadata"]["annotations"][STOPPED] == "MaxHoldExceeded"
-    assert not world.view.pod(pod_key("old")).is_active  # so the end of its lease is no loss
+    assert not world.cache.pod(pod_key("old")).is_active  # so the end of its lease is no loss
     await world.show(part, "mutex/m")
     world.end_pod("old")
     await world.wait(600)
     assert world.api.calls == ["patch Pod"]
-    assert [each.message for each in world.notices] == [
+    assert [each.message for each in world.recorder] == [
         "is past the maxHold of mutex/m, which is 1m, and being stopped"
     ]
 
@@ -205,7 +205,7 @@ async def test_a_pod_is_marked_and_deleted_if_a_policy_refuses_its_deadline(worl
     await overdue(world, *WORKS)
     assert (world.deleted(), world.retries()) == (["uid-old"], [])
     assert world.pod("old")["metadata"]["annotations"][STOPPED] == "MaxHoldExceeded"
-    assert "team-policy" in world.notices[-1].message
+    assert "team-policy" in world.recorder[-1].message
 
 
 async def test_an_outage_of_the_api_is_no_reason_to_delete(world):
@@ -221,7 +221,7 @@ async def test_a_pod_that_outlives_its_deadline_and_its_grace_period_is_deleted(
     part = await overdue(world, *WORKS, {"spec": {"terminationGracePeriodSeconds": 300}})
     if has_new_leader:
         await world.stop()
-        part = world.start(StopRequests(world.view, world.api, world.notices))
+        part = world.start(StopRequestHandler(world.cache, world.api, world.recorder))
     for _ in range(2):
         await world.show(part, "mutex/m")
         await world.wait(175)
@@ -233,9 +233,9 @@ async def test_a_pod_that_outlives_its_deadline_and_its_grace_period_is_deleted(
 async def test_a_main_container_that_exits_with_0_at_the_deadline_has_failed(world):
     await overdue(world, *WORKS, {"spec": {"containers": [{"name": "app"}]}}, main_container="app")
     world.change_pod("old", containers(app={"terminated": {"exitCode": 0}}))
-    stopping = world.view.pod(pod_key("old")).attempt
+    stopping = world.cache.pod(pod_key("old")).attempt
     world.change_pod("old", {"status": {"phase": "Failed", "reason": "DeadlineExceeded"}})
-    ended = world.view.pod(pod_key("old")).attempt.after(stopping)
+    ended = world.cache.pod(pod_key("old")).attempt.after(stopping)
     assert not stopping.has_succeeded
     assert (ended.phase, ended.why, ended.gone) == ("Failed", "the pod was stopped (MaxHoldExceeded)", False)
     assert world.deleted() == []

@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core import WouldBlock
-from konductor_core.controller.pods.stopping.start_timeout import StuckPods
+from konductor_core.controller.pods.stopping.start_timeout import StuckPodChecker
 from konductor_core.flows.reading.obstacles import Obstacle
 from tests.controller.rules.world import DELETING, RUNS, containers, pod_key
 
@@ -22,7 +22,7 @@ def news():
 @pytest.fixture
 def part(world, news):
     world.handle("mutex/m").define()
-    return StuckPods(world.view, world.api, world.store, world.notices, news.append)
+    return StuckPodChecker(world.cache, world.api, world.store, world.recorder, news.append)
 
 
 def stuck(world, name="p", *patches, **more):
@@ -56,7 +56,7 @@ async def test_the_pod_is_deleted_at_its_timeout_if_another_needs_the_permit(wor
         "holds mutex/m, which others need, and has not started within 10s (konductor.io/start-timeout), so it is "
         f"being deleted: {REASON}"
     )
-    assert world.notices == [(pod_key("p"), "uid-p", "StartTimedOut", message)]
+    assert world.recorder == [(pod_key("p"), "uid-p", "StartTimedOut", message)]
     assert part.namespaces == []
 
 
@@ -94,7 +94,7 @@ async def test_a_waiter_for_any_of_its_objects_counts(world, part):
     world.hold("mutex/m semaphore/s", "p")
     world.queue("semaphore/s", "rival")
     assert await deleted_after(world, part, 10) == ["uid-p"]
-    assert "holds semaphore/s, mutex/m, which" in world.notices[0].message
+    assert "holds semaphore/s, mutex/m, which" in world.recorder[0].message
 
 
 @pytest.mark.parametrize(

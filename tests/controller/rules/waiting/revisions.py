@@ -51,4 +51,4 @@ def outcomes(world):
 
 
 def reasons(world):
-    return [notice.reason for notice in world.notices]
+    return [notice.reason for notice in world.recorder]

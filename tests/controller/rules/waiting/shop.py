@@ -37,8 +37,8 @@ async def job(world, *states, **more):
 
 async def restart_controller(world, meanwhile=lambda: None):
     await world.stop()
-    for table in (world.view.pods, world.view.workloads, world.view.namespaces, world.view.resources):
-        table.listeners.clear()
+    for table in (world.cache.pods, world.cache.workloads, world.cache.namespaces, world.cache.resources):
+        table.event_handlers.clear()
     meanwhile()
     await Replica(world).lead()
 

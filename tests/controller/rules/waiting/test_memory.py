@@ -6,10 +6,10 @@ from hashlib import sha256
 import pytest
 
 from konductor_core.conditions.evaluate import GATES_FROM
-from konductor_core.controller.pods.arrivals import ledger
+from konductor_core.controller.pods.arrivals import attempt_cache
 from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY
+from konductor_core.controller.watches.cluster_cache import Namespace
 from konductor_core.controller.watches.reflector import LONGEST_PAUSE
-from konductor_core.controller.watches.view import Namespace
 from konductor_core.kube_client import Forbidden
 from konductor_core.models.wait_record import WORKLOAD_LABEL
 from konductor_core.pods.annotations import CONTROLLER, STOPPED, SUPERSEDED
@@ -151,8 +151,8 @@ async def test_a_deleted_job_counts_only_once_it_is_known_that_its_pod_was_not_s
         pod_key("migrate-1"), merged(pod, {"metadata": {"annotations": marks}, "status": {"phase": "Succeeded"}})
     )
     world.remove_pod("migrate-1")
-    await world.wait(2 * ledger.KEPT_UNREPORTED)
-    assert replica.controller.ledger.pods.items == {}
+    await world.wait(2 * attempt_cache.KEPT_UNREPORTED)
+    assert replica.controller.attempt_cache.pods.items == {}
     await database(world, is_ready=True)
     assert is_gated(world) == is_stopped
 
@@ -236,7 +236,7 @@ async def test_it_takes_a_success_of_the_same_run(world, template, run, outcome)
 async def test_a_revision_without_replicas_passes_the_job_of_a_namespace_that_allows_it(world, allowed, is_recorded):
     await Replica(world).lead()
     allowing = {"metadata": {"name": "warehouse", "annotations": {GATES_FROM: allowed}}}
-    world.view.namespaces.put("warehouse", Namespace.of(allowing))
+    world.cache.namespaces.put("warehouse", Namespace.of(allowing))
     waits = {"metadata": {"annotations": {"konductor.io/wait-for": "warehouse/job/migrate"}}}
     scaled_to_zero(world, "Deployment", merged(OF_V2, waits))
     world.add_pod("warehouse:migrate-1", owned_by("Job", "migrate"), run="v2")
@@ -332,7 +332,7 @@ async def test_the_record_that_a_rerun_hands_to_the_next_job_does_not_pass_it(wo
 async def test_a_record_counts_in_a_namespace_of_another_name(world, is_restarted, *, home, recorded, wait_for, passes):
     await Replica(world).lead()
     allowing = {"metadata": {"name": "warehouse", "annotations": {GATES_FROM: "*"}}}
-    world.view.namespaces.put("warehouse", Namespace.of(allowing))
+    world.cache.namespaces.put("warehouse", Namespace.of(allowing))
     template = {"metadata": {"annotations": {"konductor.io/wait-for": wait_for}}}
     pod = revision(world, "Deployment", 1, template)
     passed = [f"{namespace}/job/migrate=Complete" for namespace in recorded]

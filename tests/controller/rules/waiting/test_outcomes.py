@@ -9,7 +9,7 @@ import pytest
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
 from konductor_core.controller.pods.waiting.wait_for.record_collector import KEPT_RUNS
 from konductor_core.controller.watches import reflector
-from konductor_core.controller.watches.view import AwaitedObject, Table
+from konductor_core.controller.watches.cluster_cache import AwaitedObject, Table
 from konductor_core.kube_client import Forbidden
 from konductor_core.pods.annotations import CONTROLLER, STOPPED, SUPERSEDED
 from konductor_core.values.identity import ObjectRef
@@ -214,7 +214,7 @@ async def test_a_list_that_is_under_way_confirms_no_later_pod_and_delays_no_othe
 
 async def test_an_outcome_waits_for_the_watch_to_show_its_new_namespace(world):
     await Replica(world).lead()
-    world.view.namespaces.put("etl", None)
+    world.cache.namespaces.put("etl", None)
     await starts(world, wait_for="job/a, job/b")
     await job(world, "Complete", None, name="a")
     world.add_namespace("etl")
@@ -255,7 +255,7 @@ async def test_an_older_report_of_a_job_wins_only_in_a_read_that_began_after_the
     for state in ("Running", "Complete"):
         set_job(world, state)
         reports[state] = AwaitedObject.of("Job", world.api.objects[MIGRATE])
-    jobs = JobCache(world.view, world.api, Mock(), Table())
+    jobs = JobCache(world.cache, world.api, Mock(), Table())
     for step in steps:
         source, _, state = step.partition(": ")
         if source == "read begins":
@@ -263,6 +263,6 @@ async def test_an_older_report_of_a_job_wins_only_in_a_read_that_began_after_the
         elif source == "read":
             jobs.note(reports[state].job, began)
         else:
-            world.view.workloads.put(MIGRATE, reports[state])
+            world.cache.workloads.put(MIGRATE, reports[state])
         await world.wait(1)
     assert [entry.job for entry in await jobs.matching(MIGRATE)] == [reports[kept].job.known]

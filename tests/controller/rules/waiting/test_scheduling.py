@@ -44,9 +44,9 @@ def stamped(*stamp):
 
 
 def told(world):
-    assert {notice[:2] for notice in world.notices} <= {(pod_key("p"), "uid-p")}
-    assert world.notices.calls == len(world.notices)
-    return [f"{notice.reason}: {notice.message}" for notice in world.notices]
+    assert {notice[:2] for notice in world.recorder} <= {(pod_key("p"), "uid-p")}
+    assert world.recorder.calls == len(world.recorder)
+    return [f"{notice.reason}: {notice.message}" for notice in world.recorder]
 
 
 async def nudge(world, part, uid="uid-p", namespace="etl"):
@@ -167,7 +167,7 @@ async def test_a_later_pod_of_the_same_name_waits_for_its_own_objects(world, wat
     world.handle(B).arrive("x")
     await world.show(part, B)
     await world.wait(SOON)
-    assert (is_gated(world), world.view.pod(pod_key("p")).uid, world.retries()) == (True, "uid-later", [])
+    assert (is_gated(world), world.cache.pod(pod_key("p")).uid, world.retries()) == (True, "uid-later", [])
 
 
 @pytest.mark.parametrize("verdict", ["arrive", "fail"])
@@ -225,7 +225,7 @@ async def test_a_failed_wait_fails_a_pod_that_can_fail_and_schedules_none(world,
     status = world.pod("p")["status"]
     assert (status["phase"], is_gated(world), len(world.api.calls)) == (phase, True, phase == "Failed")
     if phase == "Failed":
-        why = {"reason": "WaitFailed", "message": world.notices[0].message}
+        why = {"reason": "WaitFailed", "message": world.recorder[0].message}
         condition = {"type": "PodScheduled", "status": "False", "lastTransitionTime": rfc3339(START * 1000), **why}
         assert status == {"phase": "Failed", "conditions": [condition], **why}
 
@@ -255,7 +255,7 @@ async def test_a_timeout_is_reported_on_time_and_fails_only_the_pod_of_a_cron_jo
     assert told(world) == ["WaitTimedOut: has waited 10s for barrier/keyed/r1, which has not opened"]
     status = world.pod("p")["status"]
     assert (status["phase"], is_gated(world), "get Job" in world.api.calls) == (phase, True, bool(owner))
-    assert phase == "Pending" or (status["reason"], status["message"]) == world.notices[0][2:]
+    assert phase == "Pending" or (status["reason"], status["message"]) == world.recorder[0][2:]
 
 
 # ---- permits
@@ -341,7 +341,7 @@ async def test_a_pod_that_ends_gives_back_its_place_or_its_grant(world, end, has
         (world.remove_pod if end == "removed" else world.end_pod)("p")
     await world.wait(SOON)
     assert (world.holders(M), world.waiters(M)) == (["rival"] * (not has_grant), [])
-    assert not (part.permits._askers)
+    assert not (part.permits._parked_pods)
     assert not (part.permits._left)
     assert not (part.permits._asks_in)
 
@@ -583,7 +583,7 @@ async def test_a_late_reply_does_not_bring_back_a_pod_whose_deletion_the_watch_h
     else:
         world.handle(B).arrive("x")
     seen = []
-    world.view.pods.listeners.append(lambda _key, _before, after: seen.append(after is not None))
+    world.cache.pods.event_handlers.append(lambda _key, _before, after: seen.append(after is not None))
     await gated(world, wait_barrier="b")
     assert seen[seen.index(False) :] == [False]
 

@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.conditions.evaluate import GATES_FROM
 from konductor_core.controller.pods.waiting.scheduling_gates import RESYNC_INTERVAL
-from konductor_core.controller.watches.view import AwaitedObject, Namespace
+from konductor_core.controller.watches.cluster_cache import AwaitedObject, Namespace
 from konductor_core.flows.reading import gated_pods
 from konductor_core.kube_client import ApiUnavailable, Forbidden
 from konductor_core.pods.annotations import SCHEDULING_GATE
@@ -77,7 +77,7 @@ async def test_a_pod_outlasts_failed_jobs_and_starts_after_the_corrected_one(wor
         await migration(world, state)
         assert (is_gated(world), world.pod("p")["status"]["phase"]) == (True, "Pending")
     assert reasons(world) == ["Waiting", "Waiting", "WaitBlocked", "Waiting", "WaitBlocked"]
-    assert "job/migrate: Failed" in world.notices[-1].message
+    assert "job/migrate: Failed" in world.recorder[-1].message
     await world.wait(120)
     assert [pod.name for pod in await world.store.run(gated_pods.read("etl"))] == ["p"]
     await migration(world, "Complete")
@@ -91,7 +91,7 @@ async def test_a_watch_that_lags_starts_no_pod(world, monkeypatch):
     await migration(world, "Running")
     assert not await starts(world)
     monkeypatch.setattr(world.state_reader._awaited_objects, "covers", lambda _: True)
-    world.view.workloads.put(MIGRATE, outdated)
+    world.cache.workloads.put(MIGRATE, outdated)
     assert not await starts(world, "new")
     assert is_gated(world)
 
@@ -149,7 +149,7 @@ async def test_a_later_revision_inherits_after_a_restart_or_in_the_same_run(
     assert await starts(world, "new", revision(world, kind, 2, change), **after) == inherits
     assert len(records(world)) == 1 + inherits  # so the memory outlasts the first revision
     if not inherits and "wait_for" not in after:
-        assert "this revision needs it again" in world.notices[-1].message
+        assert "this revision needs it again" in world.recorder[-1].message
 
 
 @pytest.mark.parametrize("kind", [*WORKLOADS, "Job"])
@@ -265,9 +265,9 @@ async def test_a_timeout_fails_only_the_pod_of_a_cron_job(world, maker, phase):
 async def test_another_namespace_must_allow_the_look(world):
     await put(world, MIGRATE._replace(namespace="warehouse"), {"status": ended("Complete")})
     assert not await starts(world, wait_for="warehouse/job/migrate")
-    assert GATES_FROM in world.notices[0].message
+    assert GATES_FROM in world.recorder[0].message
     allowing = {"metadata": {"name": "warehouse", "annotations": {GATES_FROM: "etl"}}}
-    world.view.namespaces.put("warehouse", Namespace.of(allowing))
+    world.cache.namespaces.put("warehouse", Namespace.of(allowing))
     await world.wait(SOON)
     assert not is_gated(world)
 

@@ -119,12 +119,12 @@ async def test_two_replicas_write_each_event_once_and_the_standby_leaves_a_quick
 
 async def test_a_replica_whose_claim_is_refused_removes_no_gate(world):
     controller = Replica(world).controller
-    world.start(controller.ledger)
-    world.start(SimpleNamespace(run=lambda: controller.claim.unless_refused(controller._work_without_redis)))
+    world.start(controller.attempt_cache)
+    world.start(SimpleNamespace(run=lambda: controller.ownership.unless_refused(controller._work_without_redis)))
     await job(world, "Complete")
     assert await starts(world, "unknown")
-    controller.claim._decide("Redis belongs to another cluster")
+    controller.ownership._decide("Redis belongs to another cluster")
     assert not await starts(world, "refused")
-    controller.claim._decide("")
+    controller.ownership._decide("")
     await world.wait(SOON)
     assert not is_gated(world, "refused")

@@ -4,31 +4,31 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from konductor_core.controller.pods.arrivals.ledger import places_of
+from konductor_core.controller.pods.arrivals.attempt_cache import places_of
 from konductor_core.controller.pods.reporting.notes import NotePublisher
 from konductor_core.flows.reading import idle
 from konductor_core.flows.reading.idle import FinishedPod, IdleWork, SuspendedJob
 from konductor_core.flows.reading.obstacles import MOST
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.watches.view import Pod, Table, View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod, Table
     from konductor_core.rules.arrivals.jobs import Job
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["IdleReports"]
+__all__ = ["IdleWorkReporter"]
 
 
-class IdleReports:
-    """Follows the pods of a view, and the `jobs` that the controller watches."""
+class IdleWorkReporter:
+    """Follows the pods of a cache, and the `jobs` that the controller watches."""
 
-    def __init__(self, view: View, jobs: Table[ObjectRef, Job], store: Store) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, jobs: Table[ObjectRef, Job], store: RedisStore) -> None:
+        self._cache = cache
         self._store = store
         self._notes = NotePublisher(self._write, spacing=1.0, longest=3.0)
         self.run = self._notes.run
-        jobs.listeners.append(self._job_changed)
-        view.pods.listeners.append(self._pod_changed)
+        jobs.event_handlers.append(self._job_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     def _job_changed(self, key: ObjectRef, _before: Job | None, job: Job | None) -> None:
         suspended = SuspendedJob(job.name, _owed_by(job)) if job and job.is_suspended and job.is_active else None
@@ -45,10 +45,10 @@ class IdleReports:
         for entry in entries.values():
             if isinstance(entry, SuspendedJob):
                 jobs.append(entry)
-            elif self._view.invites(namespace, entry.key.namespace):
+            elif self._cache.invites(namespace, entry.key.namespace):
                 pods.append(FinishedPod(entry.names[namespace], entry.lingering))
         jobs.sort(key=lambda job: not job.owes)  # the note has a limit, and only a gate can wait for the others
-        if not self._view.is_ending(namespace):
+        if not self._cache.is_terminating(namespace):
             await self._store.run(idle.publish(namespace, IdleWork(tuple(jobs), tuple(pods))))
 
 

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, Final
 from konductor_core.check.parts import Part
 from konductor_core.check.reader import read_pipeline
 from konductor_core.conditions.evaluate import reference_of
+from konductor_core.controller.watches.cluster_cache import Pod, Table
 from konductor_core.controller.watches.reflector import Reflector
-from konductor_core.controller.watches.view import Pod, Table
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import SCHEDULING_GATE, WAITS, Annotation
@@ -24,11 +24,11 @@ from konductor_core.values.shapes import mapping
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from konductor_core.controller.observability.stalls import Stalls
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.observability.stalls import StallDetector
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.kube_client import KubernetesClient
 
-__all__ = ["RefusedWorkloads", "will_end"]
+__all__ = ["RefusedWorkloadWatcher", "will_end"]
 
 PATIENCE: Final = 10.0
 """Seconds for which a latch must have been waited for, and between two looks at the workloads of a namespace."""
@@ -37,15 +37,17 @@ OBJECTS_READ: Final = 10
 OTHERS_LISTED: Final = 50
 
 
-class RefusedWorkloads:
+class RefusedWorkloadWatcher:
     """Follows the Events `FailedCreate` of the cluster. `on_news` is called with the namespace of a new one."""
 
-    def __init__(self, view: View, api: KubernetesClient, stalls: Stalls, on_news: Callable[[str], None]) -> None:
-        self._view = view
+    def __init__(
+        self, cache: ClusterCache, api: KubernetesClient, stalls: StallDetector, on_news: Callable[[str], None]
+    ) -> None:
+        self._cache = cache
         self._api = api
         self._stalls = stalls
         self._refusals: Table[ObjectRef, Refusal] = Table()
-        self._refusals.listeners.append(lambda key, *_: on_news(key.namespace))
+        self._refusals.event_handlers.append(lambda key, *_: on_news(key.namespace))
         self._found: dict[str, tuple[float, list[Obstacle]]] = {}
         self._without_hold: set[str] = set()
         """The uids of refused Jobs that have no hold, or have ended."""
@@ -104,7 +106,7 @@ class RefusedWorkloads:
 
     def _awaited_by_pods(self, namespace: str) -> set[ObjectRef]:
         """Return what the pods behind their scheduling gate name in `wait-for`."""
-        gated = (pod for pod in self._view.pods_of(namespace) if SCHEDULING_GATE in pod.gates and pod.is_active)
+        gated = (pod for pod in self._cache.pods_of(namespace) if SCHEDULING_GATE in pod.gates and pod.is_active)
         return {reference_of(condition, namespace) for pod in gated for condition in pod.wanted.conditions}
 
     async def _look(self, namespace: str, refusals: list[Refusal], awaited: set[ObjectRef]) -> list[Obstacle]:
@@ -134,7 +136,7 @@ class RefusedWorkloads:
 
     def _has_newer_pod(self, refusal: Refusal) -> bool:
         """Tell if the webhook has admitted a pod since. A Job also lacks pods between two attempts."""
-        newer = (pod for pod in self._view.pods_of(refusal.key.namespace) if pod.created_ms > refusal.at_ms)
+        newer = (pod for pod in self._cache.pods_of(refusal.key.namespace) if pod.created_ms > refusal.at_ms)
         return any(pod.job_uid == refusal.uid or refusal.workload.id in pod.origin.owners for pod in newer)
 
 

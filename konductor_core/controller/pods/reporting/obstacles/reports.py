@@ -6,10 +6,10 @@ import asyncio
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.pods.reporting.notes import NotePublisher
-from konductor_core.controller.pods.reporting.obstacles.refused_workloads import RefusedWorkloads
-from konductor_core.controller.pods.reporting.obstacles.shortages import Shortages
-from konductor_core.controller.pods.reporting.obstacles.stranded_pods import StrandedPods
-from konductor_core.controller.pods.stopping.start_timeout import StuckPods
+from konductor_core.controller.pods.reporting.obstacles.refused_workloads import RefusedWorkloadWatcher
+from konductor_core.controller.pods.reporting.obstacles.shortages import ShortageDetector
+from konductor_core.controller.pods.reporting.obstacles.stranded_pods import StrandedPodWatcher
+from konductor_core.controller.pods.stopping.start_timeout import StuckPodChecker
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
 from konductor_core.explain.live.deadlock import quota_deadlocks
@@ -21,36 +21,43 @@ from konductor_core.kube_client import ApiUnavailable
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.observability.stalls import Stalls
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.observability.stalls import StallDetector
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.controller.watches.nodes import UnreadyNodes
-    from konductor_core.controller.watches.view import View
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.kube_client import KubernetesClient
 
-__all__ = ["Obstacles"]
+__all__ = ["ObstacleReporter"]
 
 INTERVAL: Final = 3.0
 """Seconds between two checks of a namespace with obstacles."""
 
 
-class Obstacles:
+class ObstacleReporter:
     """Checks the namespaces in which pods cannot start, cannot be created, or have lost their node."""
 
     def __init__(
-        self, view: View, api: KubernetesClient, store: Store, notices: Notices, stalls: Stalls, *, nodes: UnreadyNodes
+        self,
+        cache: ClusterCache,
+        api: KubernetesClient,
+        store: RedisStore,
+        recorder: EventRecorder,
+        stalls: StallDetector,
+        *,
+        nodes: UnreadyNodes,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._store = store
-        self._notices = notices
+        self._recorder = recorder
         self._queue: WorkQueue[str] = WorkQueue(
             self._work, workers=2, spacing=0.5, group=str, outages=(Unavailable, ApiUnavailable)
         )
-        self._pods = StuckPods(view, api, store, notices, self._queue.add)
-        self._workloads = RefusedWorkloads(view, api, stalls, self._refused)
-        self._shortages = Shortages(view, api, store, notices, stalls, jobs=self._workloads)
-        self._stranded = StrandedPods(view, nodes, self._queue.add)
+        self._pods = StuckPodChecker(cache, api, store, recorder, self._queue.add)
+        self._workloads = RefusedWorkloadWatcher(cache, api, stalls, self._refused)
+        self._shortages = ShortageDetector(cache, api, store, recorder, stalls, jobs=self._workloads)
+        self._stranded = StrandedPodWatcher(cache, nodes, self._queue.add)
         self._notes = NotePublisher(self._write, spacing=0.0, longest=0.0)  # the checks set the pace
 
     async def run(self) -> None:
@@ -84,5 +91,5 @@ class Obstacles:
         graph = WaitGraph(await self._store.run(read_scene(namespace)))
         for deadlock in quota_deadlocks(graph, graph.waits()):
             step = deadlock.steps[0]
-            if pod := self._view.pod(ObjectRef("Pod", namespace, step.wait.pod)):
-                await self._notices.tell(pod.key, pod.uid, "Deadlock", deadlocked(deadlock), identity=step.blocker)
+            if pod := self._cache.pod(ObjectRef("Pod", namespace, step.wait.pod)):
+                await self._recorder.emit(pod.key, pod.uid, "Deadlock", deadlocked(deadlock), identity=step.blocker)

@@ -30,15 +30,15 @@ from konductor_core.values.kube_objects import KubeObject, KubePod
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.observability.stalls import Stalls
-    from konductor_core.controller.pods.reporting.obstacles.refused_workloads import RefusedWorkloads
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.observability.stalls import StallDetector
+    from konductor_core.controller.pods.reporting.obstacles.refused_workloads import RefusedWorkloadWatcher
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models import Status
 
-__all__ = ["Shortages"]
+__all__ = ["ShortageDetector"]
 
 INTERVAL: Final = 10.0
 """Seconds between two checks of a namespace whose holds may lack room."""
@@ -46,23 +46,23 @@ NODES_READ: Final = 5
 OCCUPANTS_LISTED: Final = 50
 
 
-class Shortages:
+class ShortageDetector:
     """Checks the namespaces with unschedulable pods of holds, and those that are added to its `queue`."""
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         api: KubernetesClient,
-        store: Store,
-        notices: Notices,
-        stalls: Stalls,
+        store: RedisStore,
+        recorder: EventRecorder,
+        stalls: StallDetector,
         *,
-        jobs: RefusedWorkloads,
+        jobs: RefusedWorkloadWatcher,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._api = api
         self._store = store
-        self._notices = notices
+        self._recorder = recorder
         self._stalls = stalls
         self._jobs = jobs
         self.queue: WorkQueue[str] = WorkQueue(
@@ -70,11 +70,11 @@ class Shortages:
         )
         self._published: dict[str, dict[str, list[Shortage]]] = {}
         """By the namespace of the pods, and then by that of their locks."""
-        view.pods.listeners.append(self._pod_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     async def run(self) -> None:
         """Check until cancelled."""
-        for key, pod in self._view.pods.items.items():
+        for key, pod in self._cache.pods.items.items():
             self._pod_changed(key, None, pod)
         await self.queue.run()
 
@@ -86,7 +86,7 @@ class Shortages:
         by_host: defaultdict[str, dict[Shortage, Pod]] = defaultdict(dict)
         for pod, shortage in await self._without_room(namespace):
             host = pod.lock_namespace
-            if self._view.invites(host, namespace):
+            if self._cache.invites(host, namespace):
                 # All guests read a host's note, and a guest's quota is its own affair.
                 by_host[host][shortage if host == namespace else shortage._replace(text="")] = pod
         judged: dict[str, list[Shortage]] = {}
@@ -105,7 +105,7 @@ class Shortages:
 
     async def _without_room(self, namespace: str) -> list[tuple[Pod, Shortage]]:
         """Return the pods of holds that are not scheduled, and those that a Job cannot create."""
-        unscheduled = filter(_lacks_node, self._view.pods_of(namespace))
+        unscheduled = filter(_lacks_node, self._cache.pods_of(namespace))
         pods = [(pod, Shortage(pod.hold, pod.key.name, pod.unschedulable)) for pod in unscheduled]
         for job, refusal in await self._jobs.of_holds(namespace):
             with suppress(InvalidInput):  # only the webhook knows its variables
@@ -138,7 +138,7 @@ class Shortages:
         holders = {name: wait.holder for wait in waits for name in (wait.holder, wait.actor)}
         waiters = {}
         for namespace in {wait.namespace or host for wait in waits}:
-            for pod in self._view.pods_of(namespace) if self._view.invites(host, namespace) else ():
+            for pod in self._cache.pods_of(namespace) if self._cache.invites(host, namespace) else ():
                 name = holders.get(holder_in(host, namespace, pod.key.name)) or holders.get(pod.hold)
                 if name and pod.is_active:
                     waiters[pod.key] = Occupant(name, namespace, pod.key.name, pod.job)
@@ -155,7 +155,7 @@ class Shortages:
 
     async def _on_node(self, pod: Pod, waiters: set[ObjectRef]) -> set[ObjectRef]:
         """Return the waiters on a node where a pod would have room without them, and will have none with them."""
-        names = sorted({waiter.node for waiter in map(self._view.pod, waiters) if waiter and waiter.node})
+        names = sorted({waiter.node for waiter in map(self._cache.pod, waiters) if waiter and waiter.node})
         body = await self._api.get(pod.key) if names else None
         if body is None:
             return set()
@@ -184,9 +184,9 @@ class Shortages:
             locks.add(step.ref.parent)
             shortage = graph.shortages[step.blocker]
             occupant, repair = shortage.occupants[0], next(making_room(shortage))
-            if pod := self._view.pod(ObjectRef("Pod", occupant.namespace, occupant.pod)):
+            if pod := self._cache.pod(ObjectRef("Pod", occupant.namespace, occupant.pod)):
                 message = f"{deadlocked(deadlock)}; {repair.text}: {repair.command}"
-                await self._notices.tell(pod.key, pod.uid, "Deadlock", message, identity=step.blocker)
+                await self._recorder.emit(pod.key, pod.uid, "Deadlock", message, identity=step.blocker)
         return locks
 
     async def _publish(self, namespace: str, judged: dict[str, list[Shortage]]) -> None:

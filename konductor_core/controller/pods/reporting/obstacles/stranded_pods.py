@@ -13,26 +13,26 @@ from konductor_core.flows.reading.obstacles import UNREADY, Obstacle
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.controller.watches.nodes import UnreadyNodes
-    from konductor_core.controller.watches.view import Pod, View
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["StrandedPods"]
+__all__ = ["StrandedPodWatcher"]
 
 _NO_NODE: Final = "no node fits; it is deleted after its schedule-timeout if it keeps others waiting"
 """All guests read a host's obstacles, so this leaves out the scheduler's message."""
 
 
-class StrandedPods:
+class StrandedPodWatcher:
     """Follows pods and nodes. `on_news` is called with each namespace in which `check` has a new result."""
 
-    def __init__(self, view: View, nodes: UnreadyNodes, on_news: Callable[[str], None]) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, nodes: UnreadyNodes, on_news: Callable[[str], None]) -> None:
+        self._cache = cache
         self._nodes = nodes
         self._on_news = on_news
         self._stranded: dict[ObjectRef, Pod] = {}
-        view.pods.listeners.append(self._pod_changed)
-        nodes.listeners.append(self._node_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
+        nodes.event_handlers.append(self._node_changed)
 
     def check(self, namespace: str) -> list[Obstacle]:
         """Return the pods of a namespace, and the guests that acquire there, as `explain` names them."""
@@ -48,7 +48,7 @@ class StrandedPods:
         return bool(pod.bound_leases and pod.unschedulable)
 
     def _node_changed(self, name: str, *_: object) -> None:
-        for key, pod in self._view.pods.items.items():
+        for key, pod in self._cache.pods.items.items():
             if pod.node == name:
                 self._pod_changed(key, None, pod)
 

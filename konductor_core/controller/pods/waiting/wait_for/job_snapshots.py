@@ -13,7 +13,7 @@ from konductor_core.conditions.selections import KnownJob, is_of_run
 from konductor_core.conditions.wait_for import PodContext, Unmet, deciding_state, unmet_conditions
 from konductor_core.controller.pods.waiting.wait_for.jobs import FAILURE_KEPT, JobCache, JobEntry, now
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
-from konductor_core.controller.watches.view import View
+from konductor_core.controller.watches.cluster_cache import ClusterCache
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope
 from konductor_core.models import Condition
@@ -76,8 +76,8 @@ class JobSnapshot:
 class JobSnapshotReader:
     """Makes and shares readings. All methods that wait raise `ApiError`."""
 
-    def __init__(self, view: View, api: KubernetesClient, jobs: JobCache, records: WaitRecordCache) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, api: KubernetesClient, jobs: JobCache, records: WaitRecordCache) -> None:
+        self._cache = cache
         self._api = api
         self._jobs = jobs
         self._records = records
@@ -90,7 +90,7 @@ class JobSnapshotReader:
             self._serve, spacing=0.05, longest_spacing=0.2, group=lambda key: key[0].namespace
         )
         self.run = self._queue.run
-        jobs.listeners.append(self._job_changed)
+        jobs.event_handlers.append(self._job_changed)
 
     async def watched(self, target: ObjectRef, run: str) -> JobSnapshot:
         """Return what the watches show. If that `is_outdated`, ask again after its `grace`."""
@@ -182,7 +182,7 @@ class JobSnapshotReader:
             return listed.get(job.uid, True), listed.get(job.uid, False)
         if entry.exists:
             return False, False
-        watched = self._view.workloads.items.get(ObjectRef("Job", namespace, job.name))
+        watched = self._cache.workloads.items.get(ObjectRef("Job", namespace, job.name))
         return True, watched is not None and watched.uid == job.uid
 
     def _job_changed(self, namespace: str, _job: KnownJob) -> None:

@@ -15,8 +15,8 @@ from typing import Final, NamedTuple, cast
 from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.conditions.selections import KnownJob
 from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
-from konductor_core.controller.watches.listeners import notify
-from konductor_core.controller.watches.view import AwaitedObject, Pod, Table, View
+from konductor_core.controller.watches.cluster_cache import AwaitedObject, ClusterCache, Pod, Table
+from konductor_core.controller.watches.event_handlers import notify
 from konductor_core.kube_client import Forbidden, KubernetesClient
 from konductor_core.rules.arrivals.outcomes import REPLACEMENT_MS
 from konductor_core.rules.wait_for.jobs import SeenJob
@@ -103,23 +103,23 @@ class _Namespace:
 
 
 class JobCache:
-    """Each function in `listeners` gets the namespace of a Job that has changed, and the Job."""
+    """Each function in `event_handlers` gets the namespace of a Job that has changed, and the Job."""
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         api: KubernetesClient,
         state_reader: ObservedStateReader,
         records: Table[ObjectRef, WaitRecord],
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._api = api
         self._state_reader = state_reader
         self._namespaces: defaultdict[str, _Namespace] = defaultdict(_Namespace)
-        self.listeners: list[Callable[[str, KnownJob], None]] = [state_reader.job_changed]
-        view.workloads.listeners.append(self._subject_changed)
-        view.pods.listeners.append(self._pod_changed)
-        records.listeners.append(self._record_changed)
+        self.event_handlers: list[Callable[[str, KnownJob], None]] = [state_reader.job_changed]
+        cache.workloads.event_handlers.append(self._subject_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
+        records.event_handlers.append(self._record_changed)
 
     def exists(self, namespace: str, job: KnownJob) -> bool:
         """Tell if a Job is known to exist."""
@@ -200,7 +200,7 @@ class JobCache:
         for namespace, known in tuple(self._namespaces.items()):
             for name, attempts in tuple(known.entries.items()):
                 key = ObjectRef("Job", namespace, name)
-                watched = self._view.workloads.items.get(key)
+                watched = self._cache.workloads.items.get(key)
                 for uid, entry in tuple(attempts.items()):
                     if (watched and watched.uid == uid) or now() < entry.last_present + _PAUSE:
                         continue
@@ -268,7 +268,7 @@ class JobCache:
             del entries[job.name]
 
     def _changed(self, namespace: str, job: KnownJob) -> None:
-        notify(self.listeners, namespace, job)
+        notify(self.event_handlers, namespace, job)
 
     def _note_deletion(self, entry: JobEntry) -> None:
         if entry.exists:

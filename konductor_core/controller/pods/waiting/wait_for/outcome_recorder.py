@@ -11,11 +11,11 @@ from typing import Final
 
 from konductor_core.conditions.selections import KnownJob, is_of_run
 from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
-from konductor_core.controller.observability.events import Notices
+from konductor_core.controller.observability.events import EventRecorder
 from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshot, JobSnapshotReader
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache, JobEntry
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, report_refusal
-from konductor_core.controller.watches.view import View
+from konductor_core.controller.watches.cluster_cache import ClusterCache
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.rules.wait_for.dependents import Dependent, JobListing
@@ -53,17 +53,17 @@ class OutcomeRecorder:
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         state_reader: ObservedStateReader,
-        notices: Notices,
+        recorder: EventRecorder,
         *,
         jobs: JobCache,
         snapshot_reader: JobSnapshotReader,
         records: WaitRecordCache,
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._state_reader = state_reader
-        self._notices = notices
+        self._recorder = recorder
         self._jobs = jobs
         self._snapshot_reader = snapshot_reader
         self._records = records
@@ -72,8 +72,8 @@ class OutcomeRecorder:
         """The same, by the namespace of each target, and by the target."""
         self._unproven = object_queue(self._prove, workers=4, spacing=0.02)
         self.unrecorded = object_queue(self._record, workers=4, spacing=0.02)
-        jobs.listeners.append(self._job_changed)
-        records.table.listeners.append(self._record_changed)
+        jobs.event_handlers.append(self._job_changed)
+        records.table.event_handlers.append(self._record_changed)
 
     async def run(self) -> None:
         """Write records until cancelled."""
@@ -195,9 +195,9 @@ class OutcomeRecorder:
 
     async def _store(self, namespace: str, entries: Collection[JobEntry]) -> bool:
         """Return False if something is left to do."""
-        if self._view.is_ending(namespace):  # or so new that the watch has yet to show it
+        if self._cache.is_terminating(namespace):  # or so new that the watch has yet to show it
             return False
-        owner = self._view.namespaces.items[namespace]
+        owner = self._cache.namespaces.items[namespace]
         jobs = await self._jobs.verify(namespace, entries)
         is_done = not any(
             entry.seen and job.observed_state.is_unverified for entry, job in zip(entries, jobs, strict=True)
@@ -262,7 +262,7 @@ class OutcomeRecorder:
         for followed in concerned:
             if not followed.is_warned:
                 followed.is_warned = True
-                await report_refusal(self._notices, followed.dependent.source, error)
+                await report_refusal(self._recorder, followed.dependent.source, error)
 
 
 def _as_watcher(dependent: ObjectRef) -> ObjectRef:

@@ -4,9 +4,9 @@ from dataclasses import replace
 from typing import Final
 
 from konductor_core.conditions.wait_for import Unmet
-from konductor_core.controller.observability.events import Notices
+from konductor_core.controller.observability.events import EventRecorder
 from konductor_core.controller.pods.stopping.stopping import delete_gated_pod
-from konductor_core.controller.watches.view import Pod, View
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 from konductor_core.kube_client import KubernetesClient
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.rules.wait_for.stateful_sets import judge_outdated
@@ -19,10 +19,10 @@ _REASON: Final = "PodOutdated"
 class OutdatedPodDeleter:
     """Call `check` for each verdict on a pod, and after each change of its StatefulSet."""
 
-    def __init__(self, view: View, api: KubernetesClient, notices: Notices) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, api: KubernetesClient, recorder: EventRecorder) -> None:
+        self._cache = cache
         self._api = api
-        self._notices = notices
+        self._recorder = recorder
 
     async def check(self, pod: Pod, unmet: list[Unmet]) -> list[Unmet]:
         """Return `unmet`, with the remedy of an outdated pod that stays. Raises `ApiError`."""
@@ -31,7 +31,7 @@ class OutdatedPodDeleter:
         if not job_waits or pod.revision is None or pod.revision.stateful_set is None:
             return unmet
         # The pod is taken first. If it changes after that, the deletion fails.
-        present, body = self._view.pod(pod.key), await self._api.get(pod.revision.stateful_set)
+        present, body = self._cache.pod(pod.key), await self._api.get(pod.revision.stateful_set)
         outdated = judge_outdated(pod.key.name, pod.revision, body) if body else None
         if outdated is None or present is None or present.uid != pod.uid or SCHEDULING_GATE not in present.gates:
             return unmet
@@ -43,7 +43,7 @@ class OutdatedPodDeleter:
             f"waits for {job_waits[0].check.ref.relative_to(pod.key.namespace)}, and "
             f"{pod.revision.stateful_set.id} has moved on to the revision {outdated.newer}, so the pod is being deleted"
         )
-        await self._notices.tell(pod.key, pod.uid, _REASON, message, identity="once", is_normal=True)
+        await self._recorder.emit(pod.key, pod.uid, _REASON, message, identity="once", is_normal=True)
         if refusal := await delete_gated_pod(self._api, present):
             command = f"kubectl -n {pod.key.namespace} delete pod {pod.key.name}"
             return _with_remedy(unmet, job_waits, f"{command}, as Konductor {refusal}")

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
-from konductor_core.controller.watches.view import Pod
+from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.kube_client import KubernetesClient, Scope
 from konductor_core.models import Condition
 from konductor_core.rules.wait_for.outcomes import Proof

@@ -9,9 +9,9 @@ from contextlib import suppress
 from typing import Final
 
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, owner_reference
-from konductor_core.controller.watches.view import Pod, View
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 from konductor_core.controller.work_queue import object_queue
-from konductor_core.kube_client import Conflict, KubernetesClient, Missing
+from konductor_core.kube_client import Conflict, KubernetesClient, ObjectMissing
 from konductor_core.models.wait_record import WORKLOAD_LABEL
 from konductor_core.pods.annotations import Annotation
 from konductor_core.rules.wait_for.records import WaitRecord, family_of
@@ -29,15 +29,15 @@ LONGEST_RETRY: Final = 600.0
 class RecordAdopter:
     """Follows the records without an owner."""
 
-    def __init__(self, view: View, api: KubernetesClient, records: WaitRecordCache) -> None:
+    def __init__(self, cache: ClusterCache, api: KubernetesClient, records: WaitRecordCache) -> None:
         self._api = api
         self._records = records.table
         self._ownerless: dict[tuple[str, str], dict[ObjectRef, float]] = {}
         """When each record was first seen, by the namespace and the name of its revision."""
         self._queue = object_queue(self._adopt, workers=2)
         self.run = self._queue.run
-        records.table.listeners.append(self._record_changed)
-        view.pods.listeners.append(self._pod_changed)
+        records.table.event_handlers.append(self._record_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
         # An outcome counts through its proofs, so it needs no owner.
@@ -67,7 +67,7 @@ class RecordAdopter:
         if revision := await self._find_revision(record):
             labels = {WORKLOAD_LABEL: revision.workload_uid}
             patch = {"metadata": {"ownerReferences": [owner_reference(revision)], "labels": labels}}
-            with suppress(Missing, Conflict):  # the watch reports what has become of the record
+            with suppress(ObjectMissing, Conflict):  # the watch reports what has become of the record
                 await self._api.patch(key, patch, version=record.version)
             return None
         if record.was_owned_here:

@@ -7,7 +7,7 @@ from typing import Final
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
-from konductor_core.controller.watches.view import Pod, View
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient
 from konductor_core.models.gate import REPLICATED
@@ -34,15 +34,15 @@ RESTORE_MS: Final = HOUR
 class RecordCollector:
     """Its queue has the namespaces in which a record may have become needless."""
 
-    def __init__(self, view: View, api: KubernetesClient, jobs: JobCache, records: WaitRecordCache) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, api: KubernetesClient, jobs: JobCache, records: WaitRecordCache) -> None:
+        self._cache = cache
         self._api = api
         self._jobs = jobs
         self._records = records
         self._queue: WorkQueue[str] = WorkQueue(self._search, workers=2, outages=(ApiUnavailable,))
         self.run = self._queue.run
-        records.table.listeners.append(self._record_changed)
-        view.pods.listeners.append(self._pod_changed)
+        records.table.event_handlers.append(self._record_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
         self._queue.add(key.namespace, DELAY)
@@ -93,7 +93,7 @@ class RecordCollector:
             await self._delete_old_runs(workload.ref, proofs)
 
     def _has_stopped_waiting(self, owner: RevisionRef | None) -> bool:
-        pod = self._view.pod(owner.ref) if owner else None
+        pod = self._cache.pod(owner.ref) if owner else None
         return owner is not None and pod is not None and pod.uid == owner.owner_uid and not _is_waiting(pod)
 
     async def _delete_old_runs(self, workload: ObjectRef, proofs: Iterable[WaitRecord]) -> None:

@@ -6,11 +6,19 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Final, TypeVar
 
-from konductor_core.controller.observability.events import Notices
-from konductor_core.controller.watches.listeners import notify
+from konductor_core.controller.observability.events import EventRecorder
+from konductor_core.controller.watches.cluster_cache import Namespace, Table
+from konductor_core.controller.watches.event_handlers import notify
 from konductor_core.controller.watches.reflector import Reflector, read_or_skip
-from konductor_core.controller.watches.view import Namespace, Table
-from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing, Scope, api_version
+from konductor_core.kube_client import (
+    ApiError,
+    ApiUnavailable,
+    Conflict,
+    KubernetesClient,
+    ObjectMissing,
+    Scope,
+    api_version,
+)
 from konductor_core.models import Condition
 from konductor_core.models.wait_record import CONTENT_LABEL, HOME_ANNOTATION, JOB_LABEL, KIND, WORKLOAD_LABEL
 from konductor_core.rules.wait_for.dependents import Dependent
@@ -30,7 +38,7 @@ G = TypeVar("G")
 
 
 class WaitRecordCache:
-    """Keeps `table` current. Each function in `listeners` gets the `family_of` the owner of a new record.
+    """Keeps `table` current. Each function in `event_handlers` gets the `family_of` the owner of a new record.
 
     All methods that wait raise `ApiError`.
     """
@@ -48,9 +56,9 @@ class WaitRecordCache:
         self._refusals: dict[str, ApiError] = {}
         self._reflector = Reflector(api, Scope(KIND), self.table, WaitRecord.of)
         self.synced = self._reflector.synced
-        self.listeners: list[Callable[[ObjectRef], None]] = []
+        self.event_handlers: list[Callable[[ObjectRef], None]] = []
         self.run = self._reflector.run
-        self.table.listeners.append(self._record_changed)
+        self.table.event_handlers.append(self._record_changed)
 
     async def await_list(self) -> None:
         """Wait for the first list of the records, unless the API server refuses lists."""
@@ -169,7 +177,7 @@ class WaitRecordCache:
         patch = {"spec": {"outcome": {**merged.stored(), "labels": labels}}}
         try:
             body = await self._api.patch(record.key, patch, version=record.version)
-        except (Conflict, Missing):
+        except (Conflict, ObjectMissing):
             await self._refresh(record.key)
             return False
         self.table.put_reply(record.key, WaitRecord.of(body), earlier=record)
@@ -195,7 +203,7 @@ class WaitRecordCache:
                 _index(self._dependent_ids, record.proof.dependent_id, key, value)
                 _index(self._runs, record.run, key, value)
         if after and after.owner and not after.outcome:
-            notify(self.listeners, family_of(after.owner.ref))
+            notify(self.event_handlers, family_of(after.owner.ref))
 
 
 def owner_reference(owner: Revision) -> dict[str, str]:
@@ -203,11 +211,11 @@ def owner_reference(owner: Revision) -> dict[str, str]:
     return {"apiVersion": api_version(owner.ref.kind), "kind": owner.ref.kind, "name": owner.ref.name, "uid": owner.uid}
 
 
-async def report_refusal(notices: Notices, dependent: Revision, error: ApiError) -> None:
+async def report_refusal(recorder: EventRecorder, dependent: Revision, error: ApiError) -> None:
     """Warn a pod or a workload. Without records, a pod is judged by its Jobs alone, which never starts it early."""
     who = "this pod or its replacement" if dependent.ref.kind == "Pod" else "a later pod"
     message = f"{who} may need its Jobs again: {error}; apply Konductor's CRDs and ClusterRole, or raise the quota"
-    await notices.tell(dependent.ref, dependent.uid, "WaitNotRecorded", message)
+    await recorder.emit(dependent.ref, dependent.uid, "WaitNotRecorded", message)
 
 
 def _index(index: dict[G, dict[ObjectRef, WaitRecord]], group: G, key: ObjectRef, record: WaitRecord | None) -> None:

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from konductor_core.conditions.wait_for import Unmet
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.rules.lifecycle.pods import Pod
     from konductor_core.values.identity import ObjectRef
@@ -35,17 +35,17 @@ FAILED_JOBS_READ: Final = 5
 class WaitReporter:
     """Reports each change in the states for which a pod waits. `on_end` gets a pod, its creation, and ended waits."""
 
-    def __init__(self, api: KubernetesClient, store: Store, notices: Notices, on_end: OnEnd) -> None:
+    def __init__(self, api: KubernetesClient, store: RedisStore, recorder: EventRecorder, on_end: OnEnd) -> None:
         self._api = api
         self._on_end = on_end
         self._store = store
-        self._notices = notices
+        self._recorder = recorder
         self._events: defaultdict[ObjectRef, Counter[str]] = defaultdict(Counter)
         """How often each pod has been in each state."""
         self._notes = NotePublisher(self._write, spacing=0.2, longest=2.0)
         self.run = self._notes.run
 
-    async def tell(self, pod: Pod, unmet: Sequence[Unmet]) -> None:
+    async def emit(self, pod: Pod, unmet: Sequence[Unmet]) -> None:
         """Report the conditions that a pod waits for now."""
         namespace, name = pod.key.namespace, pod.key.name
         before = self._notes.get(namespace, name)
@@ -60,7 +60,7 @@ class WaitReporter:
         message = _message(unmet, namespace)
         is_blocked = any(condition.outlook == "failed" or condition.check.remedy for condition in unmet)
         reason = "WaitBlocked" if is_blocked else "Waiting"
-        await self._notices.tell(pod.key, pod.uid, reason, message, identity=identity, is_normal=not is_blocked)
+        await self._recorder.emit(pod.key, pod.uid, reason, message, identity=identity, is_normal=not is_blocked)
 
     def last_told(self, key: ObjectRef) -> tuple[Unmet, ...]:
         """Return the conditions in a pod's last report."""

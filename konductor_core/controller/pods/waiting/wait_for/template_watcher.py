@@ -13,7 +13,7 @@ from konductor_core.conditions.evaluate import may_look
 from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
 from konductor_core.controller.pods.waiting.wait_for.outcome_recorder import OutcomeRecorder
-from konductor_core.controller.watches.view import AwaitedObject, Namespace, Pod, Table, View
+from konductor_core.controller.watches.cluster_cache import AwaitedObject, ClusterCache, Namespace, Pod, Table
 from konductor_core.controller.work_queue import WorkQueue, object_queue
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope
 from konductor_core.models.gate import REPLICATED
@@ -36,7 +36,7 @@ class TemplateWatcher:
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         api: KubernetesClient,
         state_reader: ObservedStateReader,
         *,
@@ -44,7 +44,7 @@ class TemplateWatcher:
         outcome_recorder: OutcomeRecorder,
         records: Table[ObjectRef, WaitRecord],
     ) -> None:
-        self._view = view
+        self._cache = cache
         self._api = api
         self._state_reader = state_reader
         self._jobs = jobs
@@ -55,10 +55,10 @@ class TemplateWatcher:
         self._namespaces: WorkQueue[str] = WorkQueue(
             self._list_revisions, workers=2, spacing=1.0, longest_spacing=LONGEST_SPACING, outages=(ApiUnavailable,)
         )
-        view.pods.listeners.append(self._pod_changed)
-        view.namespaces.listeners.append(self._namespace_changed)
-        view.workloads.listeners.append(self._subject_changed)
-        records.listeners.append(self._record_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
+        cache.namespaces.event_handlers.append(self._namespace_changed)
+        cache.workloads.event_handlers.append(self._subject_changed)
+        records.event_handlers.append(self._record_changed)
 
     async def run(self) -> None:
         """Work until cancelled."""
@@ -67,7 +67,7 @@ class TemplateWatcher:
             tasks.create_task(self._namespaces.run())
 
     def _watch(self, namespace: str) -> None:
-        if namespace not in self._revisions and namespace in self._view.namespaces.items:
+        if namespace not in self._revisions and namespace in self._cache.namespaces.items:
             self._revisions[namespace] = set()
             kinds = [ObjectRef(kind, namespace, "") for kind in ("Job", *REPLICATED)]
             self._state_reader.watch(ObjectRef("Namespace", "", namespace), kinds)
@@ -104,15 +104,15 @@ class TemplateWatcher:
 
     def _readers(self, namespace: str) -> set[str]:
         """Return the namespaces whose templates may name the Jobs of this one. With `*`, those that use Konductor."""
-        found = self._view.namespaces.items.get(namespace)
+        found = self._cache.namespaces.items.get(namespace)
         if found is None or not found.gates_from:
             return {namespace}
-        named = {*listed(found.gates_from), *self._view.namespaces_in_use(ENABLED_LABEL)}
+        named = {*listed(found.gates_from), *self._cache.namespaces_in_use(ENABLED_LABEL)}
         return {namespace, *(name for name in named if may_look(found.gates_from, name))}
 
     async def _follow_workload(self, key: ObjectRef) -> float | None:
         self._watch(key.namespace)
-        workload = self._view.workloads.items.get(key)
+        workload = self._cache.workloads.items.get(key)
         if workload is None and key.namespace in self._revisions and not self._state_reader.is_watched(key):
             return 1.0  # only its watch has ended, and the next one is being started
         template = workload.template if workload else None

@@ -23,7 +23,7 @@ from konductor_core.controller.pods.waiting.wait_for.record_collector import Rec
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, report_refusal
 from konductor_core.controller.pods.waiting.wait_for.reports import OnEnd, WaitReporter
 from konductor_core.controller.pods.waiting.wait_for.template_watcher import TemplateWatcher
-from konductor_core.controller.watches.listeners import notify
+from konductor_core.controller.watches.event_handlers import notify
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import is_in_redis
@@ -35,10 +35,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.conditions.wait_for import Unmet
-    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.watches.view import AwaitedObject, View
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import AwaitedObject, ClusterCache
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.rules.lifecycle.pods import Pod
     from konductor_core.rules.wait_for.revisions import Revision, RevisionRef
@@ -60,43 +60,43 @@ class _TrackedPod(PodState):
 
 
 class WaitForTracker:
-    """Each function in `listeners` gets the key of a pod that must be judged again, and the seconds until then."""
+    """Each function in `event_handlers` gets the key of a pod that must be judged again, and the seconds until then."""
 
     def __init__(
         self,
-        view: View,
+        cache: ClusterCache,
         api: KubernetesClient,
-        store: Store,
-        notices: Notices,
+        store: RedisStore,
+        recorder: EventRecorder,
         state_reader: ObservedStateReader,
         *,
         on_end: OnEnd,
     ) -> None:
         self._store = store
-        self._notices = notices
+        self._recorder = recorder
         self._state_reader = state_reader
         self._records = records = WaitRecordCache(api)
         self._record_resolver = RecordResolver(api, records)
-        self._jobs = jobs = JobCache(view, api, state_reader, records.table)
-        self._snapshot_reader = JobSnapshotReader(view, api, jobs, records)
+        self._jobs = jobs = JobCache(cache, api, state_reader, records.table)
+        self._snapshot_reader = JobSnapshotReader(cache, api, jobs, records)
         self._evaluator = ConditionEvaluator(state_reader, self._snapshot_reader, self._judge_again)
         self._outcome_recorder = OutcomeRecorder(
-            view, state_reader, notices, jobs=jobs, snapshot_reader=self._snapshot_reader, records=records
+            cache, state_reader, recorder, jobs=jobs, snapshot_reader=self._snapshot_reader, records=records
         )
         self._template_watcher = TemplateWatcher(
-            view, api, state_reader, jobs=jobs, outcome_recorder=self._outcome_recorder, records=records.table
+            cache, api, state_reader, jobs=jobs, outcome_recorder=self._outcome_recorder, records=records.table
         )
-        self._restored = RecordAdopter(view, api, records)
-        self._needless = RecordCollector(view, api, jobs, records)
-        self._outdated = OutdatedPodDeleter(view, api, notices)
-        self._reports = WaitReporter(api, store, notices, on_end)
+        self._restored = RecordAdopter(cache, api, records)
+        self._needless = RecordCollector(cache, api, jobs, records)
+        self._outdated = OutdatedPodDeleter(cache, api, recorder)
+        self._reports = WaitReporter(api, store, recorder, on_end)
         self._followed: dict[ObjectRef, _TrackedPod] = {}
         self._families: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)
         """The followed pods, by the `family_of` their revisions."""
-        self.listeners: list[Callable[[ObjectRef, float], None]] = []
-        state_reader.listeners.append(self._target_changed)
-        records.listeners.append(self._recall_again)
-        view.workloads.listeners.append(self._workload_changed)
+        self.event_handlers: list[Callable[[ObjectRef, float], None]] = []
+        state_reader.event_handlers.append(self._target_changed)
+        records.event_handlers.append(self._recall_again)
+        cache.workloads.event_handlers.append(self._workload_changed)
 
     async def run(self) -> None:
         """Follow Jobs and records until cancelled."""
@@ -160,7 +160,7 @@ class WaitForTracker:
             workloads = [pod.key._replace(kind=kind) for kind in REPLICATED if followed.pod_records.is_restart]
             self._state_reader.watch(pod.key, [*_targets(pod), *workloads])
             self._record_jobs(pod, followed)
-            await self._reports.tell(pod, unmet)
+            await self._reports.emit(pod, unmet)
         else:
             self._unfollow(pod.key)
         return unmet
@@ -200,7 +200,7 @@ class WaitForTracker:
 
     def _judge_again(self, key: ObjectRef, delay: float = 0.0) -> None:
         if key in self._followed:
-            notify(self.listeners, key, delay)
+            notify(self.event_handlers, key, delay)
 
     def _target_changed(self, key: ObjectRef) -> None:
         followed = self._followed.get(key)
@@ -258,7 +258,7 @@ class WaitForTracker:
     async def _report_refusal(self, pod: Pod, followed: _TrackedPod, error: ApiError) -> None:
         if str(error) != followed.refusal:
             followed.refusal = str(error)
-            await report_refusal(self._notices, own_revision(pod), error)
+            await report_refusal(self._recorder, own_revision(pod), error)
 
 
 def _targets(pod: Pod) -> list[ObjectRef]:

@@ -1,12 +1,12 @@
-"""One API server, and replicas of the controller that each have a view and lagging watches of their own."""
+"""One API server, and replicas of the controller that each have a cache and lagging watches of their own."""
 
 import asyncio
 from itertools import count
 from types import SimpleNamespace
 from unittest.mock import Mock
 
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace, Pod
 from konductor_core.controller.watches.reflector import Reflector
-from konductor_core.controller.watches.view import Namespace, Pod, View
 from konductor_core.kube_client import Scope
 from tests.controller.rules.replica import Replica
 from tests.controller.rules.world import MemoryApi, merged
@@ -62,9 +62,9 @@ class Connection(MemoryApi):
 
 async def run_replica(world, etcd, lags, *, leads):
     """Run what a replica does without Redis, until cancelled."""
-    world.view, world.api = View(), Connection(etcd, lags)
-    world.view.namespaces.put("etl", Namespace.of({"metadata": {"name": "etl", "uid": "uid-etl"}}))
-    pods = Reflector(world.api, Scope("Pod"), world.view.pods, Pod.of)
+    world.cache, world.api = ClusterCache(), Connection(etcd, lags)
+    world.cache.namespaces.put("etl", Namespace.of({"metadata": {"name": "etl", "uid": "uid-etl"}}))
+    pods = Reflector(world.api, Scope("Pod"), world.cache.pods, Pod.of)
     async with asyncio.TaskGroup() as tasks:
         own = SimpleNamespace(store=world.store, redis=Mock(), start=lambda part: tasks.create_task(part.run()))
         replica = Replica(own)

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers.options import Address
     from konductor_core.settings.config import Settings
 
-__all__ = ["Fleet", "perform_all"]
+__all__ = ["RedisServers", "perform_all"]
 
 ROLE: Final = Command(("ROLE",))
 
@@ -43,7 +43,7 @@ async def perform_all(server: AsyncServer, commands: Sequence[Command]) -> list[
     return replies
 
 
-class Fleet:
+class RedisServers:
     """All servers that the deployment reports at the time of a command."""
 
     def __init__(self, settings: Settings, driver: AsyncDriver) -> None:

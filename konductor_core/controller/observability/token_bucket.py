@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 
-__all__ = ["Allowance"]
+__all__ = ["TokenBucket"]
 
 
-class Allowance:
+class TokenBucket:
     """An amount of which all may be used at once, and then so much per second."""
 
     __slots__ = ("_at", "_left", "_most", "_per_second")

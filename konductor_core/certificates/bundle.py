@@ -21,7 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-__all__ = ["Lifetimes", "Material", "renewed", "server_names"]
+__all__ = ["CertificateBundle", "Lifetimes", "renewed", "server_names"]
 
 _SKEW: Final = timedelta(days=1)
 """Allowed delay of the clients' clocks. A node that takes local time for UTC is wrong by hours."""
@@ -42,7 +42,7 @@ class Lifetimes:
 
 
 @dataclass(frozen=True, slots=True)
-class Material:
+class CertificateBundle:
     """The content of the Secret. `authorities` has the newest first, and `authority_key` belongs to that one."""
 
     authorities: tuple[x509.Certificate, ...]
@@ -51,21 +51,21 @@ class Material:
     key: ec.EllipticCurvePrivateKey
 
     @property
-    def bundle(self) -> bytes:
+    def ca_bundle(self) -> bytes:
         """All authorities to trust, as PEM."""
         return b"".join(each.public_bytes(_PEM) for each in self.authorities)
 
     def to_secret(self) -> dict[str, bytes]:
         """Return the Secret's data."""
         return {
-            "ca.crt": self.bundle,
+            "ca.crt": self.ca_bundle,
             "ca.key": _key_pem(self.authority_key),
             "tls.crt": self.certificate.public_bytes(_PEM),
             "tls.key": _key_pem(self.key),
         }
 
     @classmethod
-    def from_secret(cls, data: Mapping[str, bytes]) -> Material:
+    def from_secret(cls, data: Mapping[str, bytes]) -> CertificateBundle:
         """Parse the Secret's data. Raises `ValueError` if they are malformed or don't match each other."""
         try:
             authorities = x509.load_pem_x509_certificates(data["ca.crt"])
@@ -86,7 +86,9 @@ def server_names(service: str, namespace: str) -> tuple[str, ...]:
     return (f"{service}.{namespace}.svc", f"{service}.{namespace}.svc.cluster.local", f"{service}.{namespace}", service)
 
 
-def renewed(present: Material | None, names: Sequence[str], lifetimes: Lifetimes, now: datetime) -> Material:
+def renewed(
+    present: CertificateBundle | None, names: Sequence[str], lifetimes: Lifetimes, now: datetime
+) -> CertificateBundle:
     """Return the material to use from now on: `present` itself, or a copy with the next step of a renewal.
 
     Publish its bundle before you call this function again for the following step.
@@ -94,7 +96,7 @@ def renewed(present: Material | None, names: Sequence[str], lifetimes: Lifetimes
     if present is None or present.authorities[0].not_valid_after_utc <= now:
         authority, authority_key = _authority(lifetimes, now)
         certificate, key = _server(authority, authority_key, names, lifetimes, now)
-        return Material((authority, *_alive(present, now)), authority_key, certificate, key)
+        return CertificateBundle((authority, *_alive(present, now)), authority_key, certificate, key)
     newest = present.authorities[0]
     if _due(newest, now):
         authority, authority_key = _authority(lifetimes, now)
@@ -109,8 +111,8 @@ def renewed(present: Material | None, names: Sequence[str], lifetimes: Lifetimes
     return present
 
 
-def _alive(material: Material | None, now: datetime) -> tuple[x509.Certificate, ...]:
-    return tuple(each for each in material.authorities if each.not_valid_after_utc > now) if material else ()
+def _alive(bundle: CertificateBundle | None, now: datetime) -> tuple[x509.Certificate, ...]:
+    return tuple(each for each in bundle.authorities if each.not_valid_after_utc > now) if bundle else ()
 
 
 def _due(certificate: x509.Certificate, now: datetime) -> bool:
@@ -119,11 +121,11 @@ def _due(certificate: x509.Certificate, now: datetime) -> bool:
     return ends - now < (ends - begun) / 3
 
 
-def _fits(material: Material, names: Sequence[str]) -> bool:
+def _fits(bundle: CertificateBundle, names: Sequence[str]) -> bool:
     """Return whether the newest authority has signed the server's certificate for these names."""
     try:
-        material.certificate.verify_directly_issued_by(material.authorities[0])
-        found = material.certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        bundle.certificate.verify_directly_issued_by(bundle.authorities[0])
+        found = bundle.certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except Exception:  # noqa: BLE001 - an invalid certificate is replaced
         return False
     return found.get_values_for_type(x509.DNSName) == list(names)

@@ -10,13 +10,13 @@ from konductor_core.pods.annotations import SYSTEM_NAMESPACE
 from konductor_core.storage import keys as layout
 
 if TYPE_CHECKING:
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.watches.view import View
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
 
-__all__ = ["Records"]
+__all__ = ["RecordedNamespaces"]
 
 
-class Records(NamedTuple):
+class RecordedNamespaces(NamedTuple):
     """`systems` are the controllers' own namespaces, and `namespaces` those that they have managed.
 
     `users` has the uid of each namespace that got a Redis user. The first release has not recorded that.
@@ -27,7 +27,7 @@ class Records(NamedTuple):
     users: dict[str, str]
 
     @classmethod
-    async def read(cls, store: Store) -> Records:
+    async def read(cls, store: RedisStore) -> RecordedNamespaces:
         """Read the records. Without the right to SCAN, only the controller's namespace and the default are searched."""
         found = map(layout.namespace_of, await store.scan(layout.namespaces("*")))
         records = cls(set(), set(), {})
@@ -39,11 +39,11 @@ class Records(NamedTuple):
                 records.users.update(users)
         return records
 
-    async def are_of(self, view: View, store: Store) -> bool:
+    async def are_of(self, cache: ClusterCache, store: RedisStore) -> bool:
         """Tell if Redis has the uid of a namespace or a resource of this cluster. No other cluster has these uids."""
-        if any(self.users.get(name) == namespace.uid for name, namespace in view.namespaces.items.items()):
+        if any(self.users.get(name) == namespace.uid for name, namespace in cache.namespaces.items.items()):
             return True
-        for key, resource in tuple(view.resources.items.items()):
+        for key, resource in tuple(cache.resources.items.items()):
             if resource.is_mirror:
                 is_recorded = await store.run(upkeep.mirror_of(keys_of(key))) == resource.uid
             else:

@@ -10,8 +10,8 @@ from collections import Counter, defaultdict
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.controller.watches.cluster_cache import Table
 from konductor_core.controller.watches.reflector import NamespaceReflectors, Reflector
-from konductor_core.controller.watches.view import Table
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import ARRIVES, COORDINATED_LABEL
 from konductor_core.rules.arrivals import tombstones
@@ -25,11 +25,11 @@ from konductor_core.values.selectors import is_selector, selects
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
-    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.rules.arrivals.attempts import ArrivalTarget
 
-__all__ = ["Ledger", "places_of"]
+__all__ = ["AttemptCache", "places_of"]
 
 INTERVAL: Final = 5.0
 """Seconds between two searches for what can be forgotten."""
@@ -46,15 +46,15 @@ def places_of(pod: Attempt) -> Iterator[tuple[ObjectRef, ArrivalTarget]]:
         yield ref._replace(key=ref.key or pod.run), target
 
 
-class Ledger:
+class AttemptCache:
     """Keeps `pods` and `jobs` by uid. `is_down` tells if Redis is away.
 
     The active replica sets two functions: `changed` is called with each place whose pods or Jobs have changed, and
     `is_reported` tells if Redis has all changes of a place.
     """
 
-    def __init__(self, view: View, api: KubernetesClient, system: str, is_down: Callable[[], bool]) -> None:
-        self._view = view
+    def __init__(self, cache: ClusterCache, api: KubernetesClient, system: str, is_down: Callable[[], bool]) -> None:
+        self._cache = cache
         self._api = api
         self._is_down = is_down
         self.pods: Table[str, Attempt] = Table()
@@ -72,10 +72,10 @@ class Ledger:
         self._tombstones: Table[ObjectRef, Tombstone] = Table()
         self._job_watch = NamespaceReflectors(api, self.living, {"Job": Job.of})
         self._tombstone_watch = Reflector(api, Scope("ConfigMap", system, LABEL), self._tombstones, Tombstone.of)
-        view.pods.listeners.append(self._pod_changed)
-        view.resources.listeners.append(self._resource_changed)
-        self.living.listeners.append(self._job_changed)
-        self._tombstones.listeners.append(self._tombstone_changed)
+        cache.pods.event_handlers.append(self._pod_changed)
+        cache.resources.event_handlers.append(self._resource_changed)
+        self.living.event_handlers.append(self._job_changed)
+        self._tombstones.event_handlers.append(self._tombstone_changed)
 
     async def run(self) -> None:
         """Watch Jobs and tombstones until cancelled, and forget what is no longer needed."""
@@ -205,7 +205,7 @@ class Ledger:
         return uid in self._gone
 
     def _put_pod(self, pod: Attempt) -> None:
-        present, before = self._view.pod(pod.key), self.pods.items.get(pod.uid)
+        present, before = self._cache.pod(pod.key), self.pods.items.get(pod.uid)
         pod = replace(pod, gone=pod.is_template or self._note_presence(pod.uid, present.attempt if present else None))
         pod = pod.after(before) if before and not pod.is_template else pod
         if pod == before:
@@ -269,7 +269,7 @@ class Ledger:
                 self.jobs.pop(uid, None)
                 self._caught_up.discard(uid)
                 del self._gone[uid]
-        if deleted := {each for each in self._namespaces if each not in self._view.namespaces.items}:
+        if deleted := {each for each in self._namespaces if each not in self._cache.namespaces.items}:
             self._namespaces -= deleted - {each.namespace for each in self.places}
             self._job_watch.want("Job", self._namespaces)
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from konductor_core.conditions.evaluate import GATES_FROM
-from konductor_core.controller.watches.listeners import notify
+from konductor_core.controller.watches.event_handlers import notify
 from konductor_core.models import SPECS
 from konductor_core.models.gate import REPLICATED
 from konductor_core.pods.annotations import CONTROLLER, FALSE, MIRROR_LABEL, TRUE, Annotation
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from konductor_core.conditions.observed_states import ObservedState
     from konductor_core.models import Spec
 
-__all__ = ["AwaitedObject", "Namespace", "Pod", "Resource", "Table", "View", "moment_ms"]
+__all__ = ["AwaitedObject", "ClusterCache", "Namespace", "Pod", "Resource", "Table", "moment_ms"]
 
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
@@ -144,7 +144,7 @@ Workload = AwaitedObject
 
 @dataclass(frozen=True, slots=True)
 class Namespace:
-    """A namespace. Nothing can be created in one that is `ending`. A later one of the same name has another `uid`.
+    """A namespace. Nothing can be created in one that `is_terminating`. A later one of this name has another `uid`.
 
     `gates_from` is the annotation that lists the namespaces whose gates may refer to this one, or None without it.
     `shared_with` is the one that invites other namespaces, the `guests`, to use its objects.
@@ -154,7 +154,7 @@ class Namespace:
     uid: str
     version: str
     labels: Mapping[str, str]
-    ending: bool
+    is_terminating: bool
     gates_from: str | None
     shared_with: str = ""
     guests: frozenset[str] = frozenset()
@@ -168,7 +168,7 @@ class Namespace:
             uid=namespace.uid,
             version=namespace.version,
             labels=dict(namespace.labels),
-            ending=namespace.is_deleting,
+            is_terminating=namespace.is_deleting,
             gates_from=namespace.annotations.get(GATES_FROM),
             shared_with=namespace.annotations.get(SHARED_WITH, ""),
             guests=listed(namespace.annotations.get(SHARED_WITH)) - {namespace.name},
@@ -182,24 +182,24 @@ V = TypeVar("V")
 class Table(Generic[K, V]):
     """Objects by key.
 
-    After each change every function in `listeners` is called with the key, the old and the new object, or None for an
-    absent one. Listeners run in the event loop and must not block.
+    After each change every function in `event_handlers` is called with the key, the old and the new object, or None for
+    an absent one. Listeners run in the event loop and must not block.
     """
 
     def __init__(self) -> None:
         self.items: dict[K, V] = {}
-        self.listeners: list[Callable[[K, V | None, V | None], None]] = []
+        self.event_handlers: list[Callable[[K, V | None, V | None], None]] = []
 
     @contextmanager
     def followed_by(self, listener: Callable[[K, V | None, V | None], None]) -> Iterator[None]:
         """Call a listener with each present object, and with each change until the block ends."""
         for key, value in tuple(self.items.items()):
             notify([listener], key, None, value)
-        self.listeners.append(listener)
+        self.event_handlers.append(listener)
         try:
             yield
         finally:
-            self.listeners.remove(listener)
+            self.event_handlers.remove(listener)
 
     def put(self, key: K, value: V | None, *, silently: bool = False) -> None:
         """Store an object, or remove it if `value` is None. `silently` calls no listeners."""
@@ -211,7 +211,7 @@ class Table(Generic[K, V]):
         else:
             self.items[key] = value
         if not silently:
-            notify(self.listeners, key, before, value)
+            notify(self.event_handlers, key, before, value)
 
     def put_reply(self, key: K, value: V | None, *, earlier: V | None, silently: bool = False) -> None:
         """Store what the API has answered. `earlier` is the item from before the request.
@@ -287,7 +287,7 @@ class Namespaces(Table[str, Namespace]):
 
 
 @dataclass(slots=True)
-class View:
+class ClusterCache:
     """All tables. `synced` is true once everything was listed and the watches report all changes.
 
     `pods` has those that concern Konductor, `workloads` what is in the namespaces that undecided gates and
@@ -335,7 +335,7 @@ class View:
     def is_in_use(self, namespace: str, label: str) -> bool:
         """Tell if `namespaces_in_use` has a namespace."""
         found = self.namespaces.items.get(namespace)
-        if found is None or found.ending:
+        if found is None or found.is_terminating:
             return False
         switch = found.labels.get(label)
         is_sharing = bool(found.shared_with) or namespace in self.namespaces.invitations
@@ -350,10 +350,10 @@ class View:
         """Tell if pods of `guest` may use the objects of `host`: it is their own namespace, or shared with theirs."""
         return host == guest or (host in self.namespaces.items and guest in self.namespaces.items[host].guests)
 
-    def is_ending(self, namespace: str) -> bool:
+    def is_terminating(self, namespace: str) -> bool:
         """Tell if a namespace is being deleted or does not exist."""
         found = self.namespaces.items.get(namespace)
-        return found is None or found.ending
+        return found is None or found.is_terminating
 
     def pods_of(self, namespace: str) -> Iterator[Pod]:
         """Yield the pods of a namespace."""

@@ -16,11 +16,11 @@ if TYPE_CHECKING:
     from konductor_core.models import Holder, Waiter
     from konductor_core.models.objects import Status
 
-__all__ = ["Holding", "Holdings", "is_complete"]
+__all__ = ["LeaseIndex", "LeaseOrRequest", "is_complete"]
 
 
 @dataclass(frozen=True, slots=True)
-class Holding:
+class LeaseOrRequest:
     """A lease (with `token`) or a queued request (with `request`), and its pod.
 
     `pod` is where to look for the pod, and proves nothing; its name is empty if only the uid is known. The uid of a
@@ -54,7 +54,7 @@ def _base_of(holder: str) -> str:
     return name.partition("/")[0] or name
 
 
-class Holdings:
+class LeaseIndex:
     """Index of everything that is held or queued, by object and by pod, from the latest snapshots.
 
     `pods` has the known pods of all namespaces by uid. `is_shared` tells if a namespace has guests.
@@ -63,17 +63,17 @@ class Holdings:
     def __init__(self, pods: Mapping[str, ObjectRef], is_shared: Callable[[str], bool]) -> None:
         self._pods = pods
         self._is_shared = is_shared
-        self._by_key: dict[ObjectRef, frozenset[Holding]] = {}
-        self._by_pod: dict[ObjectRef, set[Holding]] = {}
+        self._by_key: dict[ObjectRef, frozenset[LeaseOrRequest]] = {}
+        self._by_pod: dict[ObjectRef, set[LeaseOrRequest]] = {}
 
-    def __iter__(self) -> Iterator[Holding]:
+    def __iter__(self) -> Iterator[LeaseOrRequest]:
         return (each for held in self._by_key.values() for each in held)
 
-    def of(self, pod: ObjectRef) -> tuple[Holding, ...]:
+    def of(self, pod: ObjectRef) -> tuple[LeaseOrRequest, ...]:
         """Return what pods of this name hold and wait for."""
         return tuple(self._by_pod.get(pod, ()))
 
-    def update(self, key: ObjectRef, status: Status | None) -> frozenset[Holding]:
+    def update(self, key: ObjectRef, status: Status | None) -> frozenset[LeaseOrRequest]:
         """Apply a snapshot, or None for a deleted object; return the new holdings.
 
         A snapshot that does not list all holders ends nothing.
@@ -94,9 +94,9 @@ class Holdings:
             self._by_key.pop(key, None)
         return after - before
 
-    def _found(self, key: ObjectRef, status: PermitStatus) -> frozenset[Holding]:
+    def _found(self, key: ObjectRef, status: PermitStatus) -> frozenset[LeaseOrRequest]:
         leases = {
-            Holding(
+            LeaseOrRequest(
                 key,
                 each.holder,
                 pod,
@@ -113,7 +113,7 @@ class Holdings:
             if user.uid
         }
         waits = {
-            Holding(key, each.holder, self._pod_of(key, each, each.pod, uid), uid, request=each.request)
+            LeaseOrRequest(key, each.holder, self._pod_of(key, each, each.pod, uid), uid, request=each.request)
             for each in status.waiters
             for uid in [parked.pod_of(each.request)]
         }

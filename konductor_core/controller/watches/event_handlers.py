@@ -11,9 +11,9 @@ log = logging.getLogger(__name__)
 Change = TypeVarTuple("Change")
 
 
-def notify(listeners: Iterable[Callable[[*Change], None]], *change: *Change) -> None:
+def notify(event_handlers: Iterable[Callable[[*Change], None]], *change: *Change) -> None:
     """Call every listener, even if one fails. No watch repeats a change, so a skipped listener would never learn it."""
-    for listener in listeners:
+    for listener in event_handlers:
         try:
             listener(*change)
         except Exception:
