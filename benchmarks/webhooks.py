@@ -19,11 +19,11 @@ from konductor_core.controller.watches.access import configuration
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
 from konductor_webhook.injection.containers import SLIM_IMAGE, Defaults
 from konductor_webhook.kube.cluster import Cluster
-from konductor_webhook.kube.lookups import Gates, Jobs
-from konductor_webhook.kube.references import NamespaceLimits, Objects
+from konductor_webhook.kube.lookups import GateLookup, JobLookup
+from konductor_webhook.kube.references import NamespaceLimits, ObjectLookup
 from konductor_webhook.server.configuration import MUTATE
-from konductor_webhook.server.rotation import Certificate, Files, Shared
-from konductor_webhook.server.serve import Listening, serve
+from konductor_webhook.server.rotation import Certificate, CertificateFiles, SharedCertificate
+from konductor_webhook.server.serve import ServerOptions, serve
 
 
 async def konductor(port: int, health_port: int) -> None:
@@ -31,20 +31,20 @@ async def konductor(port: int, health_port: int) -> None:
     async with Cluster(await configuration(), SYSTEM_NAMESPACE) as cluster:
         await serve(
             Defaults(image=SLIM_IMAGE),
-            Shared(cluster, server_names(WEBHOOK, SYSTEM_NAMESPACE), Lifetimes()),
-            Listening(host="0.0.0.0", port=port, health_port=health_port, linger_s=0.0),  # noqa: S104 - the API server connects
-            jobs=Jobs(cluster),
-            gates=Gates(cluster),
+            SharedCertificate(cluster, server_names(WEBHOOK, SYSTEM_NAMESPACE), Lifetimes()),
+            ServerOptions(host="0.0.0.0", port=port, health_port=health_port, linger_s=0.0),  # noqa: S104 - the API server connects
+            jobs=JobLookup(cluster),
+            gates=GateLookup(cluster),
             namespaces=cluster.namespace,
             limits=NamespaceLimits(cluster),
-            objects=Objects(cluster),
+            objects=ObjectLookup(cluster),
         )
 
 
 async def allowing(port: int, certificates: Path) -> None:
     """Allow everything."""
     certificate = Certificate()
-    certificate.load(*await Files(certificates).pair())
+    certificate.load(*await CertificateFiles(certificates).pair())
 
     async def allow(request: web.Request) -> web.Response:
         review = json.loads(await request.read())

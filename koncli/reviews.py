@@ -151,7 +151,7 @@ def _review_foreign(reviews: Reviews, part: Part, template: PodTemplate, default
 def _warn_of_retries(reviews: Reviews, pipeline: Pipeline) -> None:
     """Give the one warning for which the webhook looks up an object, and which no search of the check has."""
     for workload in pipeline.workloads:
-        for acquire in workload.wanted.acquires if _is_reviewed(workload.part) else ():
+        for acquire in workload.requested.acquires if _is_reviewed(workload.part) else ():
             ref = acquire.ref(workload.ref.namespace).parent
             if getattr(pipeline.objects.get(ref), "on_conflict", "Queue") != "Queue":
                 reviews.warn(workload.part, filter(None, [superseded_warning(ref, workload.part.body)]))

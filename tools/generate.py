@@ -8,7 +8,7 @@
     deploy/chart/files/functions.lua.gz.b64    its compressed copy, for the chart and kustomize
     konductor_core/storage/library.py    its name and operations
     konductor_core/check/koncli_options.py    what `koncli check` must know to read a call of koncli
-    …/_sync/       the drivers, the handles and the keeper's ledger for threads; see tools/unasync.py
+    …/_sync/       the drivers, the handles and the keeper's leases for threads; see tools/unasync.py
     deploy/        custom resource definitions, and all manifests for kubectl apply -k; see tools/deploy.py
     tests/releases/surface.txt    gets the new entries of the public surface; see tools/surface/
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.awaited_pods import targets_with_pods
 from konductor_core.explain.live.misspellings import absent_targets
-from konductor_core.rules.lifecycle.troubles import NamespacePods
+from konductor_core.rules.lifecycle.pod_problems import NamespacePods
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.names import check_namespace
 

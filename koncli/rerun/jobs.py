@@ -12,7 +12,7 @@ from konductor_core.conditions.selections import is_of_run
 from konductor_core.errors import InvalidInput
 from konductor_core.models.wait_conditions import JobSelector
 from konductor_core.pods.annotations import DONE_INDEXES, PREFIX, WORK, Annotation
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.rules.arrivals.attempts import called
 from konductor_core.rules.arrivals.jobs import pod_of, ranges_of, ranges_text
 from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, job_name, work_of
@@ -82,7 +82,7 @@ class PipelineJob(KubeJob):
         mutexes = []
         for index in self.indexes if differs_by_index and self.indexes else [0]:
             pod = pod_of(self, cron_job, index)
-            asked = Coordination.from_annotations(pod["metadata"]["annotations"])
+            asked = ParsedAnnotations.from_annotations(pod["metadata"]["annotations"])
             steps = list(called(pod["spec"], self.namespace))
             self.run, self.arrive_on = asked.run, asked.arrive_on if asked.arrives else "command"
             self.is_last_try = asked.is_last_try

@@ -12,7 +12,7 @@ from koncli.rerun.jobs import trial_pod
 from koncli.rerun.ownership import dependents_of, with_job, without_owners
 from konductor_core.errors import Denied, InvalidInput
 from konductor_core.pods.annotations import COORDINATED_LABEL, PREFIX
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.values.quantities import milli
 
 if TYPE_CHECKING:
@@ -191,7 +191,7 @@ class Preflight:
 def _is_injected(job: PipelineJob) -> bool:
     """Tell without a dry run if the webhook changes the pods of the new Job. It has labelled the former ones."""
     annotations = trial_pod(job.manifest(), job.cron_job, 0)["metadata"]["annotations"]
-    if not Coordination.from_annotations(annotations).inject:
+    if not ParsedAnnotations.from_annotations(annotations).inject:
         return False
     if job.pods:
         return all(COORDINATED_LABEL in pod.labels for pod in job.pods)

@@ -66,14 +66,14 @@ class Happened:
 
 @dataclass(frozen=True, slots=True)
 class Picture:
-    """The content of one drawing; `trouble` says why Redis is away since `trouble_at`, monotonic."""
+    """The content of one drawing; `outage` says why Redis is away since `outage_at`, monotonic."""
 
     namespace: str
     where: str
     objects: tuple[Seen, ...] = ()
     events: tuple[Happened, ...] = ()
-    trouble: str = ""
-    trouble_at: float = 0.0
+    outage: str = ""
+    outage_at: float = 0.0
     causes: tuple[Cause, ...] = ()
     ahead_ms: float = 0.0
     """The server's clock less the local monotonic one. A namespace may have waits, and no object with a time."""
@@ -92,7 +92,7 @@ class Board:
         self._lock = threading.Lock()
         self._seen: dict[tuple[Kind, str], list[Seen]] = {}
         self._events: dict[ObjectRef, list[Event]] = {}
-        self._trouble = ("", 0.0)
+        self._outage = ("", 0.0)
         self._newest: tuple[Happened, ...] | None = None
         self._diagnosed: NamespaceSnapshot | None = None
         self._causes: tuple[Cause, ...] = ()
@@ -115,12 +115,12 @@ class Board:
     def lost(self, error: Unavailable) -> None:
         """Note that Redis is away."""
         with self._lock:
-            self._trouble = (error.message, self._trouble[1] or time.monotonic())
+            self._outage = (error.message, self._outage[1] or time.monotonic())
 
     def answered(self) -> None:
         """Note that Redis answers."""
         with self._lock:
-            self._trouble = ("", 0.0)
+            self._outage = ("", 0.0)
 
     def picture(self) -> Picture:
         """Return the present data: objects by kind and name, the newest events first."""
@@ -145,7 +145,7 @@ class Board:
                 where,
                 objects,
                 self._newest,
-                *self._trouble,
+                *self._outage,
                 causes=self._causes,
                 ahead_ms=self._live.ahead_ms,
                 gated=len(snapshot.awaited.gated) if snapshot else 0,

@@ -52,13 +52,13 @@ def head(picture: Picture, now: float) -> list[Line]:
         )
     )
     newest = max(picture.objects, key=lambda seen: seen.at, default=None)
-    clock = "" if newest is None or picture.trouble else f"  {rfc3339(newest.now_ms(now))[11:19]} UTC"
+    clock = "" if newest is None or picture.outage else f"  {rfc3339(newest.now_ms(now))[11:19]} UTC"
     lines: list[Line] = [
         (Span(picture.namespace, HEADER), Span(f"  {counts}{clock}"), Span(f"  {picture.where}", DIM)),
     ]
-    if picture.trouble:
-        ago = about(int((now - picture.trouble_at) * 1000) // SECOND * SECOND)
-        lines.append((Span(f"NO CONNECTION for {ago}, showing the last known state: {picture.trouble}", ALERT),))
+    if picture.outage:
+        ago = about(int((now - picture.outage_at) * 1000) // SECOND * SECOND)
+        lines.append((Span(f"NO CONNECTION for {ago}, showing the last known state: {picture.outage}", ALERT),))
     return lines
 
 

@@ -56,10 +56,10 @@ class Feed:
         self._feeder = Feeder(self._live.follower, client, self._changed, self._lost)
         self._on_change = on_change
         self._lock = threading.Lock()
-        self._trouble = ""
-        self._trouble_ms = 0
+        self._outage = ""
+        self._outage_ms = 0
         self._partial_from = 0.0
-        self.histories = Histories(client, lambda: bool(self._trouble))
+        self.histories = Histories(client, lambda: bool(self._outage))
 
     def start(self) -> None:
         """Begin to read."""
@@ -94,20 +94,20 @@ class Feed:
         if named and may_be_unread and all(status.ref != named for status in scene.statuses):
             scene = replace(scene, statuses=(*scene.statuses, *self._read_named(named)))
         with self._lock:
-            state = State.at(self._trouble_ms if self._trouble else self._live.now_ms(), scene)
-            return replace(state, trouble=self._trouble, partial=partial, unreadable=self._live.unreadable.copy())
+            state = State.at(self._outage_ms if self._outage else self._live.now_ms(), scene)
+            return replace(state, outage=self._outage, partial=partial, unreadable=self._live.unreadable.copy())
 
     def keys(self, ref: ObjectRef) -> Sequence[Status]:
         """Return the keys of a keyed object that are in use, and those used last; none while Redis is away."""
         is_keyed = any(status.spec.keyed and status.ref == ref for status in self._live.objects().statuses)
-        if is_keyed and not ref.key and not self._trouble:
+        if is_keyed and not ref.key and not self._outage:
             with suppress(NotFound, Unavailable):
                 found: KeysStatus = getattr(self._client, Kind(ref.kind).key)(ref.name).keys(KEYS)
                 return found.statuses
         return ()
 
     def _read_named(self, ref: ObjectRef) -> list[Status]:
-        if not self._trouble:
+        if not self._outage:
             with suppress(NotFound, Unavailable):
                 return [getattr(self._client, Kind(ref.kind).key)(ref.name, key=ref.key or None).status()]
         return []
@@ -116,13 +116,13 @@ class Feed:
 
     def _changed(self) -> None:
         with self._lock:
-            self._trouble = ""
+            self._outage = ""
         self._on_change()
 
     def _lost(self, error: Unavailable) -> None:
         with self._lock:
-            self._trouble_ms = self._trouble_ms if self._trouble else self._live.now_ms()
-            self._trouble = error.message
+            self._outage_ms = self._outage_ms if self._outage else self._live.now_ms()
+            self._outage = error.message
         self._on_change()
 
 

@@ -31,14 +31,14 @@ __all__ = ["State"]
 class State:
     """All objects of a namespace, as last read.
 
-    While Redis is away, `trouble` says why, and `read_ms` is the server's time when that was noticed. `partial` is true
+    While Redis is away, `outage` says why, and `read_ms` is the server's time when that was noticed. `partial` is true
     until every object was read once. `unreadable` has the objects whose content Konductor did not write.
     `histories` has the events of the objects that a view needs, oldest first.
     """
 
     scene: NamespaceSnapshot
     read_ms: int
-    trouble: str = ""
+    outage: str = ""
     partial: bool = False
     unreadable: Mapping[ObjectRef, Unreadable] = field(default_factory=dict)
     histories: Mapping[ObjectRef, Sequence[Event]] = field(default_factory=dict)

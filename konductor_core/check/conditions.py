@@ -13,7 +13,7 @@ from konductor_core.explain.live.sentences import counted
 from konductor_core.models import BarrierSpec, GateSpec, SemaphoreSpec
 from konductor_core.models.wait_conditions import FINISHED, JobSelector, StatusField, is_in_redis
 from konductor_core.pods.annotations import Annotation
-from konductor_core.pods.doubts import kind_doubt
+from konductor_core.pods.typo_warnings import kind_doubt
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:

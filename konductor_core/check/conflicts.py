@@ -32,7 +32,7 @@ def competing_replicas(pipeline: Pipeline) -> Iterator[tuple[Workload, Step, str
         if not workload.endless or workload.ref.kind == "Pod":
             continue
         effects = {"Replace": "the successor of each stopped pod is the newest, and stops the next holder"}
-        if (workload.wanted.acquire_for or workload.wanted.releases_when_ready) and workload.pods > 1:
+        if (workload.requested.acquire_for or workload.requested.releases_when_ready) and workload.pods > 1:
             effects["KeepNewest"] = "a replica that a newer one has superseded never starts"
         for on_conflict, effect in effects.items():
             if lock := _first_lock(pipeline, workload.steps, on_conflict):

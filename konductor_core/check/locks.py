@@ -13,7 +13,7 @@ from konductor_core.check.reach import cap, capacity, largest, share
 from konductor_core.explain.live.sentences import named
 from konductor_core.models import SemaphoreSpec
 from konductor_core.pods.annotations import Annotation
-from konductor_core.pods.coordination import WHEN_READY
+from konductor_core.pods.parsed_annotations import WHEN_READY
 from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
 
@@ -126,7 +126,7 @@ def unfinished_rollouts(search: Search) -> None:
 def unlimited_starts(search: Search) -> None:
     """Warn of a lock that a pod which never becomes ready would keep for ever."""
     for workload in search.pipeline.workloads:
-        for acquire in workload.wanted.acquires if workload.wanted.releases_when_ready else ():
+        for acquire in workload.requested.acquires if workload.requested.releases_when_ready else ():
             ref = acquire.ref(workload.ref.namespace).parent
             spec = search.pipeline.objects.get(ref)
             if isinstance(spec, SemaphoreSpec) and spec.window_ms:  # a start leaves its window by itself
@@ -166,10 +166,10 @@ def _exec_remedy(ref: ObjectRef, permits: int = 1) -> str:
 def _scope_remedy(ref: ObjectRef, *holders: Workload) -> str:
     """Return the end of a finding about a lock of annotations that only a pod's start may need; else nothing."""
     for holder in holders:
-        if all(lock.ref(holder.ref.namespace) != ref for lock in holder.wanted.acquires):
+        if all(lock.ref(holder.ref.namespace) != ref for lock in holder.requested.acquires):
             continue
         if holder.has_init_work:
-            also = "" if holder.wanted.sidecar else f", and leave out {Annotation.SIDECAR}"
+            also = "" if holder.requested.sidecar else f", and leave out {Annotation.SIDECAR}"
             return f"; if only init containers need it, list just those in {Annotation.ACQUIRE_FOR}{also}"
         apps = items_in(holder.pod_spec, "containers")
         if ref.kind != Kind.LEASE and any(app.get("readinessProbe") for app in apps):  # a Lease elects a leader

@@ -17,7 +17,9 @@ def with_default_max_bypass(search: Search) -> None:
     """Warn of each lock with the default `maxBypass` that a workload with a raised priority acquires."""
     pipeline = search.pipeline
     for workload in pipeline.workloads:
-        for acquire in workload.wanted.acquires:
+        for acquire in workload.requested.acquires:
             lock = acquire.ref(workload.ref.namespace).parent
-            if text := priority_warning(workload.wanted.priority, workload.name_of(lock), pipeline.objects.get(lock)):
+            if text := priority_warning(
+                workload.requested.priority, workload.name_of(lock), pipeline.objects.get(lock)
+            ):
                 pipeline.warn(workload.part, Annotation.PRIORITY, [f"{workload.ref.id}: {text}"])

@@ -19,9 +19,9 @@ from konductor_core.errors import InvalidInput
 from konductor_core.models.manifests import Manifest
 from konductor_core.pods.added_metadata import JOB_NAME_LABELS
 from konductor_core.pods.annotations import Annotation
-from konductor_core.pods.coordination import Coordination
-from konductor_core.pods.doubts import doubts
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Plan, is_sidecar
+from konductor_core.pods.typo_warnings import typo_warnings
 from konductor_core.pods.variables import Variables, missing_values
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
@@ -136,22 +136,22 @@ def _add(pipeline: Pipeline, part: Part, namespace: str) -> None:
 def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate) -> Workload:
     template, maker = found.body, found.maker
     spec = mapping_in(template, "spec")
-    wanted = _coordination(pipeline, ref, part, found)
-    plan = Plan.of(wanted, items_in(spec, "initContainers"))
+    requested = _parse_annotations(pipeline, ref, part, found)
+    plan = Plan.of(requested, items_in(spec, "initContainers"))
     endless = ref.kind in REPLICATED or spec.get("restartPolicy", "Always") == "Always"
     first, end = planned(plan, ref.namespace, lambda init: _commands(pipeline, [init], ref.namespace, are_init=True))
     apps = _commands(pipeline, items_in(spec, "containers"), ref.namespace)
     if len(items_in(spec, "containers")) > 1:  # they run side by side: no wait keeps another from arriving
         apps.sort(key=lambda step: step.blocks)
-    if wanted.releases_when_ready:
+    if requested.releases_when_ready:
         # An app that waits for others may become ready only after that wait.
-        first.append(release(wanted, ref.namespace, sure=not any(step.blocks for step in apps)))
-    if wanted.api:
+        first.append(release(requested, ref.namespace, sure=not any(step.blocks for step in apps)))
+    if requested.api:
         pipeline.note_opaque()
-    steps = tuple(replace(step, run=wanted.run) for step in (*first, *apps, *end))
+    steps = tuple(replace(step, run=requested.run) for step in (*first, *apps, *end))
     pipeline.warn(part, PROGRAM, [step.word for step in steps if step.verb == "doubted"])
     deadlines = [whole_in(each, "activeDeadlineSeconds", 0) for each in (maker, spec)]
-    if wanted.wait_mode == "schedule":
+    if requested.wait_mode == "schedule":
         del deadlines[1]  # it counts from when the pod is scheduled
     return Workload(
         ref=ref,
@@ -159,10 +159,10 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate
         steps=steps,
         ready=len(first) if endless else len(steps),
         endless=endless,
-        host=wanted.acquire_namespace,
-        run=wanted.run,
+        host=requested.acquire_namespace,
+        run=requested.run,
         pod_spec=spec,
-        wanted=wanted,
+        requested=requested,
         labels=mapping_in(mapping_in(template, "metadata"), "labels"),
         job_labels=job_labels(ref.kind, part.body, template),
         run_pattern=str(annotations_of(template).get(Annotation.RUN, "")),
@@ -172,7 +172,7 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate
     )
 
 
-def _coordination(pipeline: Pipeline, ref: ObjectRef, part: Part, template: PodTemplate) -> Coordination:
+def _parse_annotations(pipeline: Pipeline, ref: ObjectRef, part: Part, template: PodTemplate) -> ParsedAnnotations:
     """Parse the annotations of a template, with the values that their variables have in its pods."""
     metadata = mapping_in(template.body, "metadata")
     labels, annotations = mapping_in(metadata, "labels"), mapping_in(metadata, "annotations")
@@ -182,8 +182,8 @@ def _coordination(pipeline: Pipeline, ref: ObjectRef, part: Part, template: PodT
     wait_for = str(annotations.get(Annotation.WAIT_FOR, ""))
     try:
         plain = Variables({**names, **labels}, annotations, _ANY_TIME).replaced()
-        wanted = Coordination.from_annotations(plain)
-        pipeline.note_typos(part, doubts(plain) if wanted.inject else ())
+        requested = ParsedAnnotations.from_annotations(plain)
+        pipeline.note_typos(part, typo_warnings(plain) if requested.inject else ())
     except InvalidInput:  # refused, or a value that only pods have
         pipeline.note_opaque(*map(str, annotations.values()))
         if wait_for:
@@ -192,11 +192,11 @@ def _coordination(pipeline: Pipeline, ref: ObjectRef, part: Part, template: PodT
         if wait_for and not missing_values(labels, annotations, ref.kind, template.maker):
             text = f"cannot judge what {ref.id} waits for: only its pods have the values of its variables"
             pipeline.warn(part, Annotation.WAIT_FOR, [text])
-        return Coordination()
-    for condition in wanted.conditions:
+        return ParsedAnnotations()
+    for condition in requested.conditions:
         if "$(scheduled" in wait_for and condition.name not in wait_for:
             pipeline.unjudged[reference_of(condition, ref.namespace)] = "its name depends on the scheduled time"
-    return wanted
+    return requested
 
 
 def _commands(pipeline: Pipeline, containers: Sequence[Json], namespace: str, *, are_init: bool = False) -> list[Step]:

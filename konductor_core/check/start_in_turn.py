@@ -62,13 +62,13 @@ def _rivals_by_app_and_lock(search: Search) -> dict[tuple[int, ObjectRef], list[
     workloads = search.pipeline.workloads
     rivals = defaultdict(list)
     for number, waiter in enumerate(workloads):
-        if not waiter.wanted.releases_when_ready or not waiter.at_once:
+        if not waiter.requested.releases_when_ready or not waiter.at_once:
             continue
         for app_number, awaited in _awaited_apps(search, waiter).items():
             if app_number == number:  # `latches.cycles` reports that
                 continue
             app_permits = _permits_to_start(workloads[app_number])
-            for acquire in waiter.wanted.acquires:
+            for acquire in waiter.requested.acquires:
                 lock = acquire.ref(waiter.ref.namespace)
                 if lock in app_permits and lock not in search.explained:
                     rivals[app_number, lock].append(_Rival(waiter, awaited, acquire.permits))

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.pods.annotation_values import PLACEHOLDER
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
-from konductor_core.pods.coordination import Arrive, Coordination, Wait
+from konductor_core.pods.parsed_annotations import Arrive, AwaitedLatch, ParsedAnnotations
 from konductor_core.pods.plan import Custody, LeaseStep, Plan
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
@@ -74,44 +74,45 @@ class Step:
 
 def planned(plan: Plan, namespace: str, steps_of: Callable[[Json], list[Step]]) -> tuple[list[Step], list[Step]]:
     """Return a plan's steps before the app, and at the pod's end. `steps_of` reads an init container of the pod."""
-    wanted, steps = plan.wanted, []
-    for condition in plan.gate.conditions:
-        objects, timeout_ms = {reference_of(condition, namespace): 0}, wanted.conditions_timeout_ms
+    requested, steps = plan.requested, []
+    for condition in plan.scheduling_gate.conditions:
+        objects, timeout_ms = {reference_of(condition, namespace): 0}, requested.conditions_timeout_ms
         steps.append(Step("wait", objects, Annotation.WAIT_FOR, timeout_ms=timeout_ms, condition=condition))
     # A parked request may lose its permits to others, so only the acquire of the init container is sure.
     bound = [LeaseStep.ACQUIRE] if plan.custody is Custody.BOUND else []
-    for step in (*plan.gate.waits, *bound, *plan.init):
-        if isinstance(step, Wait):
+    for step in (*plan.scheduling_gate.waits, *bound, *plan.init):
+        if isinstance(step, AwaitedLatch):
             steps.append(Step("wait", {step.ref(namespace): 0}, WAITS[step.kind], timeout_ms=step.timeout_ms))
         elif isinstance(step, Arrive):
-            steps.append(_arrival(step, wanted, namespace))
+            steps.append(_arrival(step, requested, namespace))
         elif step is LeaseStep.ACQUIRE:
-            steps.append(_acquire(wanted, namespace))
+            steps.append(_acquire(requested, namespace))
         elif step is LeaseStep.END_INIT and plan.releases_after_init:
-            steps.append(release(wanted, namespace))
+            steps.append(release(requested, namespace))
         elif not isinstance(step, LeaseStep):
             steps += steps_of(step)
-    return steps, [_arrival(arrive, wanted, namespace) for arrive in plan.end]
+    return steps, [_arrival(arrive, requested, namespace) for arrive in plan.end]
 
 
-def release(wanted: Coordination, namespace: str, *, sure: bool = True) -> Step:
+def release(requested: ParsedAnnotations, namespace: str, *, sure: bool = True) -> Step:
     """Return the step that releases what a pod's annotations acquire."""
-    acquire = _acquire(wanted, namespace)
+    acquire = _acquire(requested, namespace)
     return Step("release", dict.fromkeys(acquire.objects, 0), acquire.word, sure=sure)
 
 
-def _arrival(arrive: Arrive, wanted: Coordination, namespace: str) -> Step:
-    on = "" if wanted.arrive_on == "start" else wanted.arrive_on
-    return Step("arrive", {arrive.ref(namespace): 1}, ARRIVES[arrive.kind], arrival=wanted.arrival_id, on=on)
+def _arrival(arrive: Arrive, requested: ParsedAnnotations, namespace: str) -> Step:
+    on = "" if requested.arrive_on == "start" else requested.arrive_on
+    return Step("arrive", {arrive.ref(namespace): 1}, ARRIVES[arrive.kind], arrival=requested.arrival_id, on=on)
 
 
-def _acquire(wanted: Coordination, namespace: str) -> Step:
+def _acquire(requested: ParsedAnnotations, namespace: str) -> Step:
     return Step(
         "acquire",
-        {each.ref(namespace): each.permits for each in wanted.acquires},
-        ACQUIRES[wanted.acquires[0].kind],
-        timeout_ms=wanted.acquire_timeout_ms,
-        shared=bool(wanted.hold_until) or (wanted.holder is not None and not PLACEHOLDER.search(wanted.holder)),
-        is_hold=bool(wanted.hold_until),
-        until=end.ref if (end := HoldEnd.of(wanted.hold_until, namespace)) else None,
+        {each.ref(namespace): each.permits for each in requested.acquires},
+        ACQUIRES[requested.acquires[0].kind],
+        timeout_ms=requested.acquire_timeout_ms,
+        shared=bool(requested.hold_until)
+        or (requested.holder is not None and not PLACEHOLDER.search(requested.holder)),
+        is_hold=bool(requested.hold_until),
+        until=end.ref if (end := HoldEnd.of(requested.hold_until, namespace)) else None,
     )

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from konductor_core.check.parts import Json, Part, items_in
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import is_sidecar
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ class Workload:
     job_labels: Json | None = None
     """Those of a Job, or of the Jobs of a CronJob."""
     pod_spec: Json = field(default_factory=dict)
-    wanted: Coordination = field(default_factory=Coordination)
+    requested: ParsedAnnotations = field(default_factory=ParsedAnnotations)
 
     @property
     def has_init_work(self) -> bool:

@@ -1,1 +1,1 @@
-"""Annotations of pods, read into one `Coordination` per pod."""
+"""Annotations of pods, read into one `ParsedAnnotations` per pod."""

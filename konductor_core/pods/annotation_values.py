@@ -24,7 +24,7 @@ from konductor_core.values.references import spelled, split_amount, split_timeou
 if TYPE_CHECKING:
     from konductor_core.models.gate import Condition
 
-__all__ = ["PLACEHOLDER", "Target", "Values"]
+__all__ = ["PLACEHOLDER", "AnnotationValues", "Target"]
 
 MAX_ENTRIES: Final = 32
 """Entries in one list."""
@@ -40,7 +40,7 @@ Target = tuple[str, str]
 """The name of an object and its key, which is empty for none."""
 
 
-class Values(Mapping[str, str]):
+class AnnotationValues(Mapping[str, str]):
     """The `konductor.io/…` annotations of one pod; others are ignored."""
 
     def __init__(self, annotations: Mapping[str, str] | None) -> None:

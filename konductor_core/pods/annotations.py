@@ -1,6 +1,6 @@
 """All names that Konductor uses in a cluster: annotations, labels, and the names of its own objects.
 
-`docs/annotations.md` is generated from `Annotation`. The module `coordination` parses the values.
+`docs/annotations.md` is generated from `Annotation`. `parsed_annotations.py` parses the values.
 """
 
 from __future__ import annotations

@@ -11,11 +11,11 @@ from typing import NamedTuple, Self
 
 from konductor_core.models.gate import Condition
 from konductor_core.models.wait_conditions import is_in_redis
-from konductor_core.pods.coordination import Acquire, Arrive, Coordination, Wait
 from konductor_core.pods.meshes import mesh_positions
+from konductor_core.pods.parsed_annotations import Acquire, Arrive, AwaitedLatch, ParsedAnnotations
 from konductor_core.values.shapes import Json
 
-__all__ = ["Custody", "GateSteps", "LeaseStep", "Plan", "is_sidecar"]
+__all__ = ["Custody", "LeaseStep", "Plan", "SchedulingGateSteps", "is_sidecar"]
 
 
 class Custody(Enum):
@@ -29,11 +29,11 @@ class Custody(Enum):
     """The controller acquires, and binds the leases to the pod, which has no sidecar. Nothing renews them."""
 
 
-class GateSteps(NamedTuple):
+class SchedulingGateSteps(NamedTuple):
     """What a pod waits for behind the scheduling gate, in this order. A pod without such steps gets no gate."""
 
     conditions: tuple[Condition, ...] = ()
-    waits: tuple[Wait, ...] = ()
+    waits: tuple[AwaitedLatch, ...] = ()
     acquires: tuple[Acquire, ...] = ()
 
     @property
@@ -54,11 +54,11 @@ class LeaseStep(Enum):
 
 
 class Plan(NamedTuple):
-    """A pod passes its scheduling `gate`, takes the steps of `init`, runs its app, and arrives at its `end`."""
+    """A pod passes its `scheduling_gate`, takes the steps of `init`, runs its app, and arrives at its `end`."""
 
-    wanted: Coordination
-    gate: GateSteps
-    init: tuple[Wait | Arrive | LeaseStep | Json, ...]
+    requested: ParsedAnnotations
+    scheduling_gate: SchedulingGateSteps
+    init: tuple[AwaitedLatch | Arrive | LeaseStep | Json, ...]
     """The steps of Konductor among the pod's own init containers."""
     end: tuple[Arrive, ...]
     custody: Custody | None
@@ -72,36 +72,36 @@ class Plan(NamedTuple):
     """The pod's own init containers, without those that `init-first` or a service mesh puts first or last."""
 
     @classmethod
-    def of(cls, wanted: Coordination, init_containers: Sequence[Json] = (), *, is_gated: bool = False) -> Self:
+    def of(cls, requested: ParsedAnnotations, init_containers: Sequence[Json] = (), *, is_gated: bool = False) -> Self:
         """Return the plan of a pod with these init containers of its own.
 
         An admitted pod that `is_gated` without conditions got the gate for its waits and acquires. An edit of its
         `wait-mode` must not let it pass, because it has no container that would wait.
         """
-        gate = GateSteps(wanted.conditions)
-        if wanted.is_unscheduled or (is_gated and not wanted.conditions):
-            gate = GateSteps(wanted.conditions, wanted.waits, wanted.acquires)
-        custody = _custody(wanted)
+        scheduling_gate = SchedulingGateSteps(requested.conditions)
+        if requested.is_unscheduled or (is_gated and not requested.conditions):
+            scheduling_gate = SchedulingGateSteps(requested.conditions, requested.waits, requested.acquires)
+        custody = _custody(requested)
         # A pod without a sidecar acquires before it is scheduled, so its leases cover all containers.
-        acquire_for = ("*",) if custody is Custody.BOUND else wanted.acquire_for
-        first, ordinary, last = _split(init_containers, wanted.init_first)
+        acquire_for = ("*",) if custody is Custody.BOUND else requested.acquire_for
+        first, ordinary, last = _split(init_containers, requested.init_first)
         names = [str(container.get("name")) for container in ordinary]
         named = [place for place, name in enumerate(names) if acquire_for == ("*",) or name in acquire_for]
         releases_after_init = bool(named) and set(acquire_for) <= set(names)
         start, stop = min(named, default=len(names)), named[-1] + 1 if releases_after_init else len(names)
         locked: list[LeaseStep | Json] = [*ordinary[start:stop]]
-        if wanted.keeper and not all(map(is_sidecar, ordinary[start:stop])):
+        if requested.keeper and not all(map(is_sidecar, ordinary[start:stop])):
             locked.append(LeaseStep.END_INIT)
         if custody in {Custody.KEEPER, Custody.PARKED}:
             locked.insert(0, LeaseStep.ACQUIRE)
-        elif wanted.api:
+        elif requested.api:
             locked.insert(0, LeaseStep.SERVE_API)
-        waits, arrivals = _waits_and_arrivals(() if gate.waits else wanted.waits, wanted)
+        waits, arrivals = _waits_and_arrivals(() if scheduling_gate.waits else requested.waits, requested)
         return cls(
-            wanted,
-            gate,
+            requested,
+            scheduling_gate,
             init=(*first, *waits, *ordinary[:start], *locked, *ordinary[stop:], *arrivals, *last),
-            end=() if wanted.arrive_on == "start" else wanted.arrives,
+            end=() if requested.arrive_on == "start" else requested.arrives,
             custody=custody,
             acquire_for=acquire_for,
             covered=tuple(names[start:stop]),
@@ -120,12 +120,12 @@ def is_sidecar(init_container: Json) -> bool:
     return bool(init_container.get("restartPolicy") == "Always")
 
 
-def _custody(wanted: Coordination) -> Custody | None:
-    if not wanted.acquires:
+def _custody(requested: ParsedAnnotations) -> Custody | None:
+    if not requested.acquires:
         return None
-    if not wanted.sidecar:
+    if not requested.sidecar:
         return Custody.BOUND
-    return Custody.PARKED if wanted.is_unscheduled else Custody.KEEPER
+    return Custody.PARKED if requested.is_unscheduled else Custody.KEEPER
 
 
 def _split(containers: Sequence[Json], init_first: Sequence[str]) -> tuple[list[Json], list[Json], list[Json]]:
@@ -143,10 +143,12 @@ def _split(containers: Sequence[Json], init_first: Sequence[str]) -> tuple[list[
     return first, ordinary, last
 
 
-def _waits_and_arrivals(waits: Sequence[Wait], wanted: Coordination) -> tuple[list[Wait | Arrive], list[Arrive]]:
+def _waits_and_arrivals(
+    waits: Sequence[AwaitedLatch], requested: ParsedAnnotations
+) -> tuple[list[AwaitedLatch | Arrive], list[Arrive]]:
     """Return the waits, and the later arrivals on start. A pod of a gang arrives just before it waits for the rest."""
-    arrivals = {arrive.id: arrive for arrive in wanted.arrives if wanted.arrive_on == "start"}
-    steps: list[Wait | Arrive] = []
+    arrivals = {arrive.id: arrive for arrive in requested.arrives if requested.arrive_on == "start"}
+    steps: list[AwaitedLatch | Arrive] = []
     for wait in waits:
         if wait.id in arrivals:
             steps.append(arrivals.pop(wait.id))

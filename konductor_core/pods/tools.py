@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.values.kube_objects import command_of
 
 if TYPE_CHECKING:
-    from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations
     from konductor_core.pods.plan import Plan
     from konductor_core.values.kube_objects import KubePod
 
@@ -22,10 +22,12 @@ _DAGSTER_FAILS_POD: Final = re.compile(r'"set_exit_code_on_failure":\s*true')
 """What `fail_pod_on_run_failure` puts into the arguments of a run's pod."""
 
 
-def exit_code_warning(pod: KubePod, wanted: Coordination) -> str:
+def exit_code_warning(pod: KubePod, requested: ParsedAnnotations) -> str:
     """Return a warning if the pod arrives by an exit code that is 0 for failed work, too. Else return nothing."""
-    needs_success = wanted.arrive_on == "success" or (wanted.arrive_on == "completion" and not wanted.is_last_try)
-    if not wanted.arrives or not needs_success:
+    needs_success = requested.arrive_on == "success" or (
+        requested.arrive_on == "completion" and not requested.is_last_try
+    )
+    if not requested.arrives or not needs_success:
         return ""
     if pod.labels.get("kubernetes_executor") == "True":
         return (

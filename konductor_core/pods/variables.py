@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.models.wait_conditions import ends_in_field_value, ends_in_selector
 from konductor_core.pods.added_metadata import is_added
-from konductor_core.pods.annotation_values import Values
+from konductor_core.pods.annotation_values import AnnotationValues
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
 from konductor_core.values.durations import to_ms
 from konductor_core.values.kube_objects import JOB_INDEX
@@ -76,7 +76,7 @@ class Variables:
 
     def replaced(self) -> dict[str, str]:
         """Return the annotations with values in place of variables. Raises `InvalidInput`."""
-        values = Values(self.annotations)
+        values = AnnotationValues(self.annotations)
         if not values.flag(Annotation.INJECT, default=True):
             return dict(self.annotations)
         found = [name for name in _REPLACED if name in values]
@@ -84,7 +84,7 @@ class Variables:
 
     def value_of(self, annotation: Annotation) -> str:
         """Return one of the pod's annotations with values in place of variables. Raises `InvalidInput`."""
-        return self._replace(annotation, Values(self.annotations)[annotation])
+        return self._replace(annotation, AnnotationValues(self.annotations)[annotation])
 
     def _replace(self, annotation: Annotation, text: str) -> str:
         def value(match: re.Match[str]) -> str:

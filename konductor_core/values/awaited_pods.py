@@ -2,15 +2,15 @@
 
 from typing import Literal, NamedTuple
 
-Trouble = Literal["stuck", "crashing", "failed", "unready", "gated", "missing"]
+PodProblem = Literal["stuck", "crashing", "failed", "unready", "gated", "missing"]
 """The most telling first. A pod that is `stuck` cannot start, and one that is `unready` may only need time."""
 
 
 class AwaitedPod(NamedTuple):
-    """`text` describes the `trouble` in a sentence. The log of `container` says more. A `missing` pod has no name."""
+    """`text` describes the `problem` in a sentence. The log of `container` says more. A `missing` pod has no name."""
 
     name: str
-    trouble: Trouble
+    problem: PodProblem
     text: str
     container: str = ""
     has_restarted: bool = False

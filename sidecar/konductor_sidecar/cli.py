@@ -206,7 +206,7 @@ def keep(
     release_after_init: bool,
 ) -> None:
     """Renew the pod's leases until SIGTERM, then release them."""
-    task = keeper.Task(
+    options = keeper.KeeperOptions(
         on_lost,
         namespace,
         queues=not no_wait,
@@ -219,9 +219,9 @@ def keep(
         if api:
             from konductor_sidecar.api import keeper as with_api
 
-            asyncio.run(with_api.keep(task, loopback=not no_loopback))
+            asyncio.run(with_api.keep(options, loopback=not no_loopback))
         else:
-            keeper.keep(task, _perform_in_keeper if before_acquire and relay.is_wanted() else None)
+            keeper.keep(options, _perform_in_keeper if before_acquire and relay.is_wanted() else None)
 
 
 @sidecar.command()

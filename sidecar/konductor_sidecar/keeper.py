@@ -21,14 +21,14 @@ from konductor_core.client import Konductor
 from konductor_core.settings.config import Settings
 from konductor_core.values import process
 from konductor_sidecar import app_exit, delegate
-from konductor_sidecar._sync.ledger import Ledger
+from konductor_sidecar._sync.pod_leases import PodLeases
 from konductor_sidecar.losses import react
 from konductor_sidecar.volume import Volume, root
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-__all__ = ["RELEASE_TIMEOUT", "Task", "failing_by_hook", "keep", "reap"]
+__all__ = ["RELEASE_TIMEOUT", "KeeperOptions", "failing_by_hook", "keep", "reap"]
 
 RELEASE_TIMEOUT: Final = 2.0
 """Seconds in which the keeper releases the leases after SIGTERM."""
@@ -58,7 +58,7 @@ def failing_by_hook() -> Iterator[None]:
         raise
 
 
-class Task(NamedTuple):
+class KeeperOptions(NamedTuple):
     """What a keeper is asked to do. It releases early when the containers in `release_after` have exited."""
 
     on_lost: str
@@ -69,23 +69,23 @@ class Task(NamedTuple):
     init_grace_ms: int | None = None
     releases_after_init: bool = False
 
-    def assign(self, ledger: Any, pod_uid: str, wake: Callable[[], object]) -> None:  # noqa: ANN401 - for threads or for asyncio
-        """Set up a ledger. Another thread may call `wake`."""
-        ledger.host = ledger.k.in_namespace(self.namespace or ledger.k.namespace)
-        ledger.is_loss_final = self.on_lost == "signal"
-        ledger.takes_offers = self.takes_offers
-        ledger.init_grace_ms = self.init_grace_ms
-        ledger.releases_after_init = self.releases_after_init
+    def assign(self, pod_leases: Any, pod_uid: str, wake: Callable[[], object]) -> None:  # noqa: ANN401 - for threads or for asyncio
+        """Set up the pod's leases. Another thread may call `wake`."""
+        pod_leases.host = pod_leases.k.in_namespace(self.namespace or pod_leases.k.namespace)
+        pod_leases.is_loss_final = self.on_lost == "signal"
+        pod_leases.takes_offers = self.takes_offers
+        pod_leases.init_grace_ms = self.init_grace_ms
+        pod_leases.releases_after_init = self.releases_after_init
 
         def note_exit() -> None:
-            ledger.app_has_exited = True
+            pod_leases.app_has_exited = True
             wake()
 
         if self.release_after and pod_uid:
             app_exit.watch(app_exit.AppProcesses(pod_uid, self.release_after), note_exit)
 
 
-def keep(task: Task, acquire: Callable[[list[str]], int] | None = None) -> None:
+def keep(options: KeeperOptions, acquire: Callable[[list[str]], int] | None = None) -> None:
     """Take over the grants in the volume, renew them until SIGTERM or SIGINT, release them.
 
     The signals were kept pending until now. From here on, they raise `TerminatedError`. With `acquire`, the keeper
@@ -96,23 +96,23 @@ def keep(task: Task, acquire: Callable[[list[str]], int] | None = None) -> None:
     calls: SimpleQueue[None] = SimpleQueue()  # whose methods can be left by an exception at any time
     with Konductor(settings=Settings.load()) as k:
         k.driver.claims = False  # the volume tells when a lease ends
-        ledger = Ledger(k, volume, uid, partial(react, task.on_lost, uid), partial(calls.put, None))
-        task.assign(ledger, uid, ledger.wake)
+        pod_leases = PodLeases(k, volume, uid, partial(react, options.on_lost, uid), partial(calls.put, None))
+        options.assign(pod_leases, uid, pod_leases.wake)
         try:
             if os.getpid() == 1:
                 signal.signal(signal.SIGCHLD, lambda *_: reap())
             signal.pthread_sigmask(signal.SIG_UNBLOCK, (signal.SIGTERM, signal.SIGINT))
             if acquire:
                 delegate.serve(volume, acquire)
-            ledger.adopt_all(queues=task.queues)
-            ledger.begin()
+            pod_leases.adopt_all(queues=options.queues)
+            pod_leases.begin()
             while True:
-                ledger.check()
+                pod_leases.check()
                 with suppress(Empty):
-                    calls.get(timeout=ledger.interval)
+                    calls.get(timeout=pod_leases.interval)
         except TerminatedError:
             volume.remove("ready")
-            ledger.stop(RELEASE_TIMEOUT)
+            pod_leases.stop(RELEASE_TIMEOUT)
         finally:
             volume.remove("ready")
 

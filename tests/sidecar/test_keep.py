@@ -22,7 +22,7 @@ from konductor_core.pods.annotations import RUN_DIRECTORY
 from konductor_core.values.durations import HOUR
 from konductor_core.values.process import Owner
 from konductor_sidecar import ready
-from konductor_sidecar._sync.ledger import Ledger
+from konductor_sidecar._sync.pod_leases import PodLeases
 from konductor_sidecar.keeper import RELEASE_TIMEOUT
 from konductor_sidecar.volume import HELD, Volume, as_grant
 from tests.sidecar.running import UID, as_first_process, children
@@ -263,7 +263,7 @@ def test_a_lease_that_is_lost_while_the_keeper_takes_it_over_is_noticed(pod: Pod
     pod.k.semaphore("load").release("load-1")
     volume, lost = Volume(str(pod.volume)), list[str]()
     volume.write("", "started")
-    ledger = Ledger(in_pod(pod), volume, UID, lambda grant, _: lost.append(grant.object), lambda: None)
+    pod_leases = PodLeases(in_pod(pod), volume, UID, lambda grant, _: lost.append(grant.object), lambda: None)
 
     def pause(frame: FrameType, event: str, _: object) -> None:
         """Let the loss come first, as on a busy node."""
@@ -272,7 +272,7 @@ def test_a_lease_that_is_lost_while_the_keeper_takes_it_over_is_noticed(pod: Pod
 
     sys.setprofile(pause)
     try:
-        ledger.adopt_all(queues=True)
+        pod_leases.adopt_all(queues=True)
     finally:
         sys.setprofile(None)
     assert lost == ["semaphore/load"]
@@ -301,8 +301,8 @@ def test_a_keeper_that_is_stopped_while_it_resumes_a_lease_gives_it_back(pod, du
     acquired(pod, "1h")
     volume = Volume(str(pod.volume))
     volume.write_grants([grant._replace(lost=True) for grant in volume.read_grants()])
-    ledger = Ledger(in_pod(pod), volume, UID, lambda *_: None, lambda: None)
-    ledger.adopt_all(queues=True)
+    pod_leases = PodLeases(in_pod(pod), volume, UID, lambda *_: None, lambda: None)
+    pod_leases.adopt_all(queues=True)
 
     def stop(frame, event, _):
         if event == "call" and frame.f_code.co_name == during:
@@ -311,19 +311,19 @@ def test_a_keeper_that_is_stopped_while_it_resumes_a_lease_gives_it_back(pod, du
     sys.setprofile(stop)
     try:
         with pytest.raises(TerminatedError):
-            ledger.check()
+            pod_leases.check()
     finally:
         sys.setprofile(None)
-    ledger.stop(PATIENCE)
+    pod_leases.stop(PATIENCE)
     assert not is_held(pod)
 
 
 def test_without_a_further_thread_the_keeper_gives_everything_back(pod: Pod) -> None:
     acquired(pod, "30s", load=1, gpu=2)
-    ledger = Ledger(in_pod(pod), Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
-    ledger.adopt_all(queues=True)
+    pod_leases = PodLeases(in_pod(pod), Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
+    pod_leases.adopt_all(queues=True)
     with full_of_threads():
-        ledger.release_all(RELEASE_TIMEOUT)
+        pod_leases.release_all(RELEASE_TIMEOUT)
     assert not is_held(pod, "load")
     assert not is_held(pod, "gpu")
 
@@ -331,12 +331,12 @@ def test_without_a_further_thread_the_keeper_gives_everything_back(pod: Pod) -> 
 def test_a_lease_without_an_end_is_confirmed_only_once_in_a_heartbeat(pod):
     pod.k.semaphore("load").define(permits=1, ttl="0")
     assert pod.run("acquire", "semaphore/load=1").code == 0
-    ledger = Ledger(in_pod(pod), Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
-    ledger.adopt_all(queues=True)
-    ledger.held[0].checked_ms += HOUR
+    pod_leases = PodLeases(in_pod(pod), Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
+    pod_leases.adopt_all(queues=True)
+    pod_leases.held[0].checked_ms += HOUR
     before = renewals(pod)
-    ledger.check()
-    assert (renewals(pod), len(ledger.held)) == (before, 1)
+    pod_leases.check()
+    assert (renewals(pod), len(pod_leases.held)) == (before, 1)
 
 
 def test_a_lease_without_an_end_is_kept_and_given_back(pod: Pod) -> None:

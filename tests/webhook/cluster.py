@@ -9,7 +9,7 @@ import kmock
 
 from konductor_core.models import SPECS
 from konductor_core.values.identity import GROUP, VERSION, Kind
-from konductor_webhook.kube.references import NamespaceLimits, Objects
+from konductor_webhook.kube.references import NamespaceLimits, ObjectLookup
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.pods import pod
 from tests.webhook.serving import Served, review, serving
@@ -44,7 +44,7 @@ def _resource(name: str) -> kmock.resource:
 @asynccontextmanager
 async def webhook(api: Api) -> AsyncIterator[Served]:
     async with cluster_of(api) as cluster, serving() as served:
-        served.server.limits, served.server.objects = NamespaceLimits(cluster), Objects(cluster)
+        served.server.limits, served.server.objects = NamespaceLimits(cluster), ObjectLookup(cluster)
         yield served
 
 

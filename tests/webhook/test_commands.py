@@ -5,14 +5,14 @@ from unittest.mock import call
 import pytest
 
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_sidecar.keeper import Task
+from konductor_sidecar.keeper import KeeperOptions
 from tests.webhook.commands import parsed
 from tests.webhook.pods import container, injected, named
 
 LOCK = {"acquire-mutex": "schema"}
 INIT = [container("fetch"), container("proxy", restartPolicy="Always"), container("migrate")]
 BARRIER, GATE = ObjectRef(Kind.BARRIER, "", "b", "eu"), ObjectRef(Kind.GATE, "", "g")
-KEEPER = Task("continue", None, queues=True, takes_offers=True, release_after=())
+KEEPER = KeeperOptions("continue", None, queues=True, takes_offers=True, release_after=())
 MIGRATING = {"on_lost": "delete-pod", "init_grace_ms": 600_000}
 ACQUIRE = {
     "ttl": None,

@@ -11,7 +11,7 @@ import pytest
 from konductor_core.pods.annotations import MIRROR_LABEL
 from konductor_core.values.identity import API_VERSION, GROUP, VERSION
 from konductor_webhook.kube import lookups
-from konductor_webhook.kube.lookups import Gates
+from konductor_webhook.kube.lookups import GateLookup
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.serving import review, serving
 
@@ -41,7 +41,7 @@ def api_with(*present: dict[str, Any]) -> Api:
 async def asked(api: Api, sent: dict[str, Any], **request: Any) -> dict[str, Any]:
     """Have a gate reviewed by a webhook that reaches this API."""
     async with cluster_of(api) as cluster, serving() as served:
-        served.server.gates = Gates(cluster)
+        served.server.gates = GateLookup(cluster)
         return await served.ask("/validate", review(sent, kind=(GROUP, "Gate"), **request))
 
 
@@ -89,7 +89,7 @@ async def test_an_api_that_is_silent_or_gone_lets_the_gate_through(monkeypatch: 
     monkeypatch.setattr(lookups, "SEARCH_TIMEOUT", 0.05)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         async with cluster_of(api_with(gate("b", "a"))) as cluster, serving() as served:
-            served.server.gates = Gates(cluster)
+            served.server.gates = GateLookup(cluster)
             for port in (silent.getsockname()[1], 1):
                 cluster.api._client.configuration.host = f"http://127.0.0.1:{port}"
                 assert (await served.ask("/validate", review(gate("a", "b"), kind=(GROUP, "Gate"))))["allowed"]

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 
 from konductor_core.errors import InvalidInput
-from konductor_webhook.kube.lookups import Jobs
+from konductor_webhook.kube.lookups import JobLookup
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.jobs import CRON_JOBS, JOBS, RUN, api_with, made_by, owned_by
 from tests.webhook.pods import INDEX, JOB, pod
@@ -25,7 +25,7 @@ SCHEDULED: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 async def test_the_completions_of_a_job_are_asked_for_once() -> None:
     api = api_with({"completions": 3})
     async with cluster_of(api) as cluster:
-        jobs = Jobs(cluster)
+        jobs = JobLookup(cluster)
         assert (await jobs.of("etl", made_by())).completions == 3
         del api.objects[JOBS, "etl", "load"]
         assert (await jobs.of("etl", made_by())).completions == 3
@@ -34,7 +34,7 @@ async def test_the_completions_of_a_job_are_asked_for_once() -> None:
 async def test_pods_that_are_created_at_one_time_share_one_question() -> None:
     api = api_with({"completions": 3})
     async with cluster_of(api) as cluster:
-        jobs = Jobs(cluster)
+        jobs = JobLookup(cluster)
         found = await asyncio.gather(*(jobs.of("etl", made_by()) for _ in range(20)))
         assert {each.completions for each in found} == {3}
         assert len(api._requests) == 1
@@ -42,27 +42,27 @@ async def test_pods_that_are_created_at_one_time_share_one_question() -> None:
 
 async def test_a_work_queue_has_none() -> None:
     async with cluster_of(api_with({"parallelism": 2})) as cluster:
-        assert (await Jobs(cluster).of("etl", made_by())).completions == 0
+        assert (await JobLookup(cluster).of("etl", made_by())).completions == 0
 
 
 async def test_a_namesake_and_a_job_that_is_gone_say_nothing() -> None:
     async with cluster_of(api_with({"completions": 3}, uid="another")) as cluster:
-        jobs = Jobs(cluster)
+        jobs = JobLookup(cluster)
         assert (await jobs.of("etl", made_by())).completions is None
         assert (await jobs.of("etl", made_by("gone"))).completions is None
 
 
 async def test_the_api_is_not_asked_about_pods_without_a_job() -> None:
     async with cluster_of(api_with({"completions": 3})) as cluster:
-        jobs = Jobs(cluster)
+        jobs = JobLookup(cluster)
         assert (await jobs.of("etl", pod())).completions is None
 
 
 async def test_a_name_that_is_a_path_leads_nowhere_else() -> None:
     api = api_with({"completions": 3})
     async with cluster_of(api) as cluster:
-        assert (await Jobs(cluster).of("etl", made_by("../../etl/jobs/load"))).completions is None
-        assert (await Jobs(cluster).of("x/../etl", made_by())).completions is None
+        assert (await JobLookup(cluster).of("etl", made_by("../../etl/jobs/load"))).completions is None
+        assert (await JobLookup(cluster).of("x/../etl", made_by())).completions is None
 
 
 @pytest.mark.parametrize(
@@ -77,20 +77,20 @@ async def test_a_name_that_is_a_path_leads_nowhere_else() -> None:
 async def test_metadata_that_no_api_server_sends_is_refused(metadata: dict[str, Any]) -> None:
     async with cluster_of(api_with({})) as cluster:
         with pytest.raises(InvalidInput):
-            await Jobs(cluster).of("etl", {"metadata": metadata})
+            await JobLookup(cluster).of("etl", {"metadata": metadata})
 
 
 async def test_an_api_that_does_not_answer_costs_the_number_and_not_the_pod() -> None:
     api = api_with({"completions": 3})
     async with cluster_of(api) as cluster:
         cluster.api._client.configuration.host = "http://localhost:1"
-        assert (await Jobs(cluster).of("etl", made_by())).completions is None
+        assert (await JobLookup(cluster).of("etl", made_by())).completions is None
 
 
 async def scheduled(api: Api) -> datetime | str:
     """Return the scheduled time of the Job, as one of its pods gets it."""
     async with cluster_of(api) as cluster:
-        return (await Jobs(cluster).of("etl", made_by(**RUN, **{INDEX: "0"}))).scheduled
+        return (await JobLookup(cluster).of("etl", made_by(**RUN, **{INDEX: "0"}))).scheduled
 
 
 async def test_a_job_of_a_cron_job_is_scheduled_when_its_controller_says() -> None:
@@ -124,14 +124,14 @@ async def test_an_unknown_zone_and_an_api_that_does_not_answer_are_named() -> No
     assert await scheduled(api) == "the webhook does not know the time zone 'Mars/Base' of CronJob nightly"
     async with cluster_of(api) as cluster:
         cluster.api._client.configuration.host = "http://localhost:1"
-        found = (await Jobs(cluster).of("etl", made_by(**RUN))).scheduled
+        found = (await JobLookup(cluster).of("etl", made_by(**RUN))).scheduled
     assert str(found).startswith("its Job cannot be read: the Kubernetes API does not answer")
 
 
 async def test_all_pods_of_a_job_cost_one_question_also_after_a_second_injection() -> None:
     api = api_with({"completions": 3})
     async with cluster_of(api) as cluster:
-        jobs = Jobs(cluster)
+        jobs = JobLookup(cluster)
         assert (await jobs.of("etl", made_by(**{"konductor.io/run": "2026-12-16"}))).completions == 3
         del api.objects[JOBS, "etl", "load"]
         assert str((await jobs.of("etl", made_by(**RUN))).scheduled) == "2026-12-16 15:30:00+00:00"

@@ -13,7 +13,7 @@ import pytest
 
 from konductor_core.certificates.bundle import Lifetimes
 from konductor_core.certificates.secret import now
-from konductor_webhook.server.rotation import Certificate, Shared, keep_loaded
+from konductor_webhook.server.rotation import Certificate, SharedCertificate, keep_loaded
 from tests.support.servers import PATIENCE
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.pods import pod
@@ -74,7 +74,7 @@ async def test_200_requests_a_second_go_on_while_authority_and_certificate_are_r
     certificate = Certificate()
     async with cluster_of(api := Api()) as cluster:
         calendar = Calendar()
-        source = Shared(cluster, NAMES, LIFETIMES, calendar)
+        source = SharedCertificate(cluster, NAMES, LIFETIMES, calendar)
         keeping = asyncio.create_task(keep_loaded(certificate, source, 0.1))
         await asyncio.wait_for(certificate.loaded.wait(), PATIENCE)
         first = api.ca_bundle

@@ -13,7 +13,7 @@ from konductor_core.certificates.bundle import Lifetimes, server_names
 from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
 from konductor_webhook.server.configuration import configurations
-from konductor_webhook.server.rotation import Certificate, Files, Shared, keep_loaded
+from konductor_webhook.server.rotation import Certificate, CertificateFiles, SharedCertificate, keep_loaded
 from tests.support.certificates import Authority
 from tests.support.servers import PATIENCE, eventually
 from tests.webhook.api import CONFIGURATIONS, Api, cluster_of
@@ -39,8 +39,8 @@ class Clock:
         return self.now
 
 
-def replica(cluster: Cluster, clock: Clock | None = None) -> Shared:
-    return Shared(cluster, NAMES, LIFETIMES, clock or Clock())
+def replica(cluster: Cluster, clock: Clock | None = None) -> SharedCertificate:
+    return SharedCertificate(cluster, NAMES, LIFETIMES, clock or Clock())
 
 
 async def test_replicas_that_start_at_once_agree_on_one_certificate_and_publish_it() -> None:
@@ -171,7 +171,7 @@ async def test_files_that_change_are_loaded_and_a_pair_that_does_not_fit_is_not(
     chain, key = tmp_path / "tls.crt", tmp_path / "tls.key"
     chain.write_bytes(one.certificate.read_bytes())
     key.write_bytes(one.key.read_bytes())
-    source, certificate = Files(tmp_path), Certificate()
+    source, certificate = CertificateFiles(tmp_path), Certificate()
     assert certificate.load(*await source.pair())
     assert not certificate.load(*await source.pair())
     chain.write_bytes(two.certificate.read_bytes())

@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core.errors import InvalidInput
 from konductor_core.values.identity import GROUP, VERSION, Kind
-from konductor_webhook.kube.references import Objects
+from konductor_webhook.kube.references import ObjectLookup
 from tests.webhook.api import cluster_of
 from tests.webhook.cluster import JOB, api_with
 from tests.webhook.pods import init_names, injected, named, pod
@@ -32,7 +32,7 @@ async def webhook(api):
         return api.namespaces.get(name)
 
     async with cluster_of(api) as found, serving() as served:
-        found.namespace, served.server.objects = namespace, Objects(found)
+        found.namespace, served.server.objects = namespace, ObjectLookup(found)
         yield served
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import MIRROR_LABEL
-from konductor_core.pods.doubts import selector_doubts
+from konductor_core.pods.typo_warnings import selector_warnings
 from konductor_core.values.identity import GROUP, Kind
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import mapping, text
@@ -66,9 +66,9 @@ def mutate(request: Request, defaults: Defaults, job: PodJob = NO_JOB) -> Verdic
     except InvalidInput as error:
         return Verdict(refusal=error.message)
     patch = tuple(difference(request.object, injection.pod))
-    written = KubeObject(request.object).annotations if injection.wanted.conditions else {}
-    warnings = (*injection.warnings, *(f"konductor: {each}" for each in selector_doubts(written)))
-    return Verdict(warnings=warnings, patch=patch, wanted=injection.wanted)
+    written = KubeObject(request.object).annotations if injection.requested.conditions else {}
+    warnings = (*injection.warnings, *(f"konductor: {each}" for each in selector_warnings(written)))
+    return Verdict(warnings=warnings, patch=patch, requested=injection.requested)
 
 
 def validate(request: Request, defaults: Defaults) -> Verdict:

@@ -25,7 +25,7 @@ from konductor_webhook.injection.environment import POD_VARIABLES
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_webhook.server.serve import Listening
+    from konductor_webhook.server.serve import ServerOptions
 
 __all__ = ["main"]
 
@@ -176,15 +176,15 @@ def _redis(url: str) -> dict[str, Any]:
     return {"redis_ports": tuple(sorted(ports)), "redis_service": service}
 
 
-def _listening(options: dict[str, Any]) -> Listening:
-    from konductor_webhook.server.serve import Listening
+def _listening(options: dict[str, Any]) -> ServerOptions:
+    from konductor_webhook.server.serve import ServerOptions
 
     host, _, port = options["listen"].rpartition(":")
     for number in (port, str(options["health_port"])):
         if not (number.isascii() and number.isdigit() and 0 < int(number[:6]) < 65_536):
             raise InvalidInput(f"port {quoted(number)} is not valid: use a number from 1 to 65535")
     linger_ms = to_ms(options["linger"], what="--linger")
-    return Listening(
+    return ServerOptions(
         host=host.strip("[]"),
         port=int(port),
         health_port=options["health_port"],
@@ -193,13 +193,13 @@ def _listening(options: dict[str, Any]) -> Listening:
     )
 
 
-async def _run(defaults: Defaults, namespace: str, certificates: Path | None, listening: Listening) -> None:
+async def _run(defaults: Defaults, namespace: str, certificates: Path | None, listening: ServerOptions) -> None:
     from konductor_core.certificates.bundle import Lifetimes, server_names
     from konductor_webhook.kube.cluster import Cluster, in_cluster
-    from konductor_webhook.kube.deletions import Deletions
-    from konductor_webhook.kube.lookups import Gates, Jobs
-    from konductor_webhook.kube.references import NamespaceLimits, Objects
-    from konductor_webhook.server.rotation import Files, Shared
+    from konductor_webhook.kube.deletions import TombstoneWriter
+    from konductor_webhook.kube.lookups import GateLookup, JobLookup
+    from konductor_webhook.kube.references import NamespaceLimits, ObjectLookup
+    from konductor_webhook.server.rotation import CertificateFiles, SharedCertificate
     from konductor_webhook.server.serve import serve
 
     try:
@@ -210,21 +210,21 @@ async def _run(defaults: Defaults, namespace: str, certificates: Path | None, li
         logging.getLogger(__name__).warning(
             "%s; pods of a Job share one arrival ID, and gates are not checked for dependency cycles", error
         )
-        await serve(defaults, Files(certificates), listening)
+        await serve(defaults, CertificateFiles(certificates), listening)
         return
     async with Cluster(configuration, namespace) as cluster:
-        own = Shared(cluster, server_names(WEBHOOK, namespace), Lifetimes())
-        source = own if certificates is None else Files(certificates)
+        own = SharedCertificate(cluster, server_names(WEBHOOK, namespace), Lifetimes())
+        source = own if certificates is None else CertificateFiles(certificates)
         await serve(
             defaults,
             source,
             listening,
-            jobs=Jobs(cluster),
-            gates=Gates(cluster),
+            jobs=JobLookup(cluster),
+            gates=GateLookup(cluster),
             namespaces=cluster.namespace,
             limits=NamespaceLimits(cluster),
-            objects=Objects(cluster),
-            deletions=Deletions(cluster),
+            objects=ObjectLookup(cluster),
+            deletions=TombstoneWriter(cluster),
         )
 
 

@@ -14,7 +14,7 @@ from konductor_core.values.shapes import mapping, text
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations
     from konductor_core.values.shapes import Json
 
 __all__ = ["Request", "Verdict", "answer", "difference", "read"]
@@ -47,13 +47,13 @@ class Request:
 class Verdict:
     """The answer. A `refusal` is the reason to deny the request; `patch` has the operations of a JSON Patch.
 
-    `wanted` is the coordination of a pod that is admitted.
+    `requested` is the coordination of a pod that is admitted.
     """
 
     refusal: str | None = None
     warnings: tuple[str, ...] = ()
     patch: tuple[dict[str, Any], ...] = ()
-    wanted: Coordination | None = field(default=None, compare=False)
+    requested: ParsedAnnotations | None = field(default=None, compare=False)
 
 
 def read(body: bytes) -> Request:

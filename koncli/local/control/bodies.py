@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 from koncli.local.pods.pod import FAILED
 from koncli.local.workloads.jobs import COMPLETE
 from konductor_core.pods.annotations import STOPPED
-from konductor_core.pods.coordination import WHEN_READY
 from konductor_core.pods.grants import RELEASED
+from konductor_core.pods.parsed_annotations import WHEN_READY
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.kube_objects import JOB_NAME, JOB_UID
 

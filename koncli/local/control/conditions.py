@@ -61,10 +61,10 @@ class LocalWaitForTracker:
         self._cluster.end_if_hopeless()
 
     async def _unmet(self, pod: Pod, state_reader: LocalStateReader) -> list[Unmet]:
-        namespace, wanted = pod.identity.namespace, pod.spec.coordination
+        namespace, requested = pod.identity.namespace, pod.spec.requested
         key = ObjectRef("Pod", namespace, pod.name)
         conditions = await self._k.driver.run(
-            resolve_and_create_keys(wanted.conditions, key, pod.identity.uid, wanted.run)
+            resolve_and_create_keys(requested.conditions, key, pod.identity.uid, requested.run)
         )
         unmet = []
         for condition in conditions:
@@ -75,5 +75,5 @@ class LocalWaitForTracker:
                 known = {target: ObservedState("a local run cannot judge a status field", remedy=_UNJUDGED)}
             else:
                 known = await state_reader.of([target], _UNJUDGED)
-            unmet += unmet_conditions([condition], namespace, wanted.run, known)
+            unmet += unmet_conditions([condition], namespace, requested.run, known)
         return unmet

@@ -84,7 +84,7 @@ class LocalController:
 
     async def _publish_start(self, pod: Pod, ended: asyncio.Event) -> None:
         await self._publish_when(lambda: pod.app_started is not None, pod, ended)
-        if pod.spec.coordination.releases_when_ready:
+        if pod.spec.requested.releases_when_ready:
             await self._publish_when(lambda: pod.has_released, pod, ended)
 
     async def _publish_when(self, is_due: Callable[[], bool], pod: Pod, ended: asyncio.Event) -> None:
@@ -115,7 +115,7 @@ class LocalController:
 
     async def _wait(self, pod: Pod) -> str:
         """Return the reason why the pod cannot be scheduled, or an empty text once it can."""
-        timeout_ms = pod.spec.coordination.conditions_timeout_ms
+        timeout_ms = pod.spec.requested.conditions_timeout_ms
         try:
             # Without a least time, a very short timeout would fail a pod before its first judgement.
             async with asyncio.timeout(None if timeout_ms is None else max(timeout_ms / 1000, 1)):
@@ -123,11 +123,11 @@ class LocalController:
         except TimeoutError:
             return f"has waited {to_text(timeout_ms or 0)} for {pod.awaited or 'its conditions'}"
         k = self._k.in_namespace(pod.identity.namespace)
-        for wait in pod.gate.waits:
+        for wait in pod.scheduling_gate.waits:
             timeout = None if wait.timeout_ms is None else wait.timeout_ms / 1000
             try:
                 holder = {"holder": pod.name} if wait.kind is Kind.BARRIER else {}
-                ref = await k.driver.run(resolve(wait.ref(k.namespace), pod.spec.coordination.run))
+                ref = await k.driver.run(resolve(wait.ref(k.namespace), pod.spec.requested.run))
                 await getattr(k, wait.kind.key)(ref.name, key=ref.key or None).wait(timeout, **holder)
             except KonductorError as error:
                 return error.message
@@ -135,7 +135,7 @@ class LocalController:
 
     async def _watch_main_containers(self, pod: Pod) -> None:
         """Arrive for a pod whose main containers have succeeded while a helper runs on."""
-        runs = [pod.containers.get(name) for name in pod.spec.coordination.main_containers]
+        runs = [pod.containers.get(name) for name in pod.spec.requested.main_containers]
         while runs and pod.ended is None:
             if all(run and run.succeeded for run in runs):
                 await self.arrivals.report([pod])
@@ -144,7 +144,7 @@ class LocalController:
 
     async def _watch_grants(self, pod: Pod) -> None:
         """When the pod has lost a lease, delete it or signal its containers, as `on-lost` says."""
-        if pod.spec.coordination.on_lost == "continue":
+        if pod.spec.requested.on_lost == "continue":
             return
         while True:
             await asyncio.sleep(_GRANT_CHECK_S)

@@ -57,9 +57,9 @@ class HoldLoop:
             await self._tend(is_over=is_over)
 
     async def _tend(self, *, is_over: bool) -> None:
-        asking = [pod for pod in self._cluster.pods if pod.spec.coordination.hold_until]
+        asking = [pod for pod in self._cluster.pods if pod.spec.requested.hold_until]
         homes = {pod.identity.namespace for pod in asking}
-        for namespace in {pod.spec.coordination.acquire_namespace or pod.identity.namespace for pod in asking}:
+        for namespace in {pod.spec.requested.acquire_namespace or pod.identity.namespace for pod in asking}:
             known = self._known.setdefault(namespace, {})
             await self._k.driver.run(holds.list_holds(namespace, known))
             for hold in [each for each in known.values() if each.seen]:
@@ -75,7 +75,7 @@ class HoldLoop:
         """Tell if a hold is one of this run. An external Redis may have others."""
         if end.uid:
             return any(job.spec.uid.startswith(end.uid) for job in self._cluster.jobs)
-        return any(pod.spec.coordination.hold_until == end.ref.id for pod in asking)
+        return any(pod.spec.requested.hold_until == end.ref.id for pod in asking)
 
     async def _judge(self, hold: TendedHold, end: HoldEnd) -> Verdict:
         if not end.uid:
@@ -86,7 +86,7 @@ class HoldLoop:
     async def _judge_holders(self) -> None:
         """Delete the pods that are asked to stop, and those that keep permits from others and cannot start."""
         statuses: dict[ObjectRef, PermitStatus] = {}
-        for pod in [pod for pod in self._cluster.pods if pod.spec.coordination.acquires and not pod.stopping]:
+        for pod in [pod for pod in self._cluster.pods if pod.spec.requested.acquires and not pod.stopping]:
             seen, now = pods.Pod.of(pod_body(pod)), asyncio.get_running_loop().time()
             for ref in set(seen.acquires) - statuses.keys():
                 if seen.containers.stuck or self._may_stop:

@@ -56,7 +56,7 @@ class LocalStateReader:
 
     async def of_selector(self, selector: ObjectRef, pod: Pod) -> ObservedState:
         """Return the state of the Jobs that a selector names for a pod. Its own Job is never among them."""
-        run = pod.spec.coordination.run
+        run = pod.spec.requested.run
         others = [job.spec for job in self._cluster.jobs if pod not in job.pods]
         specs = [spec for spec in others if spec.pod.namespace == selector.namespace]
         selected = [selector._replace(name=spec.name) for spec in specs if selects(selector.name, spec.labels)]
@@ -88,7 +88,7 @@ class LocalStateReader:
         for job in self._cluster.jobs:
             if ObjectRef("Job", job.spec.pod.namespace, job.name) == reference:
                 pods += filter(None, (Attempt.read(pod_body(pod)) for pod in job.pods))
-                run = job.spec.pod.coordination.run  # unlike the template, it has `--run` and the variables' values
+                run = job.spec.pod.requested.run  # unlike the template, it has `--run` and the variables' values
         return replace(await self._k.driver.run(workload_state(reference.kind, body, pods)), run=run)
 
     async def read(self, reference: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own status

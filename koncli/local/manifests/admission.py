@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core import __version__
 from konductor_core.pods.annotations import RUN_DIRECTORY, Annotation
-from konductor_core.pods.coordination import WHEN_READY
+from konductor_core.pods.parsed_annotations import WHEN_READY
 from konductor_core.pods.plan import Custody, Plan
 from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.shapes import mapping, named
@@ -110,18 +110,18 @@ def _inject_with_keeper(pod: Mapping[str, Any], job: PodJob) -> Mapping[str, Any
     The runner acquires for no pod, so that pod would run without its permits. It is first validated as it is written.
     """
     injection = inject(pod, _DEFAULTS, job)
-    plan = Plan.of(injection.wanted)
+    plan = Plan.of(injection.requested)
     if plan.custody is not Custody.BOUND:
         return injection.pod
     equivalent: dict[str, str] = {
         Annotation.SIDECAR: "true",
         Annotation.WAIT_MODE: "schedule",
         Annotation.ACQUIRE_FOR: ",".join(plan.acquire_for),
-        Annotation.ON_LOST: injection.wanted.on_lost,  # acquire-for would change the default
+        Annotation.ON_LOST: injection.requested.on_lost,  # acquire-for would change the default
         Annotation.EARLY_RELEASE: "false",
     }
     injected = inject(_with_annotations(pod, equivalent), _DEFAULTS, job).pod
-    if injection.wanted.releases_when_ready:  # the runner releases, by stopping the keeper
+    if injection.requested.releases_when_ready:  # the runner releases, by stopping the keeper
         return _with_annotations(injected, {Annotation.SIDECAR: "false", Annotation.EARLY_RELEASE: WHEN_READY})
     return injected
 

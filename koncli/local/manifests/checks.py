@@ -43,9 +43,9 @@ def check_sharing(
     """Refuse guests as the webhook does. Without the document of its host among the `declared`, a guest is invited."""
     for pod in pods:
         try:
-            if host := declared.get(pod.coordination.acquire_namespace):
-                refuse_uninvited(pod.coordination, pod.namespace, host.body)
-            refuse_spanning(pod.coordination, pod.namespace, objects)
+            if host := declared.get(pod.requested.acquire_namespace):
+                refuse_uninvited(pod.requested, pod.namespace, host.body)
+            refuse_spanning(pod.requested, pod.namespace, objects)
         except InvalidInput as error:
             refusals.refuse(pod.place, error.message)
 

@@ -133,7 +133,7 @@ class Documents:
     @property
     def used_namespaces(self) -> list[str]:
         """The namespaces of the manifests, and those in which their pods are known to change objects."""
-        hosts = {pod.coordination.acquire_namespace for pod in self.pod_specs if pod.is_guest}
+        hosts = {pod.requested.acquire_namespace for pod in self.pod_specs if pod.is_guest}
         return list(dict.fromkeys((*self.namespaces.names, *sorted(hosts | {ref.namespace for ref in self.changed}))))
 
     @property
@@ -146,7 +146,7 @@ class Documents:
         notes = [f"left out: {self.left_out}"] if self.skipped else []
         if self.refusals.ignored:
             notes.append(f"ignored: {', '.join(self.refusals.ignored)}")
-        hosts = {pod.coordination.acquire_namespace for pod in self.pod_specs if pod.is_guest}
+        hosts = {pod.requested.acquire_namespace for pod in self.pod_specs if pod.is_guest}
         unseen = sorted(hosts - self.namespaces.declared.keys())
         notes += [f"Namespace {host} is not among the manifests: it counts as shared" for host in unseen]
         return notes + sorted(set(self._volume_notes()))

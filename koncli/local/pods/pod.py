@@ -111,14 +111,16 @@ class Pod:
         self._stopping = asyncio.Event()
         self._expired = False
         self._grace_ms = spec.grace_ms
-        self.gate = Plan.of(spec.coordination).gate
-        self.gated = bool(self.gate.conditions or self.gate.waits)  # the runner acquires for no pod
+        self.scheduling_gate = Plan.of(spec.requested).scheduling_gate
+        self.gated = bool(
+            self.scheduling_gate.conditions or self.scheduling_gate.waits
+        )  # the runner acquires for no pod
         """True while it is held back until its waits have ended."""
         self.unmet: list[Unmet] = []
         self.waited: list[PastWait] = []
         """The conditions of `wait-for` that were not met when they were last judged."""
         self.conditions_met = asyncio.Event()
-        if not self.gate.conditions:
+        if not self.scheduling_gate.conditions:
             self.conditions_met.set()
 
     @property
@@ -172,7 +174,7 @@ class Pod:
     @property
     def work_started(self) -> float | None:
         """The moment at which the first container started that `acquire-for` covers, or else the app."""
-        if self.spec.coordination.acquire_for:
+        if self.spec.requested.acquire_for:
             for earlier, container in pairwise(self.spec.init):
                 if earlier.name == ACQUIRER:
                     return self.containers[container.name].started
@@ -368,7 +370,7 @@ class Pod:
 
     def _release_if_ready(self) -> None:
         """Carry out `early-release: ready`. The keeper releases the pod's leases when it is stopped."""
-        if self.spec.coordination.releases_when_ready and self.ready and not self.has_released:
+        if self.spec.requested.releases_when_ready and self.ready and not self.has_released:
             self.has_released = True
             if keeper := self._running.get(KEEPER):
                 keeper.signal(signal.SIGTERM)

@@ -11,7 +11,7 @@ from koncli.local.pods.mounts import Volume, VolumeMount, read_mounts, read_volu
 from koncli.local.pods.references import Import, Variable, read_imports, read_variable
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import SCHEDULING_GATE
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.values.names import check_namespace
 
 if TYPE_CHECKING:
@@ -109,7 +109,7 @@ class PodSpec:
     service_account: str
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
-    coordination: Coordination
+    requested: ParsedAnnotations
     place: str
     namespace: str
     containers: tuple[Container, ...] = field(init=False)
@@ -121,7 +121,7 @@ class PodSpec:
     @property
     def is_guest(self) -> bool:
         """True if its annotations acquire in another namespace than its own."""
-        return self.coordination.acquire_namespace not in {"", self.namespace}
+        return self.requested.acquire_namespace not in {"", self.namespace}
 
 
 def read_pod(pod: Fields, restart_policies: tuple[str, ...], claims: Iterable[Volume] = ()) -> PodSpec:
@@ -148,7 +148,7 @@ def read_pod(pod: Fields, restart_policies: tuple[str, ...], claims: Iterable[Vo
         service_account=spec.text("serviceAccountName", "default"),
         labels=metadata.pairs("labels"),
         annotations=metadata.pairs("annotations"),
-        coordination=_coordination(metadata.pairs("annotations")),
+        requested=_coordination(metadata.pairs("annotations")),
         place=pod.place(),
         namespace=metadata.text("namespace"),
     )
@@ -167,12 +167,12 @@ def _read_alias(fields: Fields) -> str:
     return line
 
 
-def _coordination(annotations: Mapping[str, str]) -> Coordination:
+def _coordination(annotations: Mapping[str, str]) -> ParsedAnnotations:
     """Parse the annotations; admission has already refused invalid ones."""
     try:
-        return Coordination.from_annotations(annotations)
+        return ParsedAnnotations.from_annotations(annotations)
     except InvalidInput:
-        return Coordination()
+        return ParsedAnnotations()
 
 
 def _check_gates(spec: Fields) -> None:

@@ -44,11 +44,11 @@ def _of_pods(kind: str, name: str, template: PodSpec, pods: Sequence[Pod], servi
     return Work(
         ObjectRef(kind, template.namespace, name),
         # The pods of an Indexed Job can differ in their conditions.
-        conditions=set(template.coordination.conditions).union(*(pod.gate.conditions for pod in pods)),
+        conditions=set(template.requested.conditions).union(*(pod.scheduling_gate.conditions for pod in pods)),
         unmet=[pod.unmet for pod in pods if pod.ended is None],
         labels={},
-        run=template.coordination.run,
+        run=template.requested.run,
         services=selecting,
         is_endless=template.restart_policy == "Always",
-        has_time_limit=template.coordination.conditions_timeout_ms is not None,
+        has_time_limit=template.requested.conditions_timeout_ms is not None,
     )

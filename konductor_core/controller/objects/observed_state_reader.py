@@ -46,8 +46,8 @@ class ObservedStateReader:
     """Serves all dependents from one set of watches.
 
     Each function in `event_handlers` gets every dependent of which a target may have changed. `known_pods` returns what
-    the ledger has under the uid of a Job or a pod. `kinds` are the further kinds allowed. `is_down` tells if Redis is
-    away.
+    the attempt cache has under the uid of a Job or a pod. `kinds` are the further kinds allowed. `is_down` tells if
+    Redis is away.
     """
 
     def __init__(
@@ -158,7 +158,7 @@ class ObservedStateReader:
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         for pod in filter(None, (before, after)):
-            if pod.wanted.acquires or (pod.attempt and pod.attempt.is_ended_by_konductor):
+            if pod.requested.acquires or (pod.attempt and pod.attempt.is_ended_by_konductor):
                 self.changed(key)
                 self.changed(ObjectRef("Job", key.namespace, pod.job))
 
@@ -244,7 +244,7 @@ class ObservedStateReader:
         return None
 
     async def _pods_of(self, jobs: Sequence[SeenJob]) -> dict[str, list[Attempt] | None]:
-        """Return each Job's present pods, and deleted ones that the ledger knows. None if the watch of pods lags."""
+        """Return each Job's present pods, and the deleted ones that are cached. None if the watch of pods lags."""
         pods: dict[str, dict[str, Attempt]] = {job.known.uid: {} for job in jobs}
         for selector in [job.pod_selector for job in jobs] if len(jobs) <= FEW_JOBS else [COORDINATED_LABEL]:
             listed, _ = await self._api.snapshot(Scope("Pod", jobs[0].progress.namespace, selector), Attempt.read)
@@ -255,7 +255,7 @@ class ObservedStateReader:
         lagging = {
             pod.job_uid
             for pod in self._cache.pods.items.values()
-            if pod.job_uid in pods and pod.uid not in pods[pod.job_uid] and not pod.ended and pod.wanted.acquires
+            if pod.job_uid in pods and pod.uid not in pods[pod.job_uid] and not pod.ended and pod.requested.acquires
         }
         for uid, own in pods.items():
             for pod in await self._known_pods(uid):

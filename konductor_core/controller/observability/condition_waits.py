@@ -118,4 +118,4 @@ def _waits_for_its_turn(pod: Pod) -> bool:
         return pod.is_active
     if pod.phase != "Pending" or pod.containers.stuck or not pod.containers.has_sandbox:
         return False
-    return bool(pod.wanted.waits or pod.wanted.acquires)
+    return bool(pod.requested.waits or pod.requested.acquires)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, get_args
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.statuses import unmet
 from konductor_core.models.gate import WORKLOADS, GateStatus
-from konductor_core.values.awaited_pods import AwaitedPod, Trouble
+from konductor_core.values.awaited_pods import AwaitedPod, PodProblem
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.graph import WaitGraph
@@ -45,13 +45,13 @@ def pod_in_the_way(graph: WaitGraph, condition: Unmet) -> AwaitedPod | None:
     pods = [pod for target in _targets(condition) for pod in graph.awaited_pods.get(target, ())]
 
     def rank(pod: AwaitedPod) -> tuple[bool, int]:
-        return bool(own_waits(graph, condition, pod)), get_args(Trouble).index(pod.trouble)
+        return bool(own_waits(graph, condition, pod)), get_args(PodProblem).index(pod.problem)
 
     return min(pods, key=rank, default=None)
 
 
 def own_waits(graph: WaitGraph, condition: Unmet, pod: AwaitedPod) -> list[Wait]:
     """Return what the pod behind a condition waits for. The graph has no waits of other namespaces."""
-    if condition.check.namespace != graph.namespace or pod.trouble not in {"gated", "unready"}:
+    if condition.check.namespace != graph.namespace or pod.problem not in {"gated", "unready"}:
         return []
     return graph.waits_of_pod(pod.name)

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Failure, Status
-    from konductor_core.values.awaited_pods import Trouble
+    from konductor_core.values.awaited_pods import PodProblem
 
 __all__ = ["Blockers", "Closed", "FailedWork", "Node", "Root", "RootType", "distances"]
 
@@ -69,7 +69,7 @@ RootType = Literal[
 ]
 """The types of causes, the worst first. Those after `superseded` may end by themselves."""
 
-_OF_TROUBLE: Final[Mapping[Trouble, RootType]] = {
+_OF_TROUBLE: Final[Mapping[PodProblem, RootType]] = {
     "stuck": "start",
     "crashing": "start",
     "failed": "retry",
@@ -308,7 +308,7 @@ class Blockers:
         if condition.check.namespace == graph.namespace and (obstacle := graph.obstacles.get(pod.name)):
             return [self._hindered(graph.namespace, obstacle)]
         name = f"{condition.check.namespace} {pod.name or condition.check.name}"
-        return [self._root(_OF_TROUBLE[pod.trouble], graph.namespace, name, condition)]
+        return [self._root(_OF_TROUBLE[pod.problem], graph.namespace, name, condition)]
 
     def _of_failed(self, work: FailedWork) -> list[Node]:
         ref, name, failure = work

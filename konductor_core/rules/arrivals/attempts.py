@@ -24,7 +24,7 @@ from konductor_core.pods.annotations import (
     SUPERSEDED,
     WORK,
 )
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.values import legacy
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of, is_own_container, moment_ms
@@ -42,11 +42,11 @@ __all__ = [
     "Attempt",
     "Exit",
     "called",
-    "coordination",
     "exit_of",
     "is_expiring",
     "is_superseded",
     "main_phase",
+    "parse_annotations",
 ]
 
 UNKNOWN: Final = "*"
@@ -265,73 +265,75 @@ class Attempt:
         """Return any pod of the API as an attempt; None if it is not coordinated, or has invalid annotations."""
         pod = KubePod(body)
         try:
-            asked = coordination(tuple(each for each in pod.annotations.items() if each[0].startswith(PREFIX)))
+            requested = parse_annotations(tuple(each for each in pod.annotations.items() if each[0].startswith(PREFIX)))
         except InvalidInput:
             return None
-        return cls.from_pod(pod, asked) if asked.inject else None
+        return cls.from_pod(pod, requested) if requested.inject else None
 
     @classmethod
-    def from_pod(cls, pod: KubePod, asked: Coordination) -> Attempt:
+    def from_pod(cls, pod: KubePod, requested: ParsedAnnotations) -> Attempt:
         """Return a pod as an attempt, given what its annotations ask for."""
-        annotations, targets = pod.annotations, _targets(asked, pod)
-        if is_superseded(pod) or not asked.is_last_try:  # its failure does not complete its work
+        annotations, targets = pod.annotations, _targets(requested, pod)
+        if is_superseded(pod) or not requested.is_last_try:  # its failure does not complete its work
             targets = tuple(each._replace(on="success") if each.on == "completion" else each for each in targets)
-        phase = main_phase(pod, asked.main_containers)
+        phase = main_phase(pod, requested.main_containers)
         ended = phase in ENDED_PHASES
         return cls(
             namespace=pod.namespace,
             name=pod.name,
             uid=pod.uid,
             targets=targets,
-            awaited=tuple(wait.id for wait in asked.waits),
+            awaited=tuple(wait.id for wait in requested.waits),
             called_waits=tuple(step.ref.id for step in called(pod.spec, pod.namespace) if step.verb == "wait"),
-            gated_for=_gated_for(asked, pod),
-            locks=tuple(acquire.ref(pod.namespace).relative_to(pod.namespace) for acquire in asked.acquires),
-            hold=asked.hold_holder(pod.job.name, pod.job.uid) if pod.job.uid or asked.hold_until != "job" else "",
-            run=asked.run,
+            gated_for=_gated_for(requested, pod),
+            locks=tuple(acquire.ref(pod.namespace).relative_to(pod.namespace) for acquire in requested.acquires),
+            hold=requested.hold_holder(pod.job.name, pod.job.uid)
+            if pod.job.uid or requested.hold_until != "job"
+            else "",
+            run=requested.run,
             job=pod.job.name,
             job_uid=pod.job.uid,
             index=pod.index,
             work=annotations.get(WORK, ""),
             is_pool=POOL in annotations,
-            is_last_try=asked.is_last_try,
-            given=asked.arrival_id,
+            is_last_try=requested.is_last_try,
+            given=requested.arrival_id,
             restarts=pod.spec.get("restartPolicy") == "Always",
-            stops_on_loss=asked.on_lost != "continue" or STOPPED in annotations,
+            stops_on_loss=requested.on_lost != "continue" or STOPPED in annotations,
             phase=phase,
             finished=ended and not pod.is_interrupted and not is_expiring(pod),
             stopped=_stopped(pod),
             lost_lease=STOPPED in annotations or _has_signalled(pod),
-            awaits_keeper=asked.on_lost == "signal" and not pod.has_ended,
+            awaits_keeper=requested.on_lost == "signal" and not pod.has_ended,
             exit=exit_of(pod),
             created_ms=pod.created_ms,
-            ended_ms=_ended_ms(pod, asked.main_containers) if ended else 0,
+            ended_ms=_ended_ms(pod, requested.main_containers) if ended else 0,
             deleted_ms=_deleted_ms(pod),
         )
 
 
 @lru_cache(maxsize=100)
-def coordination(annotations: tuple[tuple[str, str], ...]) -> Coordination:
+def parse_annotations(annotations: tuple[tuple[str, str], ...]) -> ParsedAnnotations:
     """Parse annotations. The pods of a Job have the same ones, and each change of a pod is looked at several times."""
-    return Coordination.from_annotations(dict(annotations))
+    return ParsedAnnotations.from_annotations(dict(annotations))
 
 
-def _gated_for(asked: Coordination, pod: KubePod) -> tuple[str, ...]:
+def _gated_for(requested: ParsedAnnotations, pod: KubePod) -> tuple[str, ...]:
     if {"name": SCHEDULING_GATE} not in (pod.spec.get("schedulingGates") or ()):
         return ()
     awaited = []
-    for condition in asked.conditions:
+    for condition in requested.conditions:
         ref = reference_of(condition, pod.namespace)
         if ref.namespace != pod.namespace:
             continue
         if ref.kind == "Job" and not isinstance(condition, JobSelector):
             awaited.append(ref.id)
         elif condition.wanted in {"Open", "Done"} or (ref.kind == "Job" and condition.wanted == "Complete"):
-            awaited.append(ref._replace(key=ref.key or asked.run).id)
+            awaited.append(ref._replace(key=ref.key or requested.run).id)
     return tuple(awaited)
 
 
-def _targets(asked: Coordination, pod: KubePod) -> tuple[ArrivalTarget, ...]:
+def _targets(requested: ParsedAnnotations, pod: KubePod) -> tuple[ArrivalTarget, ...]:
     found = {}
     variables = (each.get("name") for container in pod.app_containers for each in container.get("env") or ())
     has_id = VARIABLES["attempt"] in variables
@@ -339,8 +341,10 @@ def _targets(asked: Coordination, pod: KubePod) -> tuple[ArrivalTarget, ...]:
         if step.verb == "arrive" and step.ref.kind in ARRIVES:
             arrival = step.arrival or ("" if has_id and step.ref.kind == "Barrier" else UNKNOWN)
             found[step.ref.id] = ArrivalTarget(step.ref.id, "command", arrival)
-    for each in asked.arrives:
-        found[each.id] = ArrivalTarget(each.id, "gang" if pod.job.uid and asked.meets_at(each) else asked.arrive_on)
+    for each in requested.arrives:
+        found[each.id] = ArrivalTarget(
+            each.id, "gang" if pod.job.uid and requested.meets_at(each) else requested.arrive_on
+        )
     return tuple(found.values())
 
 

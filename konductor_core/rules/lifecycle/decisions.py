@@ -38,7 +38,7 @@ class Stop(NamedTuple):
 
 def stop_after_loss(pod: Pod) -> Stop | None:
     """Decide about a pod that has lost a lease. With None it works on, or a signal is enough, as `on-lost` asks."""
-    on_lost, containers = pod.wanted.on_lost, pod.containers
+    on_lost, containers = pod.requested.on_lost, pod.containers
     if pod.is_bound and pod.lease_use.has_released:  # it has become ready since, and needs no lease
         return None
     if pod.is_bound and not containers.has_sandbox:  # it has no work to continue, and would start without permits
@@ -132,7 +132,7 @@ def judge_start(
         return start, StartVerdict("give back", f"is on node {pod.node}, which is not ready")
     if _makes_progress(start):
         return start, StartVerdict("keep")
-    timeout_ms = pod.wanted.start_timeout_ms if pod.node or start.container else pod.wanted.schedule_timeout_ms
+    timeout_ms = pod.requested.start_timeout_ms if pod.node or start.container else pod.requested.schedule_timeout_ms
     left = max(0.0, timeout_ms / SECOND - (now - start.since))
     if left or not (can_give_back or is_needed):
         return start, StartVerdict("keep", left=left)

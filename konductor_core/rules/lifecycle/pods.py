@@ -10,11 +10,11 @@ from konductor_core.check.commands import unseen
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import ACQUIRER, CONNECTION_SECRET, COORDINATED_LABEL, KEEPER
-from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.grants import BoundLease, read_grants
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Custody, Plan
 from konductor_core.pods.tools import exit_code_warning
-from konductor_core.rules.arrivals.attempts import Attempt, Exit, coordination, exit_of, is_expiring, main_phase
+from konductor_core.rules.arrivals.attempts import Attempt, Exit, exit_of, is_expiring, main_phase, parse_annotations
 from konductor_core.rules.lifecycle.crashes import crash_before_readiness, working_containers
 from konductor_core.rules.lifecycle.progress import LeaseUse, lease_use, with_progress
 from konductor_core.rules.wait_for.revisions import RevisionRef, revision_of
@@ -199,9 +199,9 @@ class Pod:
         return self.origin._replace(name=name, owners=tuple(owners), arrivals=(), awaits=(), waited=())
 
     @property
-    def coordination(self) -> Coordination:
-        """The coordination that the pod's annotations ask for. Raises `InvalidInput`."""
-        return coordination(tuple(self.annotations.items()))
+    def parsed_annotations(self) -> ParsedAnnotations:
+        """What the pod's annotations ask for. Raises `InvalidInput` if they are malformed."""
+        return parse_annotations(tuple(self.annotations.items()))
 
     @property
     def is_active(self) -> bool:
@@ -209,9 +209,9 @@ class Pod:
         return not self.ended and not self.deleting and not self.is_expiring
 
     @property
-    def wanted(self) -> Coordination:
-        """The pod's `coordination`; none if its annotations are malformed."""
-        return self.plan.wanted
+    def requested(self) -> ParsedAnnotations:
+        """The pod's `parsed_annotations`, or empty ones if its annotations are malformed."""
+        return self.plan.requested
 
     @property
     def plan(self) -> Plan:
@@ -226,12 +226,12 @@ class Pod:
     @property
     def acquires(self) -> list[ObjectRef]:
         """The objects that the pod's annotations acquire."""
-        return [acquire.ref(self.key.namespace) for acquire in self.wanted.acquires]
+        return [acquire.ref(self.key.namespace) for acquire in self.requested.acquires]
 
     @property
     def lock_namespace(self) -> str:
         """The namespace of those objects."""
-        return self.wanted.acquire_namespace or self.key.namespace
+        return self.requested.acquire_namespace or self.key.namespace
 
     @property
     def relies_on_leases(self) -> bool:
@@ -249,10 +249,10 @@ class Pod:
     @property
     def hold(self) -> str:
         """The holder of the pod's hold, as the namespace of its objects knows it; empty if it has none."""
-        wanted, home = self.wanted, self.key.namespace
-        if not wanted.hold_until or (wanted.hold_until == "job" and not self.job_uid):
+        requested, home = self.requested, self.key.namespace
+        if not requested.hold_until or (requested.hold_until == "job" and not self.job_uid):
             return ""
-        return holder_in(self.lock_namespace, home, wanted.hold_holder(self.job, self.job_uid))
+        return holder_in(self.lock_namespace, home, requested.hold_holder(self.job, self.job_uid))
 
     @classmethod
     def of(cls, body: Json) -> Pod:
@@ -260,14 +260,16 @@ class Pod:
         pod, attempt = KubePod(body), Attempt.of(body)
         annotations = {name: text for name, text in pod.annotations.items() if name.startswith(f"{GROUP}/")}
         plan = _plan(tuple(annotations.items()))
-        wanted, use = plan.wanted, lease_use(pod, plan)
+        requested, use = plan.requested, lease_use(pod, plan)
         leases: tuple[BoundLease, ...] = ()
-        locks = tuple(acquire.ref(pod.namespace).relative_to(pod.namespace) for acquire in wanted.acquires)
-        origin = _origin(pod, attempt)._replace(run=wanted.run, awaits=_awaited(wanted, pod.namespace), locks=locks)
+        locks = tuple(acquire.ref(pod.namespace).relative_to(pod.namespace) for acquire in requested.acquires)
+        origin = _origin(pod, attempt)._replace(
+            run=requested.run, awaits=_awaited(requested, pod.namespace), locks=locks
+        )
         acquirers = [container for container in pod.init_containers if container.get("name") == ACQUIRER]
         if plan.custody is Custody.BOUND:
             acquirers = pod.app_containers  # all containers have the stamp
-            leases = () if use.is_acquiring else read_grants(pod.annotations, len(wanted.acquires))
+            leases = () if use.is_acquiring else read_grants(pod.annotations, len(requested.acquires))
         return cls(
             key=pod.ref("Pod"),
             uid=pod.uid,
@@ -288,14 +290,14 @@ class Pod:
             lease_use=use,
             bound_leases=leases,
             attempt=attempt,
-            origin=with_progress(origin, pod, wanted, use),
+            origin=with_progress(origin, pod, requested, use),
             failed_wait=_failed_wait(pod),
             stamp=JobStamp.parse(_variable(acquirers, JOB_STAMP)),
             role=PodRole.parse(_variable(acquirers, HOLD_ROLE)),
             unschedulable=_unschedulable(pod),
-            exit_code_warning=exit_code_warning(pod, wanted),
-            lingering=_lingering(pod, wanted),
-            revision=revision_of(pod) if wanted.conditions else None,
+            exit_code_warning=exit_code_warning(pod, requested),
+            lingering=_lingering(pod, requested),
+            revision=revision_of(pod) if requested.conditions else None,
             first_container=pod.app_containers[0].get("name", "") if pod.app_containers else "",
             has_stopped=pod.has_stopped,
             grace_ms=pod.grace_ms,
@@ -306,17 +308,17 @@ class Pod:
 @lru_cache(maxsize=100)
 def _plan(annotations: tuple[tuple[str, str], ...]) -> Plan:
     try:
-        return Plan.of(coordination(annotations))
+        return Plan.of(parse_annotations(annotations))
     except InvalidInput:
-        return Plan.of(Coordination())
+        return Plan.of(ParsedAnnotations())
 
 
-def _awaited(wanted: Coordination, namespace: str) -> tuple[str, ...]:
-    return tuple(reference_of(condition, namespace).relative_to(namespace) for condition in wanted.conditions)
+def _awaited(requested: ParsedAnnotations, namespace: str) -> tuple[str, ...]:
+    return tuple(reference_of(condition, namespace).relative_to(namespace) for condition in requested.conditions)
 
 
-def _lingering(pod: KubePod, wanted: Coordination) -> tuple[str, ...]:
-    if pod.has_ended or main_phase(pod, wanted.main_containers) not in ENDED_PHASES:
+def _lingering(pod: KubePod, requested: ParsedAnnotations) -> tuple[str, ...]:
+    if pod.has_ended or main_phase(pod, requested.main_containers) not in ENDED_PHASES:
         return ()
     return tuple(container["name"] for container in pod.app_statuses if _runs(container))
 

@@ -3,8 +3,8 @@
 from typing import NamedTuple
 
 from konductor_core.pods.annotations import ACQUIRER, RELEASER, SCHEDULING_GATE, SUPERSEDED
-from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.grants import RELEASED
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Custody, Plan, is_sidecar
 from konductor_core.rules.arrivals.attempts import Attempt, is_expiring, main_phase
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, moment_ms
@@ -42,13 +42,13 @@ def lease_use(pod: KubePod, plan: Plan) -> LeaseUse:
     is_gated = {"name": SCHEDULING_GATE} in (pod.spec.get("schedulingGates") or ())
     if is_gated or (plan.custody is not Custody.BOUND and ACQUIRER not in done):
         return LeaseUse(is_acquiring=True)
-    if plan.wanted.releases_when_ready:
+    if plan.requested.releases_when_ready:
         if RELEASED in pod.annotations:
             return LeaseUse(has_released=True, is_release_recorded=True)
         # A pod that is stopped before it is ready may be cleaning up, whatever its probes say then.
         if pod.condition("Ready") and not (pod.is_deleting or pod.has_ended or is_expiring(pod)):
             return LeaseUse(has_released=True)
-    return LeaseUse(init=steps[len(done)] if done != steps else "", awaits_readiness=plan.wanted.releases_when_ready)
+    return LeaseUse(init=steps[len(done)] if done != steps else "", awaits_readiness=plan.requested.releases_when_ready)
 
 
 def _progress(pod: KubePod, steps: list[str]) -> int:
@@ -67,14 +67,14 @@ def _has_succeeded(status: Json) -> bool:
     return end.get("exitCode") == 0
 
 
-def with_progress(origin: Origin, pod: KubePod, wanted: Coordination, use: LeaseUse) -> Origin:
+def with_progress(origin: Origin, pod: KubePod, requested: ParsedAnnotations, use: LeaseUse) -> Origin:
     """Return the origin of a pod with the times and the result that its status has. Histories outlast the pod."""
     origin = origin._replace(started_ms=_started_ms(pod), awaits_readiness=use.awaits_readiness)
     if use.has_released:
-        origin = origin._replace(released_early=tuple(acquire.ref(pod.namespace).id for acquire in wanted.acquires))
-    if main_phase(pod, wanted.main_containers) not in ENDED_PHASES:
+        origin = origin._replace(released_early=tuple(acquire.ref(pod.namespace).id for acquire in requested.acquires))
+    if main_phase(pod, requested.main_containers) not in ENDED_PHASES:
         return origin
-    attempt = Attempt.from_pod(pod, wanted)
+    attempt = Attempt.from_pod(pod, requested)
     if not attempt.is_over:  # its keeper may yet report that it has stopped the app
         return origin
     return origin._replace(ended_ms=attempt.ended_ms, result=_result(attempt))

@@ -10,7 +10,7 @@ from konductor_core.errors import InvalidInput
 from konductor_core.models import Condition
 from konductor_core.models.gate import REPLICATED
 from konductor_core.pods.annotations import Annotation
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.variables import Variables
 from konductor_core.rules.schedules import scheduled_time
 from konductor_core.rules.wait_for.records import dependent_id_of, record_key, record_spec
@@ -106,8 +106,10 @@ class Template(NamedTuple):
         except InvalidInput:
             return None
         try:
-            wanted = Coordination.from_annotations({Annotation.WAIT_FOR: self.variables.value_of(Annotation.WAIT_FOR)})
+            requested = ParsedAnnotations.from_annotations(
+                {Annotation.WAIT_FOR: self.variables.value_of(Annotation.WAIT_FOR)}
+            )
         except InvalidInput:  # each pod may name another Job, as by its index
             dependent = Dependent.of(self.owner, self.created_ms, self.owner, run, ())
             return dependent._replace(targets=(ObjectRef("Job", self.owner.ref.namespace, ANY_JOB),))
-        return Dependent.of(self.owner, self.created_ms, self.owner, run, wanted.conditions)
+        return Dependent.of(self.owner, self.created_ms, self.owner, run, requested.conditions)

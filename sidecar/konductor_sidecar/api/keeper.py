@@ -12,9 +12,9 @@ from konductor_core.aio import AsyncKonductor
 from konductor_core.settings.config import Settings
 from konductor_core.values import process
 from konductor_sidecar.api.http import HttpServer
-from konductor_sidecar.api.ledger import ApiLedger
+from konductor_sidecar.api.pod_leases import ApiPodLeases
 from konductor_sidecar.api.routes import Routes
-from konductor_sidecar.keeper import RELEASE_TIMEOUT, Task, reap
+from konductor_sidecar.keeper import RELEASE_TIMEOUT, KeeperOptions, reap
 from konductor_sidecar.losses import react
 from konductor_sidecar.tasks import end
 from konductor_sidecar.volume import Volume, root
@@ -22,7 +22,7 @@ from konductor_sidecar.volume import Volume, root
 __all__ = ["keep"]
 
 
-async def keep(task: Task, *, loopback: bool) -> None:
+async def keep(options: KeeperOptions, *, loopback: bool) -> None:
     """Do what `keeper.keep` does, and serve the API. Raises also if that cannot be served."""
     stop, calls = asyncio.Event(), asyncio.Event()
     _handle_signals(stop)
@@ -30,9 +30,9 @@ async def keep(task: Task, *, loopback: bool) -> None:
     volume.remove("ready")
     async with AsyncKonductor(settings=Settings.load()) as k:
         k.driver.claims = False  # the API and the volume tell when a lease ends
-        ledger = ApiLedger(k, volume, uid, partial(react, task.on_lost, uid), calls.set)
-        task.assign(ledger, uid, partial(asyncio.get_running_loop().call_soon_threadsafe, calls.set))
-        keeping = asyncio.create_task(_keep(ledger, calls, loopback=loopback, queues=task.queues))
+        pod_leases = ApiPodLeases(k, volume, uid, partial(react, options.on_lost, uid), calls.set)
+        options.assign(pod_leases, uid, partial(asyncio.get_running_loop().call_soon_threadsafe, calls.set))
+        keeping = asyncio.create_task(_keep(pod_leases, calls, loopback=loopback, queues=options.queues))
         stopping = asyncio.create_task(stop.wait())
         await asyncio.wait({keeping, stopping}, return_when=asyncio.FIRST_COMPLETED)
         volume.remove("ready")
@@ -40,7 +40,7 @@ async def keep(task: Task, *, loopback: bool) -> None:
         await end(keeping)
         if not stop.is_set():
             keeping.result()  # raises; the kubelet restarts the keeper, which takes over the same grants
-        await ledger.stop(RELEASE_TIMEOUT)
+        await pod_leases.stop(RELEASE_TIMEOUT)
 
 
 def _handle_signals(stop: asyncio.Event) -> None:
@@ -53,16 +53,16 @@ def _handle_signals(stop: asyncio.Event) -> None:
     signal.pthread_sigmask(signal.SIG_UNBLOCK, (signal.SIGTERM, signal.SIGINT))
 
 
-async def _keep(ledger: ApiLedger, calls: asyncio.Event, *, loopback: bool, queues: bool) -> None:
-    await ledger.adopt_all(queues=queues)
-    server = HttpServer(Routes(ledger).answer, ledger.volume.path("api.sock"))
+async def _keep(pod_leases: ApiPodLeases, calls: asyncio.Event, *, loopback: bool, queues: bool) -> None:
+    await pod_leases.adopt_all(queues=queues)
+    server = HttpServer(Routes(pod_leases).answer, pod_leases.volume.path("api.sock"))
     await server.start(loopback=loopback)
-    ledger.begin()
+    pod_leases.begin()
     try:
         while True:
             calls.clear()
-            await ledger.check()
+            await pod_leases.check()
             with suppress(TimeoutError):
-                await asyncio.wait_for(calls.wait(), ledger.interval)
+                await asyncio.wait_for(calls.wait(), pod_leases.interval)
     finally:
         await server.stop()

@@ -15,13 +15,13 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
     from konductor_sidecar.api.documents import Body, Document, Verb
 
-__all__ = ["Latches"]
+__all__ = ["LatchVerbs"]
 
 EXIST_TIMEOUT: Final = "60s"
 """Default time for which arrivals and members wait for their object to be created."""
 
 
-class Latches:
+class LatchVerbs:
     """The verbs of barriers, wait groups and gates."""
 
     def __init__(self, k: AsyncKonductor) -> None:

@@ -19,25 +19,25 @@ if TYPE_CHECKING:
     from konductor_core.flows.acquisition.pauses import Paused
     from konductor_core.flows.opening.onces import Completed
     from konductor_core.values.identity import ObjectRef
-    from konductor_sidecar._async.ledger import AsyncHeld
+    from konductor_sidecar._async.pod_leases import AsyncHeldLease
     from konductor_sidecar.api.documents import Body, Document, Verb
-    from konductor_sidecar.api.ledger import ApiLedger
+    from konductor_sidecar.api.pod_leases import ApiPodLeases
 
-__all__ = ["Leases"]
+__all__ = ["LeaseVerbs"]
 
 MAX_LEASES: Final = 100
 """Leases that a pod may hold through the API at the same time."""
 
 
-class Leases:
+class LeaseVerbs:
     """The verbs of all kinds that grant leases. The keeper renews these leases, and releases them with the pod's."""
 
-    def __init__(self, ledger: ApiLedger) -> None:
-        self._ledger = ledger
-        self._k = ledger.k
+    def __init__(self, pod_leases: ApiPodLeases) -> None:
+        self._pod_leases = pod_leases
+        self._k = pod_leases.k
         self.verbs: dict[tuple[Kind, str], Verb] = {
-            **{(kind, ""): partial(status, ledger.host) for kind in LEASED},
-            (Kind.ONCE, ""): partial(status, ledger.k),
+            **{(kind, ""): partial(status, pod_leases.host) for kind in LEASED},
+            (Kind.ONCE, ""): partial(status, pod_leases.k),
             **{(kind, "acquire"): self._acquire for kind in LEASED},
             **{(kind, "renew"): self._renew for kind in (*LEASED, Kind.ONCE)},
             **{(kind, "release"): self._release for kind in LEASED},
@@ -52,9 +52,9 @@ class Leases:
     def held(self, body: Body) -> Document:
         """Return all leases of the pod, lost ones included."""
         body.done()
-        self._ledger.note_expiries()
+        self._pod_leases.note_expiries()
         documents = []
-        for held in self._ledger.entries:
+        for held in self._pod_leases.entries:
             # A lease that the keeper was to renew can be past its expiry too, as after a release that has failed.
             state = LOST if held.has_expired else held.state
             documents.append(self._describe(held) | {"state": state})
@@ -65,10 +65,10 @@ class Leases:
         priority = None if ref.kind is Kind.ONCE else body.whole("priority")
         timeout, renew = body.timeout("0"), body.flag("renew")
         body.done()
-        if sum(not each.grant.shown for each in self._ledger.held) >= MAX_LEASES:
+        if sum(not each.grant.shown for each in self._pod_leases.held) >= MAX_LEASES:
             what = f"this pod holds {MAX_LEASES} leases already"
             raise Refusal(HTTPStatus.TOO_MANY_REQUESTS, what, hint="release some first")
-        held = await self._ledger.acquire(
+        held = await self._pod_leases.acquire(
             ref.id, permits, holder=holder, renew=renew, ttl=ttl, timeout=timeout, priority=priority or 0
         )
         return self._describe(held)
@@ -76,13 +76,13 @@ class Leases:
     async def _renew(self, ref: ObjectRef, body: Body) -> Document:
         ttl, held = body.ttl(), self._find(ref, body)
         body.done()
-        await self._ledger.renew(held, ttl)
+        await self._pod_leases.renew(held, ttl)
         return self._describe(held)
 
     async def _release(self, ref: ObjectRef, body: Body) -> Document:
         held = self._find(ref, body)
         body.done()
-        outcome = await self._ledger.release(held)
+        outcome = await self._pod_leases.release(held)
         if outcome.was_lost:
             raise LeaseLost(
                 f"the lease of {held.grant.holder} on {held.grant.object} had already ended",
@@ -91,7 +91,7 @@ class Leases:
         return self._ref(held).to_dict() | {"holder": held.grant.holder, "outcome": str(outcome)}
 
     async def _pause(self, ref: ObjectRef, body: Body) -> Document:
-        duration, reason, host = body.text("for"), body.text("reason"), self._ledger.host
+        duration, reason, host = body.text("for"), body.text("reason"), self._pod_leases.host
         slot = body.words("slot")
         body.done()
         paused: Paused = await handle(host, ref).pause(duration, reason or "", slot=slot)
@@ -100,8 +100,8 @@ class Leases:
     async def _resume(self, ref: ObjectRef, body: Body) -> Document:
         slot = body.words("slot")
         body.done()
-        resumed: Paused = await handle(self._ledger.host, ref).resume(slot=slot)
-        return ref._replace(namespace=self._ledger.host.namespace).to_dict() | resumed.to_dict()
+        resumed: Paused = await handle(self._pod_leases.host, ref).resume(slot=slot)
+        return ref._replace(namespace=self._pod_leases.host.namespace).to_dict() | resumed.to_dict()
 
     async def _complete(self, ref: ObjectRef, body: Body) -> Document:
         result = check_text(body.text("result") or "", "result")
@@ -120,13 +120,13 @@ class Leases:
             done: Completed = await handle(self._k, ref).complete(holder, token, result=result)
             return done
         body.done()
-        return await self._ledger.finish(held, lambda run: run.complete(result))
+        return await self._pod_leases.finish(held, lambda run: run.complete(result))
 
     async def _fail(self, ref: ObjectRef, body: Body) -> Document:
         reason = check_text(body.text("reason") or "", "reason")
         held = self._find(ref, body)
         body.done()
-        await self._ledger.finish(held, lambda run: run.fail(reason))
+        await self._pod_leases.finish(held, lambda run: run.fail(reason))
         return ref.to_dict() | {"phase": "Pending", "failedBy": held.grant.holder}
 
     async def _wait(self, ref: ObjectRef, body: Body) -> Document:
@@ -135,15 +135,15 @@ class Leases:
         done = await handle(self._k, ref).wait(timeout)
         return ref.to_dict() | {"phase": "Done", "executor": done.executor}
 
-    def _find(self, ref: ObjectRef, body: Body) -> AsyncHeld:
+    def _find(self, ref: ObjectRef, body: Body) -> AsyncHeldLease:
         """Return the lease that a request names by `holder` or `token`, or the only one of the object.
 
         Raises `InvalidInput` if several match, `NotHolder` if none does.
         """
-        holder, token = self._ledger.holder(ref.id, body.text("holder")), body.whole("token")
+        holder, token = self._pod_leases.holder(ref.id, body.text("holder")), body.whole("token")
         found = [
             each
-            for each in self._ledger.held
+            for each in self._pod_leases.held
             if each.grant.object == ref.id and holder in {None, each.grant.holder} and token in {None, each.grant.token}
         ]
         if len(found) > 1:
@@ -153,10 +153,10 @@ class Leases:
             raise NotHolder(f"this pod has no such lease of {ref.id}", hint="GET /v1/held shows its leases")
         return found[0]
 
-    def _ref(self, held: AsyncHeld) -> ObjectRef:
-        return held.grant.ref._replace(namespace=self._ledger.client_for(held.grant.ref).namespace)
+    def _ref(self, held: AsyncHeldLease) -> ObjectRef:
+        return held.grant.ref._replace(namespace=self._pod_leases.client_for(held.grant.ref).namespace)
 
-    def _describe(self, held: AsyncHeld) -> Document:
+    def _describe(self, held: AsyncHeldLease) -> Document:
         """Return the fields of a lease in replies."""
         lease, grant = held.lease, held.grant
         ref = self._ref(held)

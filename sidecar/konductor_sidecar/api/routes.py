@@ -30,13 +30,13 @@ from konductor_core.values.names import split_key
 from konductor_core.values.references import log_typo
 from konductor_sidecar.api.documents import Body
 from konductor_sidecar.api.http import Refusal, Reply
-from konductor_sidecar.api.latches import Latches
-from konductor_sidecar.api.leases import Leases
+from konductor_sidecar.api.latches import LatchVerbs
+from konductor_sidecar.api.leases import LeaseVerbs
 
 if TYPE_CHECKING:
     from konductor_sidecar.api.documents import Document, Verb
     from konductor_sidecar.api.http import Request
-    from konductor_sidecar.api.ledger import ApiLedger
+    from konductor_sidecar.api.pod_leases import ApiPodLeases
 
 __all__ = ["Routes"]
 
@@ -70,12 +70,12 @@ def _status(error: KonductorError) -> HTTPStatus:
 class Routes:
     """Finds the verb for a request and runs it."""
 
-    def __init__(self, ledger: ApiLedger) -> None:
-        self._namespace = ledger.k.namespace
-        self._leases = Leases(ledger)
+    def __init__(self, pod_leases: ApiPodLeases) -> None:
+        self._namespace = pod_leases.k.namespace
+        self._leases = LeaseVerbs(pod_leases)
         self._verbs: dict[tuple[str, str], tuple[Kind, Verb]] = {
             (kind.plural, verb): (kind, act)
-            for verbs in (Latches(ledger.k).verbs, self._leases.verbs)
+            for verbs in (LatchVerbs(pod_leases.k).verbs, self._leases.verbs)
             for (kind, verb), act in verbs.items()
         }
 

@@ -58,7 +58,7 @@ def semaphore(name: str, holders: int = 2, waiters: int = 1) -> SemaphoreStatus:
     )
 
 
-def picture(*statuses: SemaphoreStatus, events: int = 2, trouble: str = "") -> Picture:
+def picture(*statuses: SemaphoreStatus, events: int = 2, outage: str = "") -> Picture:
     """A picture of semaphores, all read at our second 50."""
     objects = tuple(Seen(status, 50.0) for status in statuses)
     happened = tuple(
@@ -68,7 +68,7 @@ def picture(*statuses: SemaphoreStatus, events: int = 2, trouble: str = "") -> P
         )
         for i in range(events)
     )
-    return Picture("etl", "redis://there", objects, happened, trouble, 45.0 if trouble else 0.0)
+    return Picture("etl", "redis://there", objects, happened, outage, 45.0 if outage else 0.0)
 
 
 def screen(shown: Picture, columns: int, lines: int | None, now: float = 50.0) -> list[str]:
@@ -117,7 +117,7 @@ def test_durations_count_on_between_readings() -> None:
 
 
 def test_no_line_is_wider_and_no_page_longer_than_the_screen() -> None:
-    shown = picture(*(semaphore(f"s{i}-資料庫", 7, 5) for i in range(9)), events=30, trouble="gone")
+    shown = picture(*(semaphore(f"s{i}-資料庫", 7, 5) for i in range(9)), events=30, outage="gone")
     for columns in (1, 2, 5, 11, 20, 33, 47, 60, 80, 119, 200):
         for lines in (1, 2, 3, 5, 8, 10, 13, 24, 50, 200):
             drawn = screen(shown, columns, lines)
@@ -150,7 +150,7 @@ def test_a_snapshot_that_lists_some_holders_only_says_so_too() -> None:
 
 
 def test_an_outage_is_shown_in_the_header_above_the_last_known_state() -> None:
-    drawn = screen(picture(semaphore("load"), trouble="no answer"), 120, 40)
+    drawn = screen(picture(semaphore("load"), outage="no answer"), 120, 40)
     assert drawn[1] == "NO CONNECTION for 5s, showing the last known state: no answer"
     assert any(line.startswith("semaphore/load") for line in drawn)
 

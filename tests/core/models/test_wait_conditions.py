@@ -9,7 +9,7 @@ from konductor_core.conditions.wait_for import has_changed, unmet_conditions
 from konductor_core.errors import InvalidInput
 from konductor_core.models import Condition
 from konductor_core.models.wait_conditions import JobEnd, JobSelector, StatusField, parse_condition
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.variables import Variables
 from konductor_core.rules.wait_for.awaited_objects import awaited_state
 
@@ -19,7 +19,7 @@ HEALTHY = f"{ROLLOUT}/api={{.status.phase}}=Healthy"
 
 def parsed(text, **labels):
     annotations = Variables(labels, {"konductor.io/wait-for": text}, "none").replaced()
-    return Coordination.from_annotations(annotations).conditions
+    return ParsedAnnotations.from_annotations(annotations).conditions
 
 
 @pytest.mark.parametrize(

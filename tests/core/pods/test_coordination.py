@@ -1,4 +1,4 @@
-"""Annotations as a `Coordination`, and the error for each mistake."""
+"""Annotations as a `ParsedAnnotations`, and the error for each mistake."""
 
 from __future__ import annotations
 
@@ -11,32 +11,34 @@ import pytest
 from konductor_core.errors import InvalidInput
 from konductor_core.models import SPECS
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, PREFIX, WAITS, Annotation
-from konductor_core.pods.coordination import Acquire, Arrive, Coordination, Wait
+from konductor_core.pods.parsed_annotations import Acquire, Arrive, AwaitedLatch, ParsedAnnotations
 from konductor_core.pods.variables import TemplateVariables
 from konductor_core.values.identity import Kind
 from konductor_core.values.quantities import Amount, milli
 
 
-def read(**annotations: str) -> Coordination:
+def read(**annotations: str) -> ParsedAnnotations:
     """Read annotations whose names are written with underscores and without their prefix."""
-    return Coordination.from_annotations({PREFIX + name.replace("_", "-"): text for name, text in annotations.items()})
+    return ParsedAnnotations.from_annotations(
+        {PREFIX + name.replace("_", "-"): text for name, text in annotations.items()}
+    )
 
 
 def test_a_pod_without_annotations_asks_for_nothing() -> None:
     for others in (None, {}, {"example.org/wait-barrier": "x", "konductor.io.example/y": "z"}):
-        assert Coordination.from_annotations(others) == Coordination()
-        assert not Coordination.from_annotations(others).asks
+        assert ParsedAnnotations.from_annotations(others) == ParsedAnnotations()
+        assert not ParsedAnnotations.from_annotations(others).asks
 
 
 def test_waits_keep_their_order_and_their_own_timeout_counts() -> None:
     wanted = read(wait_barrier=" a , b:10m,c.d:0", wait_timeout="2h")
     assert wanted.waits == (
-        Wait(Kind.BARRIER, "a", 7_200_000),
-        Wait(Kind.BARRIER, "b", 600_000),
-        Wait(Kind.BARRIER, "c.d", 0),
+        AwaitedLatch(Kind.BARRIER, "a", 7_200_000),
+        AwaitedLatch(Kind.BARRIER, "b", 600_000),
+        AwaitedLatch(Kind.BARRIER, "c.d", 0),
     )
     assert wanted.wait_mode == "init"
-    assert read(wait_barrier="a").waits == (Wait(Kind.BARRIER, "a", None),)
+    assert read(wait_barrier="a").waits == (AwaitedLatch(Kind.BARRIER, "a", None),)
 
 
 def test_permits_of_their_own_go_before_permits_for_all() -> None:
@@ -61,8 +63,8 @@ def test_objects_are_named_with_their_keys() -> None:
         wait_barrier="extract/2026-12-16:2h,extract", acquire_semaphore="api/acme=2", arrive_barrier="load/a%2Cb/c"
     )
     assert wanted.waits == (
-        Wait(Kind.BARRIER, "extract", 7_200_000, key="2026-12-16"),
-        Wait(Kind.BARRIER, "extract"),
+        AwaitedLatch(Kind.BARRIER, "extract", 7_200_000, key="2026-12-16"),
+        AwaitedLatch(Kind.BARRIER, "extract"),
     )
     assert wanted.acquires == (Acquire(Kind.SEMAPHORE, "api", 2, key="acme"),)
     assert [each.id for each in wanted.arrives] == ["barrier/load/a%2Cb/c"]
@@ -90,12 +92,12 @@ def test_overrides_are_read_as_they_stand() -> None:
 
 
 def test_a_pod_that_opts_out_ignores_all_other_annotations() -> None:
-    assert read(inject="false", wait_bariers="x", ttl="soon") == Coordination(inject=False)
-    assert read(inject="true") == Coordination()
+    assert read(inject="false", wait_bariers="x", ttl="soon") == ParsedAnnotations(inject=False)
+    assert read(inject="true") == ParsedAnnotations()
 
 
 def test_the_status_that_the_webhook_writes_asks_for_nothing() -> None:
-    assert read(status="any text") == Coordination()
+    assert read(status="any text") == ParsedAnnotations()
 
 
 BAD = [
@@ -209,12 +211,12 @@ def test_a_setting_that_nothing_heeds_is_refused(name: str, value: str, by: str)
         InvalidInput,
         match=f"{name} '{value}' has no effect alone: add (.* or )?konductor.io/{by}( or .*)?, or leave it out",
     ):
-        Coordination.from_annotations({PREFIX + name: value})
+        ParsedAnnotations.from_annotations({PREFIX + name: value})
 
 
 def test_a_value_that_is_not_text_is_refused() -> None:
     with pytest.raises(InvalidInput, match=r"konductor\.io/api True is not text: put it in quotes"):
-        Coordination.from_annotations({Annotation.API: True})  # type: ignore[dict-item]  # as YAML files have it
+        ParsedAnnotations.from_annotations({Annotation.API: True})  # type: ignore[dict-item]  # as YAML files have it
 
 
 def test_every_kind_can_be_waited_for_or_acquired() -> None:
@@ -226,7 +228,9 @@ def test_each_annotation_is_described_by_an_example_that_is_accepted() -> None:
         assert each.form
         assert each.meaning.endswith(".")
         annotations = {**NEEDED.get(each.word, {}), str(each): each.example}
-        Coordination.from_annotations(TemplateVariables({}, annotations, datetime(2026, 12, 17, tzinfo=UTC)).replaced())
+        ParsedAnnotations.from_annotations(
+            TemplateVariables({}, annotations, datetime(2026, 12, 17, tzinfo=UTC)).replaced()
+        )
 
 
 @pytest.mark.parametrize(
@@ -255,21 +259,21 @@ def test_quantities_that_kubernetes_has_no_use_for_are_refused() -> None:
 )
 def test_an_amount_that_a_kind_never_grants_is_refused(name: str, value: str, text: str) -> None:
     with pytest.raises(InvalidInput, match=re.escape(text)):
-        Coordination.from_annotations({PREFIX + name: value})
+        ParsedAnnotations.from_annotations({PREFIX + name: value})
 
 
 def test_permits_are_heeded_by_semaphores_alone() -> None:
     with pytest.raises(InvalidInput, match=re.escape("no effect alone: add konductor.io/acquire-semaphore")):
-        Coordination.from_annotations({PREFIX + "acquire-mutex": "m", PREFIX + "permits": "2"})
+        ParsedAnnotations.from_annotations({PREFIX + "acquire-mutex": "m", PREFIX + "permits": "2"})
 
 
 @pytest.mark.parametrize("lock", ["semaphore", "mutex", "rwmutex", "lease"])
 def test_the_timeout_of_waits_on_a_pod_that_only_acquires_leads_to_that_of_locks(lock: str) -> None:
     with pytest.raises(InvalidInput, match=r"wait-timeout '1m' .*: use konductor\.io/acquire-timeout instead$"):
-        Coordination.from_annotations({f"{PREFIX}acquire-{lock}": "x", f"{PREFIX}wait-timeout": "1m"})
+        ParsedAnnotations.from_annotations({f"{PREFIX}acquire-{lock}": "x", f"{PREFIX}wait-timeout": "1m"})
 
 
 @pytest.mark.parametrize("wait", ["for", "barrier", "gate", "waitgroup", "once"])
 def test_the_timeout_of_locks_on_a_pod_that_only_waits_leads_to_that_of_waits(wait: str) -> None:
     with pytest.raises(InvalidInput, match=r"acquire-timeout '1m' .*: use konductor\.io/wait-timeout instead$"):
-        Coordination.from_annotations({f"{PREFIX}wait-{wait}": "job/x", f"{PREFIX}acquire-timeout": "1m"})
+        ParsedAnnotations.from_annotations({f"{PREFIX}wait-{wait}": "job/x", f"{PREFIX}acquire-timeout": "1m"})

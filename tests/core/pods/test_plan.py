@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.pods.coordination import Arrive, Coordination, Wait
+from konductor_core.pods.parsed_annotations import Arrive, AwaitedLatch, ParsedAnnotations
 from konductor_core.pods.plan import Custody, LeaseStep, Plan
 
 LOCK = {"acquire_mutex": "m"}
@@ -11,18 +11,20 @@ GANG = {"wait_barrier": "b, gang, c", "arrive_barrier": "up, gang", "arrive_on":
 
 
 def plan_of(annotations, init="", **options):
-    wanted = Coordination.from_annotations({f"konductor.io/{k.replace('_', '-')}": v for k, v in annotations.items()})
+    wanted = ParsedAnnotations.from_annotations(
+        {f"konductor.io/{k.replace('_', '-')}": v for k, v in annotations.items()}
+    )
     return Plan.of(wanted, [{"name": name} for name in init.split()], **options)
 
 
 def word(step):
-    if isinstance(step, Wait | Arrive):
+    if isinstance(step, AwaitedLatch | Arrive):
         return f"{type(step).__name__.lower()}:{step.name}"
     return step.name if isinstance(step, LeaseStep) else step["name"]
 
 
 def at_gate(plan):
-    return " ".join(step.name for steps in plan.gate for step in steps)
+    return " ".join(step.name for steps in plan.scheduling_gate for step in steps)
 
 
 @pytest.mark.parametrize(

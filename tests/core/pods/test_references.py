@@ -7,7 +7,7 @@ from konductor_core.check.parts import read_parts
 from konductor_core.errors import InvalidInput
 from konductor_core.models import Condition
 from konductor_core.models.manifests import parse_documents
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.variables import Variables
 from konductor_core.values.amounts import leased_object
 from konductor_webhook.admit import review
@@ -22,7 +22,7 @@ def pod(annotation, value, command=("true",)):
 
 def parsed(annotation, value):
     metadata = pod(annotation, value)["metadata"]
-    return Coordination.from_annotations(Variables(metadata["labels"], metadata["annotations"], "none").replaced())
+    return ParsedAnnotations.from_annotations(Variables(metadata["labels"], metadata["annotations"], "none").replaced())
 
 
 def verdict(document):

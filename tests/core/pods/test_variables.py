@@ -8,7 +8,7 @@ import pytest
 
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import PREFIX, Annotation
-from konductor_core.pods.coordination import Acquire, Coordination
+from konductor_core.pods.parsed_annotations import Acquire, ParsedAnnotations
 from konductor_core.pods.variables import TemplateVariables, Variables
 from konductor_core.values.identity import Kind
 
@@ -40,7 +40,9 @@ def test_a_value_in_a_list_is_one_key_whatever_it_contains() -> None:
         Annotation.ACQUIRE_MUTEX: "build/$(annotation:branch), table/$(label:customer)-$(scheduled:%H:%M)",
         "branch": "fix, a=b:c $HOME",
     }
-    found = Coordination.from_annotations(Variables({"customer": "acme"}, annotations, HALF_PAST_MIDNIGHT).replaced())
+    found = ParsedAnnotations.from_annotations(
+        Variables({"customer": "acme"}, annotations, HALF_PAST_MIDNIGHT).replaced()
+    )
     assert found.acquires == (
         Acquire(Kind.MUTEX, "build", key="fix, a=b:c $HOME"),
         Acquire(Kind.MUTEX, "table", key="acme-00:30"),
@@ -98,7 +100,7 @@ def test_in_lists_only_keys_may_have_variables(value: str) -> None:
 def test_a_variable_that_no_webhook_has_replaced_is_no_value() -> None:
     for name in ("run", "wait-barrier", "arrive-barrier", "acquire-mutex"):
         with pytest.raises(InvalidInput, match="only the webhook replaces it"):
-            Coordination.from_annotations({PREFIX + name: "a/$(label:x)"})
+            ParsedAnnotations.from_annotations({PREFIX + name: "a/$(label:x)"})
 
 
 def test_a_pod_that_opts_out_is_not_read() -> None:
@@ -112,7 +114,7 @@ def test_the_variables_of_a_template_are_checked_before_they_have_values() -> No
         PREFIX + "acquire-mutex": "table/$(label:customer)",
     }
     template = TemplateVariables({}, annotations, HALF_PAST_MIDNIGHT)
-    (acquire,) = Coordination.from_annotations(template.replaced()).acquires
+    (acquire,) = ParsedAnnotations.from_annotations(template.replaced()).acquires
     assert template.restored(f"holds {acquire.id}") == "holds mutex/table/$(label:customer)"
     with pytest.raises(InvalidInput, match="has no valid time format"):
         TemplateVariables({}, {PREFIX + "run": "$(scheduled:%A)"}, HALF_PAST_MIDNIGHT).replaced()

@@ -94,7 +94,7 @@ def test_pods_without_a_sidecar_hold_their_slot_from_the_first_container_to_the_
 @pytest.mark.parametrize("given, on_lost", [({}, "continue"), ({"on_lost": "delete-pod"}, "delete-pod")])
 def test_a_pod_without_a_sidecar_keeps_its_on_lost_and_waits_unscheduled(tmp_path, given, on_lost):
     pod = unstarted_pod(tmp_path, acquire_mutex="m", wait_barrier="b", sidecar="false", **given)
-    assert (pod.spec.coordination.on_lost, pod.gated, pod.spec.coordination.keeper) == (on_lost, True, True)
+    assert (pod.spec.requested.on_lost, pod.gated, pod.spec.requested.keeper) == (on_lost, True, True)
 
 
 def test_a_pod_without_a_sidecar_is_refused_as_in_a_cluster(tmp_path):

@@ -5,7 +5,7 @@ import pytest
 from konductor_core.flows.acquisition.leases import ENDED
 from konductor_core.flows.maintenance import presence
 from konductor_sidecar import keeper
-from konductor_sidecar._sync import ledger as ledgers
+from konductor_sidecar._sync import pod_leases as pod_leases_module
 from tests.sidecar.rules.sandbox import LOAD
 from tests.support.servers import PATIENCE
 
@@ -13,29 +13,29 @@ from tests.support.servers import PATIENCE
 @pytest.fixture(autouse=True)
 def _patient(monkeypatch):
     """No call of these tests goes unanswered, however busy the machine is."""
-    monkeypatch.setattr(ledgers, "CALL_TIMEOUT", PATIENCE)
-    monkeypatch.setattr(ledgers, "GONE_TIMEOUT", PATIENCE / 2)
+    monkeypatch.setattr(pod_leases_module, "CALL_TIMEOUT", PATIENCE)
+    monkeypatch.setattr(pod_leases_module, "GONE_TIMEOUT", PATIENCE / 2)
     monkeypatch.setattr(keeper, "RELEASE_TIMEOUT", PATIENCE)
     monkeypatch.setattr(presence, "NOTICE", 0.0)
 
 
 def keeping(sandbox, *names, ttl=None, **attributes):
-    """Return the ledger of a keeper that has taken over what `acquire` has left."""
+    """Return the leases of a keeper that has taken over what `acquire` has left."""
     sandbox.acquire(*names, ttl=ttl)
     return restarted(sandbox, **attributes)
 
 
 def restarted(sandbox, **attributes):
-    ledger = sandbox.ledger(**attributes)
+    pod_leases = sandbox.pod_leases(**attributes)
     sandbox.said()
-    ledger.adopt_all(queues=False)
-    ledger.begin()
-    return ledger
+    pod_leases.adopt_all(queues=False)
+    pod_leases.begin()
+    return pod_leases
 
 
-def lose(ledger, reason=ENDED, name=LOAD):
+def lose(pod_leases, reason=ENDED, name=LOAD):
     """Do what the thread that renews a lease does when it gives up."""
-    lease = next(held.lease for held in ledger.entries if held.grant.object == name)
+    lease = next(held.lease for held in pod_leases.entries if held.grant.object == name)
     lease._lose(reason)
     lease._on_lost(lease)
 

@@ -14,7 +14,7 @@ from konductor_core import Konductor
 from konductor_core.handles.lease import Lease
 from konductor_core.settings.config import Settings
 from konductor_sidecar import hand_over, holds, init_containers, keeper
-from konductor_sidecar._sync.ledger import Ledger
+from konductor_sidecar._sync.pod_leases import PodLeases
 from konductor_sidecar.volume import Volume
 from tests.sidecar.running import UID, environment
 from tests.support.clocks import FakeClock
@@ -78,14 +78,14 @@ class Sandbox:
         defaults = {"ttl": None, "timeout": "0", "priority": 0, "holder": None}
         init_containers.acquire_all(dict.fromkeys(names or [LOAD], 1), **{**defaults, **options})
 
-    def ledger(self, uid=UID, **attributes):
-        """Return the ledger of a keeper that has just started."""
+    def pod_leases(self, uid=UID, **attributes):
+        """Return the leases of a keeper that has just started."""
 
         def wake():
             self.wakes += 1
 
         client = self.client(settings=Settings.load())
-        made = Ledger(client, self.volume, uid, lambda grant, why: self.losses.append((grant.object, why)), wake)
+        made = PodLeases(client, self.volume, uid, lambda grant, why: self.losses.append((grant.object, why)), wake)
         vars(made).update(attributes)
         return made
 

@@ -12,8 +12,8 @@ from konductor_core.flows.acquisition import leases
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import ObjectRef
 from konductor_sidecar.api.documents import Body
-from konductor_sidecar.api.leases import Leases
-from konductor_sidecar.api.ledger import ApiLedger
+from konductor_sidecar.api.leases import LeaseVerbs
+from konductor_sidecar.api.pod_leases import ApiPodLeases
 from konductor_sidecar.init_end import end_init
 from tests.sidecar.rules.keeping import reports
 from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
@@ -23,12 +23,12 @@ from tests.support.servers import PATIENCE
 
 
 class Keeper:
-    """The ledger of such a keeper. Its tasks make progress only during the calls of this class."""
+    """The leases of such a keeper. Their tasks make progress only during the calls of this class."""
 
     def __init__(self, sandbox, monkeypatch, runner, client):
         self._sandbox, self._renewals = sandbox, set()
         self.run, self._client = runner.run, client
-        self.ledger = self._new_ledger()
+        self.pod_leases = self._new_pod_leases()
         renew = leases._renewal
 
         def recorded(lease, *arguments):
@@ -37,39 +37,39 @@ class Keeper:
 
         monkeypatch.setattr(leases, "_renewal", recorded)
 
-    def _new_ledger(self):
+    def _new_pod_leases(self):
         def note_loss(grant, why):
             self._sandbox.losses.append((grant.object, why))
 
-        return ApiLedger(self._client, self._sandbox.volume, UID, note_loss, lambda: None)
+        return ApiPodLeases(self._client, self._sandbox.volume, UID, note_loss, lambda: None)
 
     def restart(self):
         """Replace the keeper without any clean-up, as after a crash."""
-        for held in self.ledger.entries:
+        for held in self.pod_leases.entries:
             held.lease._give_up()
-        self.ledger = self._new_ledger()
-        self.run(self.ledger.adopt_all(queues=False))
+        self.pod_leases = self._new_pod_leases()
+        self.run(self.pod_leases.adopt_all(queues=False))
 
     def listed(self):
         """Return what `GET /v1/held` says."""
-        held = Leases(self.ledger).held(Body(b""))["held"]
+        held = LeaseVerbs(self.pod_leases).held(Body(b""))["held"]
         return [(f"semaphore/{lease['name']}", lease["state"]) for lease in held]
 
     def take_over(self, *names):
         self._sandbox.acquire(*names)
-        self.run(self.ledger.adopt_all(queues=False))
-        self.ledger.begin()
+        self.run(self.pod_leases.adopt_all(queues=False))
+        self.pod_leases.begin()
 
     def post(self, name, verb, **fields):
         ref = ObjectRef.parse(name)
-        return self.run(Leases(self.ledger).verbs[ref.kind, verb](ref, Body(json.dumps(fields).encode())))
+        return self.run(LeaseVerbs(self.pod_leases).verbs[ref.kind, verb](ref, Body(json.dumps(fields).encode())))
 
     def acquire(self, name, **fields):
         return self.post(name, "acquire", holder="worker", **fields)
 
     def states(self):
-        self.run(self.ledger.check())
-        return [(held.grant.object, held.state) for held in self.ledger.entries]
+        self.run(self.pod_leases.check())
+        return [(held.grant.object, held.state) for held in self.pod_leases.entries]
 
     def renewed(self):
         """Let two TTLs pass, and return the objects for which a renewal was tried."""
@@ -115,27 +115,27 @@ def test_renewal_ends_only_for_the_lease_that_a_container_releases(sandbox, keep
 
 @pytest.mark.parametrize("end", ["stop", "app", "init"])
 def test_renewal_ends_when_the_keeper_releases_everything(sandbox, keeper, end):
-    keeper.ledger.releases_after_init = end == "init"
+    keeper.pod_leases.releases_after_init = end == "init"
     keeper.take_over(LOAD)
     keeper.acquire(GPU)
     assert keeper.renewed() == {LOAD, GPU}
     if end == "stop":
-        keeper.run(keeper.ledger.stop(PATIENCE))
+        keeper.run(keeper.pod_leases.stop(PATIENCE))
     elif end == "app":
-        keeper.ledger.app_has_exited = True
-        keeper.run(keeper.ledger.check())
+        keeper.pod_leases.app_has_exited = True
+        keeper.run(keeper.pod_leases.check())
     else:
         end_init(unless_lost=True)
-        keeper.run(keeper.ledger.check())
+        keeper.run(keeper.pod_leases.check())
     assert sandbox.holders(LOAD) == sandbox.holders(GPU) == []
     assert (keeper.renewed(), sandbox.losses) == (set(), [])
 
 
 def test_renewal_ends_when_the_leases_are_left_to_the_controller(sandbox, keeper):
     """One more renewal would give the leases a TTL again, while an init container may still run."""
-    keeper.ledger.init_grace_ms = 600_000
+    keeper.pod_leases.init_grace_ms = 600_000
     keeper.take_over(LOAD, GPU)
-    keeper.run(keeper.ledger.stop(PATIENCE))
+    keeper.run(keeper.pod_leases.stop(PATIENCE))
     assert keeper.renewed() == set()
     assert [sandbox.lease(name).expires_ms for name in (LOAD, GPU)] == [None, None]
 
@@ -178,7 +178,7 @@ def test_a_holder_acquires_again_once_it_has_learnt_of_its_loss(sandbox, keeper,
 
 def test_a_renewal_that_crosses_the_pods_own_release_is_no_loss(sandbox, keeper):
     keeper.acquire(LOAD)
-    keeper.run(keeper.ledger.held[0].lease.release())  # Redis has released it, and the ledger awaits the reply
+    keeper.run(keeper.pod_leases.held[0].lease.release())  # Redis has released it, and the ledger awaits the reply
     with pytest.raises(LeaseLost):
         keeper.post(LOAD, "renew")
     assert sandbox.losses == []

@@ -229,7 +229,7 @@ def test_a_restart_does_not_release_a_later_lease_of_the_same_holder(sandbox):
     sandbox.acquire(LOAD, GPU)
     for name in (LOAD, GPU):
         sandbox.k.permits(name).force_release("load-1")
-    later = sandbox.ledger().k.semaphore("gpu").take(1, None, 0, holder="load-1")
+    later = sandbox.pod_leases().k.semaphore("gpu").take(1, None, 0, holder="load-1")
     with pytest.raises(Denied):
         sandbox.acquire(LOAD, GPU)
     assert sandbox.lease(GPU).token == later.token

@@ -18,11 +18,11 @@ MIGRATING = {"init_grace_ms": 600_000, "releases_after_init": True, "takes_offer
 
 @pytest.mark.parametrize("is_restarted", [False, True])
 def test_all_leases_are_released_after_the_init_containers(sandbox, is_restarted):
-    ledger = keeping(sandbox, LOAD, GPU, **MIGRATING)
-    ledger.check()
+    pod_leases = keeping(sandbox, LOAD, GPU, **MIGRATING)
+    pod_leases.check()
     assert sandbox.holders() == ["load-1"]
     end_init(unless_lost=True)
-    (restarted(sandbox, **MIGRATING) if is_restarted else ledger).check()
+    (restarted(sandbox, **MIGRATING) if is_restarted else pod_leases).check()
     assert (sandbox.holders(), sandbox.holders(GPU), sandbox.shown()) == ([], [], "released")
 
 
@@ -42,13 +42,13 @@ def test_the_keeper_that_the_webhook_adds_holds_while_a_covered_container_may_ru
 ):
     pod = injected({"acquire-semaphore": "load", "acquire-for": covered}, initContainers=[container("migrate")])
     _, asked = parsed(named(pod, "konductor-keeper"))
-    ledger = keeping(sandbox)
-    asked.args[0].assign(ledger, UID, ledger.wake)
+    pod_leases = keeping(sandbox)
+    asked.args[0].assign(pod_leases, UID, pod_leases.wake)
     if has_migrated:
         end_init(unless_lost=True)
-        ledger.check()
+        pod_leases.check()
     else:
-        ledger.stop(PATIENCE)  # the pod is deleted
+        pod_leases.stop(PATIENCE)  # the pod is deleted
     assert sandbox.holders() == holders
 
 
@@ -57,10 +57,10 @@ def test_a_stopping_keeper_tries_again_until_redis_answers(sandbox, monkeypatch)
         monkeypatch.setattr(binding, "bind", bind)
         raise Unavailable("Redis is away")
 
-    ledger, bind = keeping(sandbox, **MIGRATING), binding.bind
+    pod_leases, bind = keeping(sandbox, **MIGRATING), binding.bind
     monkeypatch.setattr(binding, "bind", fails_once)
     monkeypatch.setattr(binding, "RETRY", 0.0)
-    ledger.stop(PATIENCE)
+    pod_leases.stop(PATIENCE)
     assert sandbox.lease().expires_ms is None
 
 
@@ -78,11 +78,11 @@ def test_a_keeper_that_is_restarted_after_sigterm_gives_the_lease_its_ttl_back(s
 
 
 def test_a_lease_that_also_covers_the_app_is_released_when_the_keeper_stops(sandbox):
-    ledger = keeping(sandbox, init_grace_ms=30_000)
+    pod_leases = keeping(sandbox, init_grace_ms=30_000)
     end_init(unless_lost=True)
-    ledger.check()
+    pod_leases.check()
     assert sandbox.holders() == ["load-1"]
-    ledger.stop(PATIENCE)
+    pod_leases.stop(PATIENCE)
     assert sandbox.holders() == []
 
 
@@ -96,19 +96,19 @@ def test_the_app_does_not_start_after_a_loss_unless_the_pod_continues(sandbox):
 
 
 def test_a_lease_that_expires_after_the_init_containers_is_no_loss(sandbox):
-    ledger = keeping(sandbox, **MIGRATING)
+    pod_leases = keeping(sandbox, **MIGRATING)
     end_init(unless_lost=True)
     sandbox.advance(2 * TTL)
-    lose(ledger)
-    ledger.check()
+    lose(pod_leases)
+    pod_leases.check()
     assert (sandbox.losses, reports(sandbox), sandbox.shown()) == ([], [], "released")
 
 
 def test_a_new_sandbox_acquires_again_and_holds_until_its_own_init_containers_end(sandbox):
-    ledger = keeping(sandbox, **MIGRATING)
+    pod_leases = keeping(sandbox, **MIGRATING)
     end_init(unless_lost=True)
-    ledger.check()
-    sandbox.meanwhile = ledger.check
+    pod_leases.check()
+    sandbox.meanwhile = pod_leases.check
     sandbox.acquire(hands_over=True)
-    ledger.check()
+    pod_leases.check()
     assert (sandbox.holders(), sandbox.shown()) == (["load-1"], "held")

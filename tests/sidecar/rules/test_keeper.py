@@ -14,7 +14,7 @@ from konductor_core.flows.maintenance import presence
 from konductor_core.storage import keys
 from konductor_core.values.durations import HEARTBEAT
 from konductor_sidecar import app_exit, hand_over, keeper
-from konductor_sidecar._sync import ledger as ledgers
+from konductor_sidecar._sync import pod_leases as pod_leases_module
 from konductor_sidecar.volume import as_grant
 from tests.sidecar.rules.keeping import _patient, keeping, lose, reports, restarted
 from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
@@ -30,13 +30,13 @@ def listed(sandbox):
     return [(grant.object, grant.lost) for grant in sandbox.volume.read_grants()]
 
 
-def through_api(sandbox, ledger, name=GPU, *, renewing=True, holder="own"):
+def through_api(sandbox, pod_leases, name=GPU, *, renewing=True, holder="own"):
     """Add a lease as the local API does."""
-    held = ledgers.Held(renewing=renewing)
-    held.lease = ledger.k.permits(name).take(1, None, 0, holder=holder)
+    held = pod_leases_module.HeldLease(renewing=renewing)
+    held.lease = pod_leases.k.permits(name).take(1, None, 0, holder=holder)
     held.grant = as_grant(name, held.lease)._replace(shown=False)
-    ledger.entries.append(held)
-    ledger.save()
+    pod_leases.entries.append(held)
+    pod_leases.save()
     return held
 
 
@@ -52,31 +52,36 @@ def test_a_lease_is_continued_under_its_token_and_for_its_ttl(sandbox):
     sandbox.acquire(LOAD, GPU, ttl="48s")
     token = sandbox.lease().token
     sandbox.advance(20)
-    ledger = restarted(sandbox)
-    status, lease = sandbox.k.semaphore("load").status(), ledger.held[1].lease
+    pod_leases = restarted(sandbox)
+    status, lease = sandbox.k.semaphore("load").status(), pod_leases.held[1].lease
     assert (status.holders[0].token, status.holders[0].expires_ms - status.now_ms) == (token, 48_000)
     assert (lease.holder, lease.token, lease.permits, lease.ttl_ms) == ("load-1", token, 1, 48_000)
-    assert (lease.expires_in, ledger.interval) == (pytest.approx(48, abs=0.1), 4)
+    assert (lease.expires_in, pod_leases.interval) == (pytest.approx(48, abs=0.1), 4)
     assert (sandbox.volume.has("ready"), sandbox.volume.has("started")) == (True, True)
     assert (sandbox.said(), listed(sandbox)) == ([f"keeping {GPU}, {LOAD}"], [(GPU, False), (LOAD, False)])
 
 
 def test_a_member_renews_for_its_own_ttl(sandbox):
     sandbox.k.semaphore("load").acquire(holder="load-1", ttl="5s")
-    ledger = keeping(sandbox, ttl="1h")
-    assert (ledger.held[0].lease.expires_in, ledger.interval) == (pytest.approx(3600, abs=1), ledgers.MAX_INTERVAL)
+    pod_leases = keeping(sandbox, ttl="1h")
+    assert (pod_leases.held[0].lease.expires_in, pod_leases.interval) == (
+        pytest.approx(3600, abs=1),
+        pod_leases_module.MAX_INTERVAL,
+    )
 
 
 def test_the_lease_of_a_key_in_a_shared_namespace_is_kept_and_released_there(sandbox):
     host = sandbox.k.in_namespace("warehouse")
     host.mutex("m").define(keyed=True)
     sandbox.acquire("mutex/m/orders", namespace="warehouse")
-    ledger = sandbox.ledger()
-    keeper.Task("continue", "warehouse", queues=True, takes_offers=False, release_after=()).assign(ledger, UID, None)
-    ledger.adopt_all(queues=False)
-    ledger.check()
-    assert (is_alive(sandbox, "warehouse"), is_alive(sandbox), ledger.held[0].lease.expires_in > 0) == (15, 0, True)
-    ledger.stop(PATIENCE)
+    pod_leases = sandbox.pod_leases()
+    keeper.KeeperOptions("continue", "warehouse", queues=True, takes_offers=False, release_after=()).assign(
+        pod_leases, UID, None
+    )
+    pod_leases.adopt_all(queues=False)
+    pod_leases.check()
+    assert (is_alive(sandbox, "warehouse"), is_alive(sandbox), pod_leases.held[0].lease.expires_in > 0) == (15, 0, True)
+    pod_leases.stop(PATIENCE)
     assert (host.mutex("m", key="orders").status().holders, is_alive(sandbox, "warehouse")) == ((), 0)
 
 
@@ -109,11 +114,11 @@ def test_a_later_lease_of_the_same_holder_is_not_taken_over(sandbox):
     keeping(sandbox)
     sandbox.k.semaphore("load").force_release("load-1")
     sandbox.k.semaphore("load").acquire(holder="load-1")
-    ledger = restarted(sandbox)
-    assert ledger.held[0].lease.expires_in == 0
-    lose(ledger)
-    ledger.check()
-    ledger.stop(PATIENCE)
+    pod_leases = restarted(sandbox)
+    assert pod_leases.held[0].lease.expires_in == 0
+    lose(pod_leases)
+    pod_leases.check()
+    pod_leases.stop(PATIENCE)
     assert sandbox.holders() == ["load-1"]
 
 
@@ -133,8 +138,8 @@ def test_a_keeper_that_may_not_queue_gives_everything_back_and_tries_again_later
 def test_a_keeper_that_may_queue_waits_for_an_ended_lease(sandbox, monkeypatch):
     sandbox.acquire()
     sandbox.k.semaphore("load").force_release("load-1")
-    rival, ledger = sandbox.k.semaphore("load").acquire(holder="rival"), sandbox.ledger()
-    call = ledger.k.driver.call
+    rival, pod_leases = sandbox.k.semaphore("load").acquire(holder="rival"), sandbox.pod_leases()
+    call = pod_leases.k.driver.call
 
     def release_once_queued(step, *share):
         answer = call(step, *share)
@@ -142,43 +147,43 @@ def test_a_keeper_that_may_queue_waits_for_an_ended_lease(sandbox, monkeypatch):
             rival.release()
         return answer
 
-    monkeypatch.setattr(ledger.k.driver, "call", release_once_queued)
-    ledger.adopt_all(queues=True)
+    monkeypatch.setattr(pod_leases.k.driver, "call", release_once_queued)
+    pod_leases.adopt_all(queues=True)
     assert sandbox.holders() == ["load-1"]
 
 
-def offered(sandbox, ledger, *names):
-    sandbox.meanwhile = ledger.check
+def offered(sandbox, pod_leases, *names):
+    sandbox.meanwhile = pod_leases.check
     sandbox.acquire(*names, hands_over=True)
 
 
 def test_an_offer_is_taken_and_kept(sandbox):
-    ledger = restarted(sandbox, takes_offers=True)
-    through_api(sandbox, ledger)
-    assert (sandbox.said(), ledger.interval) == ([], hand_over.LOOK_INTERVAL)
-    offered(sandbox, ledger)
-    assert (ledger.held[1].lease.token, ledger.interval) == (sandbox.lease().token, TTL / 12)
+    pod_leases = restarted(sandbox, takes_offers=True)
+    through_api(sandbox, pod_leases)
+    assert (sandbox.said(), pod_leases.interval) == ([], hand_over.LOOK_INTERVAL)
+    offered(sandbox, pod_leases)
+    assert (pod_leases.held[1].lease.token, pod_leases.interval) == (sandbox.lease().token, TTL / 12)
     assert (listed(sandbox), sandbox.said()[0]) == ([(GPU, False), (LOAD, False)], f"keeping {GPU}, {LOAD}")
 
 
 @pytest.mark.parametrize("before", ["held", "ended", "lost"])
 def test_a_second_offer_replaces_only_a_lease_that_has_ended(sandbox, before):
-    ledger = restarted(sandbox, takes_offers=True)
-    own = through_api(sandbox, ledger)
-    offered(sandbox, ledger, GPU, LOAD)
-    first = list(ledger.entries)
+    pod_leases = restarted(sandbox, takes_offers=True)
+    own = through_api(sandbox, pod_leases)
+    offered(sandbox, pod_leases, GPU, LOAD)
+    first = list(pod_leases.entries)
     if before != "held":
         sandbox.k.semaphore("load").force_release("load-1")
     if before == "lost":
-        lose(ledger)
-    offered(sandbox, ledger, GPU, LOAD)
-    assert [held.grant.token for held in ledger.entries[1:]] == [
+        lose(pod_leases)
+    offered(sandbox, pod_leases, GPU, LOAD)
+    assert [held.grant.token for held in pod_leases.entries[1:]] == [
         int(sandbox.shown("token", name)) for name in (GPU, LOAD)
     ]
-    assert (ledger.entries == first, ledger.held[0], sandbox.shown()) == (before == "held", own, "held")
+    assert (pod_leases.entries == first, pod_leases.held[0], sandbox.shown()) == (before == "held", own, "held")
     if before == "ended":
         first[2].lease._on_lost(first[2].lease)
-    ledger.check()
+    pod_leases.check()
     assert (len(sandbox.losses), reports(sandbox), sandbox.shown()) == (before == "lost", [], "held")
 
 
@@ -186,12 +191,12 @@ def test_a_second_offer_replaces_only_a_lease_that_has_ended(sandbox, before):
 
 
 def test_a_renewal_reaches_the_volume(sandbox):
-    ledger, before = keeping(sandbox), sandbox.shown("expires-at")
-    own = through_api(sandbox, ledger)
+    pod_leases, before = keeping(sandbox), sandbox.shown("expires-at")
+    own = through_api(sandbox, pod_leases)
     sandbox.advance(10)
     own.lease.renew()
-    ledger.held[0].lease.renew("1m")
-    ledger.check()
+    pod_leases.held[0].lease.renew("1m")
+    pod_leases.check()
     grants = sandbox.volume.read_grants()
     assert [round(grant.seconds_left()) for grant in grants] == [60, TTL]
     assert (grants[0].ttl_ms, sandbox.shown("expires-at") > before, sandbox.shown("expires-at", GPU)) == (
@@ -202,49 +207,49 @@ def test_a_renewal_reaches_the_volume(sandbox):
 
 
 def test_a_check_without_news_writes_nothing(sandbox):
-    ledger = keeping(sandbox)
+    pod_leases = keeping(sandbox)
     sandbox.volume.write_grants([])
     sandbox.advance(1)
-    ledger.check()
+    pod_leases.check()
     assert listed(sandbox) == []
 
 
 def test_a_lease_that_its_container_must_renew_is_lost_at_its_end_and_few_such_are_remembered(sandbox, monkeypatch):
-    monkeypatch.setattr(ledgers, "MAX_LOST", 1)
-    ledger = keeping(sandbox, ttl="1h")
-    lose(ledger)
-    own = [through_api(sandbox, ledger, renewing=False, holder=name) for name in "abc"]
+    monkeypatch.setattr(pod_leases_module, "MAX_LOST", 1)
+    pod_leases = keeping(sandbox, ttl="1h")
+    lose(pod_leases)
+    own = [through_api(sandbox, pod_leases, renewing=False, holder=name) for name in "abc"]
     sandbox.advance(TTL - 0.5)
-    ledger.check()
-    assert ledger.held == own
+    pod_leases.check()
+    assert pod_leases.held == own
     sandbox.advance(0.5)
-    ledger.check()
-    assert [(held.grant.holder, held.state) for held in ledger.entries] == [("load-1", "lost"), ("c", "lost")]
+    pod_leases.check()
+    assert [(held.grant.holder, held.state) for held in pod_leases.entries] == [("load-1", "lost"), ("c", "lost")]
 
 
 def test_a_lease_without_an_end_is_confirmed_once_in_a_heartbeat(sandbox):
-    ledger = keeping(sandbox, GPU, LOAD, ttl="0")
-    assert ledger.interval == ledgers.MAX_INTERVAL
+    pod_leases = keeping(sandbox, GPU, LOAD, ttl="0")
+    assert pod_leases.interval == pod_leases_module.MAX_INTERVAL
     for _ in range(2):
         sandbox.advance(HEARTBEAT / 1000)
         sandbox.server.connected = False
-        ledger.check()
+        pod_leases.check()
     sandbox.server.connected = True
     sandbox.k.semaphore("load").force_release("load-1")
     sandbox.advance(HEARTBEAT / 1000 - 0.001)
-    ledger.check()
+    pod_leases.check()
     assert sandbox.losses == []
     sandbox.advance(0.001)
-    ledger.check()
+    pod_leases.check()
     assert sandbox.losses == [(LOAD, ENDED)]
 
 
 @pytest.mark.parametrize("uid", [UID, ""])
 def test_a_keeper_that_holds_shows_that_it_runs(sandbox, uid):
-    ledger = keeping(sandbox, uid=uid)
+    pod_leases = keeping(sandbox, uid=uid)
     for seconds, left in ((0, 15), (3.5, 11.5), (0.5, 15)):
         sandbox.advance(seconds)
-        ledger.check()
+        pod_leases.check()
         assert sandbox.redis.pttl(keys.alive("etl", uid)) == (left * 1000 if uid else -2)
 
 
@@ -252,57 +257,57 @@ def test_a_keeper_that_holds_shows_that_it_runs(sandbox, uid):
 
 
 def test_a_loss_is_shown_reacted_to_and_reported_once(sandbox):
-    ledger = keeping(sandbox, GPU, LOAD)
+    pod_leases = keeping(sandbox, GPU, LOAD)
     token = sandbox.lease().token
     for _ in range(2):
-        lose(ledger)
+        lose(pod_leases)
     assert (sandbox.shown(), sandbox.losses, sandbox.wakes) == ("lost", [(LOAD, ENDED)], 1)
     assert listed(sandbox) == [(GPU, False), (LOAD, True)]
     for _ in range(2):
-        ledger.check()
+        pod_leases.check()
     assert (reports(sandbox), sandbox.holders()) == ([("load-1", token, lost_detail(ENDED, UID))], [])
     assert (listed(sandbox), sandbox.shown(name=GPU), sandbox.holders(GPU)) == ([(GPU, False)], "held", ["load-1"])
 
 
 @pytest.mark.parametrize("by", ["a check", "the stop", "the next keeper", "the next keeper, by the grant's state"])
 def test_a_loss_is_reported_once_redis_is_back(sandbox, by):
-    ledger = keeping(sandbox)
+    pod_leases = keeping(sandbox)
     grants = sandbox.volume.read_grants()
     sandbox.advance(TTL)
     sandbox.server.connected = False
-    lose(ledger, UNANSWERED)
-    ledger.check()
+    lose(pod_leases, UNANSWERED)
+    pod_leases.check()
     sandbox.server.connected = True
     if "state" in by:
         sandbox.volume.write_grants(grants)
     if "next" in by:
-        ledger = restarted(sandbox)
+        pod_leases = restarted(sandbox)
     if by == "the stop":
-        ledger.stop(PATIENCE)
+        pod_leases.stop(PATIENCE)
     else:
-        ledger.check()
+        pod_leases.check()
     reason = "found by a keeper that has ended since" if "next" in by else UNANSWERED
     assert (reports(sandbox), listed(sandbox)) == ([("load-1", grants[0].token, lost_detail(reason, UID))], [])
-    assert (sandbox.shown(), len(sandbox.losses), ledger.held) == ("lost", 1, [])
+    assert (sandbox.shown(), len(sandbox.losses), pod_leases.held) == ("lost", 1, [])
 
 
 def test_the_loss_of_a_deleted_object_needs_no_report(sandbox):
-    ledger = keeping(sandbox)
+    pod_leases = keeping(sandbox)
     sandbox.k.semaphore("load").delete()
-    lose(ledger, UNANSWERED)
-    ledger.check()
+    lose(pod_leases, UNANSWERED)
+    pod_leases.check()
     assert listed(sandbox) == []
 
 
 @pytest.mark.parametrize("is_final", [False, True])
 def test_a_lease_that_has_outlasted_an_outage_is_kept_again_but_a_signalled_app_stays_stopped(sandbox, is_final):
-    ledger = keeping(sandbox, GPU, LOAD, is_loss_final=is_final)
+    pod_leases = keeping(sandbox, GPU, LOAD, is_loss_final=is_final)
     token = sandbox.lease().token
-    lose(ledger, UNANSWERED)
-    ledger = restarted(sandbox, is_loss_final=True) if is_final else ledger
-    ledger.check()
+    lose(pod_leases, UNANSWERED)
+    pod_leases = restarted(sandbox, is_loss_final=True) if is_final else pod_leases
+    pod_leases.check()
     assert (sandbox.holders(), sandbox.shown()) == (["load-1"], "lost" if is_final else "held")
-    assert [(held.state, round(held.lease.expires_in)) for held in ledger.entries] == [("held", TTL)] * 2
+    assert [(held.state, round(held.lease.expires_in)) for held in pod_leases.entries] == [("held", TTL)] * 2
     assert listed(sandbox) == [(GPU, False), (LOAD, False)]
     assert (
         reports(sandbox) == [("load-1", token, lost_detail("found by a keeper that has ended since", UID))] * is_final
@@ -311,34 +316,34 @@ def test_a_lease_that_has_outlasted_an_outage_is_kept_again_but_a_signalled_app_
 
 
 def test_a_lease_of_the_api_is_not_kept_again(sandbox):
-    ledger = restarted(sandbox)
-    held = through_api(sandbox, ledger, LOAD)
+    pod_leases = restarted(sandbox)
+    held = through_api(sandbox, pod_leases, LOAD)
     held.lease._lose(UNANSWERED)
-    ledger._note_lost(held, held.lease)
-    ledger.check()
-    assert (sandbox.holders(), ledger.held, sandbox.shown()) == ([], [], "")
+    pod_leases._note_lost(held, held.lease)
+    pod_leases.check()
+    assert (sandbox.holders(), pod_leases.held, sandbox.shown()) == ([], [], "")
 
 
 # ---- ends
 
 
 def test_a_stop_releases_the_leases_and_ends_the_sign_of_life(sandbox):
-    ledger = keeping(sandbox)
-    through_api(sandbox, ledger)
-    ledger.check()
+    pod_leases = keeping(sandbox)
+    through_api(sandbox, pod_leases)
+    pod_leases.check()
     sandbox.said()
-    ledger.stop(PATIENCE)
+    pod_leases.stop(PATIENCE)
     assert (sandbox.holders(), sandbox.holders(GPU), is_alive(sandbox), listed(sandbox)) == ([], [], 0, [])
-    assert (sandbox.shown(), sandbox.shown(name=GPU), len(ledger.entries)) == ("released", "", 1)
+    assert (sandbox.shown(), sandbox.shown(name=GPU), len(pod_leases.entries)) == ("released", "", 1)
     assert [line.partition(": ")[0] for line in sandbox.said() if "released" in line] == [LOAD, GPU]
 
 
 def test_a_release_that_comes_too_late_shows_the_loss(sandbox):
-    ledger = keeping(sandbox)
-    own = through_api(sandbox, ledger)
+    pod_leases = keeping(sandbox)
+    own = through_api(sandbox, pod_leases)
     sandbox.advance(TTL)
-    ledger.stop(PATIENCE)
-    assert (sandbox.shown(), own in ledger.entries) == ("lost", True)
+    pod_leases.stop(PATIENCE)
+    assert (sandbox.shown(), own in pod_leases.entries) == ("lost", True)
 
 
 @pytest.mark.parametrize("successor", [False, True])
@@ -348,25 +353,25 @@ def test_a_stop_before_the_take_over_releases_the_grants_by_their_tokens(sandbox
         sandbox.k.semaphore("load").force_release("load-1")
         sandbox.k.semaphore("load").acquire(holder="load-1")
     sandbox.said()
-    sandbox.ledger().stop(PATIENCE)
+    sandbox.pod_leases().stop(PATIENCE)
     assert (sandbox.holders(), sandbox.shown()) == (["load-1"] * successor, "released")
     assert [line.partition(": ")[0] for line in sandbox.said()] == [LOAD]
 
 
 def test_a_pod_that_was_deleted_by_force_keeps_its_leases_while_its_app_may_run(sandbox):
-    ledger = keeping(sandbox)
-    ledger.check()
+    pod_leases = keeping(sandbox)
+    pod_leases.check()
     sandbox.k.driver.run(presence.note_gone("etl", UID))
-    ledger.stop(PATIENCE)
+    pod_leases.stop(PATIENCE)
     assert (sandbox.holders(), is_alive(sandbox)) == (["load-1"], presence.LINGER / 1000)
     assert sandbox.said()[-1].startswith("the pod was deleted by force")
 
 
 @pytest.mark.parametrize("on_lost,is_final", [("signal", True), ("delete-pod", False), ("continue", False)])
 def test_only_a_signal_makes_a_loss_final(sandbox, on_lost, is_final):
-    ledger = sandbox.ledger()
-    keeper.Task(on_lost, None, queues=True, takes_offers=True, release_after=()).assign(ledger, UID, None)
-    assert (ledger.is_loss_final, ledger.takes_offers, ledger.host.namespace) == (is_final, True, "etl")
+    pod_leases = sandbox.pod_leases()
+    keeper.KeeperOptions(on_lost, None, queues=True, takes_offers=True, release_after=()).assign(pod_leases, UID, None)
+    assert (pod_leases.is_loss_final, pod_leases.takes_offers, pod_leases.host.namespace) == (is_final, True, "etl")
 
 
 @pytest.fixture
@@ -377,7 +382,7 @@ def run_keeper(sandbox, monkeypatch):
         left = list(actions)
 
         def pause(timeout):
-            assert 0 < timeout <= ledgers.MAX_INTERVAL
+            assert 0 < timeout <= pod_leases_module.MAX_INTERVAL
             if not left:
                 raise TerminatedError(signal.SIGTERM)
             left.pop(0)()
@@ -385,7 +390,7 @@ def run_keeper(sandbox, monkeypatch):
 
         monkeypatch.setattr(keeper, "SimpleQueue", lambda: SimpleNamespace(put=run.wakes.append, get=pause))
         monkeypatch.setattr(app_exit, "watch", lambda *watch: run.watches.append(watch))
-        keeper.keep(keeper.Task(on_lost, None, queues=queues, takes_offers=False, release_after=release_after))
+        keeper.keep(keeper.KeeperOptions(on_lost, None, queues=queues, takes_offers=False, release_after=release_after))
 
     run.wakes, run.watches = [], []
     return run
@@ -428,13 +433,15 @@ def test_the_watch_reports_the_exit_of_the_app_once_and_not_before(monkeypatch):
 
 
 def test_the_keeper_reacts_to_a_loss_as_its_pod_asks_and_is_not_ready_while_it_stops(sandbox, run_keeper, monkeypatch):
-    def stop(ledger, _seconds):
-        seen.append((sandbox.volume.has("ready"), ledger.k.driver.claims))
+    def stop(pod_leases, _seconds):
+        seen.append((sandbox.volume.has("ready"), pod_leases.k.driver.claims))
 
     seen = []
     monkeypatch.setattr(keeper, "react", lambda on_lost, uid, grant, _: seen.append((on_lost, uid, grant.object)))
-    monkeypatch.setattr(ledgers.Ledger, "begin", lambda ledger: (sandbox.volume.write("", "ready"), lose(ledger)))
-    monkeypatch.setattr(ledgers.Ledger, "stop", stop)
+    monkeypatch.setattr(
+        pod_leases_module.PodLeases, "begin", lambda pod_leases: (sandbox.volume.write("", "ready"), lose(pod_leases))
+    )
+    monkeypatch.setattr(pod_leases_module.PodLeases, "stop", stop)
     sandbox.acquire()
     run_keeper(on_lost="signal")
     assert seen == [("signal", UID, LOAD), (False, False)]
@@ -444,7 +451,7 @@ def test_the_keeper_reacts_to_a_loss_as_its_pod_asks_and_is_not_ready_while_it_s
 def test_a_restarted_keeper_is_not_ready_before_it_has_its_leases(sandbox, run_keeper, monkeypatch, queues):
     seen = []
     monkeypatch.setattr(
-        ledgers.Ledger, "adopt_all", lambda _, queues: seen.append((sandbox.volume.has("ready"), queues))
+        pod_leases_module.PodLeases, "adopt_all", lambda _, queues: seen.append((sandbox.volume.has("ready"), queues))
     )
     sandbox.volume.write("", "ready")
     run_keeper(queues=queues)
@@ -455,36 +462,36 @@ def test_a_restarted_keeper_is_not_ready_before_it_has_its_leases(sandbox, run_k
 
 
 def test_a_second_offer_replaces_an_ended_lease_behind_a_kept_one_and_forgets_only_its_loss(sandbox):
-    ledger = keeping(sandbox, GPU, LOAD, takes_offers=True)
+    pod_leases = keeping(sandbox, GPU, LOAD, takes_offers=True)
     sandbox.k.mutex("m").define()
-    other = through_api(sandbox, ledger, "mutex/m")
-    ledger._note_lost(other, other.lease)
+    other = through_api(sandbox, pod_leases, "mutex/m")
+    pod_leases._note_lost(other, other.lease)
     sandbox.k.semaphore("load").force_release("load-1")
-    lose(ledger)
+    lose(pod_leases)
     kept = sandbox.volume.read_grants()[0]
-    again = as_grant(LOAD, ledger.k.semaphore("load").take(1, None, 0, holder="load-1"))
+    again = as_grant(LOAD, pod_leases.k.semaphore("load").take(1, None, 0, holder="load-1"))
     sandbox.volume.write_grants([kept, again], hand_over.OFFER)
-    ledger._take_offer()
+    pod_leases._take_offer()
     assert listed(sandbox) == [(GPU, False), (LOAD, False), ("mutex/m", True)]
 
 
 @pytest.mark.parametrize("end", ["report of a loss", "stop before the take-over"])
 def test_an_old_grant_does_not_end_a_later_lease_of_the_same_pod(sandbox, end):
     sandbox.acquire()
-    ledger = restarted(sandbox) if end == "report of a loss" else sandbox.ledger()
+    pod_leases = restarted(sandbox) if end == "report of a loss" else sandbox.pod_leases()
     sandbox.k.semaphore("load").force_release("load-1")
-    later = ledger.k.semaphore("load").take(1, None, 0, holder="load-1")
+    later = pod_leases.k.semaphore("load").take(1, None, 0, holder="load-1")
     if end == "report of a loss":
-        lose(ledger)
-        ledger.check()
+        lose(pod_leases)
+        pod_leases.check()
     else:
-        ledger.stop(PATIENCE)
+        pod_leases.stop(PATIENCE)
     assert sandbox.lease().token == later.token
 
 
 def test_a_stop_before_the_take_over_releases_under_the_holder_of_the_grant(sandbox):
     sandbox.acquire(holder="named")
-    sandbox.ledger().stop(PATIENCE)
+    sandbox.pod_leases().stop(PATIENCE)
     assert sandbox.holders() == []
 
 
@@ -492,15 +499,15 @@ def test_a_full_volume_keeps_no_lease_from_being_renewed_lost_resumed_or_release
     def fail(*_, **__):
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    ledger = keeping(sandbox, GPU, LOAD)
+    pod_leases = keeping(sandbox, GPU, LOAD)
     monkeypatch.setattr(sandbox.volume, "write", fail)
     sandbox.advance(10)
-    ledger.held[0].lease.renew()
-    ledger.check()
-    lose(ledger, UNANSWERED)
-    ledger.check()
-    assert (sandbox.losses, len(ledger.held)) == ([(LOAD, UNANSWERED)], 2)
-    assert [ledger.release(held).was_lost for held in ledger.held] == [False, False]
+    pod_leases.held[0].lease.renew()
+    pod_leases.check()
+    lose(pod_leases, UNANSWERED)
+    pod_leases.check()
+    assert (sandbox.losses, len(pod_leases.held)) == ([(LOAD, UNANSWERED)], 2)
+    assert [pod_leases.release(held).was_lost for held in pod_leases.held] == [False, False]
     assert sandbox.holders() == sandbox.holders(GPU) == []
 
 
@@ -510,11 +517,11 @@ def test_a_silent_server_ends_no_check_and_loses_no_report(sandbox, monkeypatch,
         raise TimeoutError
 
     sandbox.k.semaphore("gpu").define(4, ttl=0)
-    ledger = keeping(sandbox, GPU, LOAD)
-    lose(ledger, reason)
+    pod_leases = keeping(sandbox, GPU, LOAD)
+    lose(pod_leases, reason)
     sandbox.advance(HEARTBEAT / 1000)
-    monkeypatch.setattr(ledgers, "in_time", stay_silent)
-    ledger.check()
+    monkeypatch.setattr(pod_leases_module, "in_time", stay_silent)
+    pod_leases.check()
     assert listed(sandbox) == [(GPU, False), (LOAD, True)]
 
 
@@ -535,13 +542,13 @@ def test_a_lease_with_a_moment_left_is_not_acquired_again_while_redis_is_away(sa
 
 @pytest.mark.parametrize("holds", [True, False])
 def test_only_a_keeper_that_holds_spends_time_of_its_stop_on_asking_for_its_pod(sandbox, monkeypatch, holds):
-    ledger, limits = keeping(sandbox), []
-    ledger.check()
+    pod_leases, limits = keeping(sandbox), []
+    pod_leases.check()
     if not holds:
-        ledger.release(ledger.held[0])
-    monkeypatch.setattr(ledger, "release_all", limits.append)
-    ledger.stop(2 * PATIENCE)
-    assert limits == [2 * PATIENCE - holds * ledgers.GONE_TIMEOUT]
+        pod_leases.release(pod_leases.held[0])
+    monkeypatch.setattr(pod_leases, "release_all", limits.append)
+    pod_leases.stop(2 * PATIENCE)
+    assert limits == [2 * PATIENCE - holds * pod_leases_module.GONE_TIMEOUT]
 
 
 def test_no_released_lease_stays_listed_when_the_first_release_writes_last(sandbox, monkeypatch):
@@ -556,11 +563,11 @@ def test_no_released_lease_stays_listed_when_the_first_release_writes_last(sandb
         assert is_first_released.wait(PATIENCE)
         return release()
 
-    ledger, is_first_released, is_second_written = keeping(sandbox, GPU, LOAD), threading.Event(), threading.Event()
-    write, release = sandbox.volume.write_grants, ledger.held[1].lease.release
+    pod_leases, is_first_released, is_second_written = keeping(sandbox, GPU, LOAD), threading.Event(), threading.Event()
+    write, release = sandbox.volume.write_grants, pod_leases.held[1].lease.release
     monkeypatch.setattr(sandbox.volume, "write_grants", write_late)
-    ledger.held[1].lease = SimpleNamespace(release=release_second)
-    ledger.release_all(PATIENCE)
+    pod_leases.held[1].lease = SimpleNamespace(release=release_second)
+    pod_leases.release_all(PATIENCE)
     assert listed(sandbox) == []
 
 
@@ -569,9 +576,9 @@ def test_a_stop_releases_every_key(sandbox, when):
     sandbox.k.mutex("m").define(keyed=True)
     names = ("mutex/m/a", "mutex/m/b")
     sandbox.acquire(*names)
-    ledger = sandbox.ledger() if when == "before the take-over" else restarted(sandbox)
+    pod_leases = sandbox.pod_leases() if when == "before the take-over" else restarted(sandbox)
     if when == "after their loss":
         for name in names:
-            lose(ledger, name=name)
-    ledger.stop(PATIENCE)
+            lose(pod_leases, name=name)
+    pod_leases.stop(PATIENCE)
     assert [sandbox.holders(name) for name in names] == [[], []]

@@ -70,34 +70,34 @@ def test_renewal_starts_when_a_running_keeper_takes_an_offer(sandbox, background
 
 
 def test_renewal_starts_again_for_a_lease_that_has_outlasted_an_outage(sandbox, background):
-    ledger = keeping(sandbox, LOAD, GPU)
-    lose(ledger, "Redis did not answer in time")
+    pod_leases = keeping(sandbox, LOAD, GPU)
+    lose(pod_leases, "Redis did not answer in time")
     assert background.turn() == 1
-    ledger.check()
+    pod_leases.check()
     assert_both_outlast_their_ttl(sandbox, background)
 
 
 @pytest.mark.parametrize("end", ["stop", "app", "init"])
 def test_renewal_ends_with_the_release(sandbox, background, end):
-    ledger = keeping(sandbox, LOAD, GPU, releases_after_init=end == "init")
-    ledger.check()
+    pod_leases = keeping(sandbox, LOAD, GPU, releases_after_init=end == "init")
+    pod_leases.check()
     assert background.turn() == 2
     if end == "stop":
-        ledger.stop(PATIENCE)
+        pod_leases.stop(PATIENCE)
     elif end == "app":
-        ledger.app_has_exited = True
-        ledger.check()
+        pod_leases.app_has_exited = True
+        pod_leases.check()
     else:
         end_init(unless_lost=True)
-        ledger.check()
+        pod_leases.check()
     assert (background.turn(), sandbox.holders(), sandbox.losses) == (0, [], [])
 
 
 def test_renewal_ends_when_the_leases_are_left_to_the_controller(sandbox, background):
     """One more renewal would give the leases a TTL again, while an init container may still run."""
-    ledger = keeping(sandbox, LOAD, GPU, init_grace_ms=600_000)
+    pod_leases = keeping(sandbox, LOAD, GPU, init_grace_ms=600_000)
     assert background.turn() == 2
-    ledger.stop(PATIENCE)
+    pod_leases.stop(PATIENCE)
     assert background.turn() == 0
     assert [sandbox.lease(name).expires_ms for name in (LOAD, GPU)] == [None, None]
 

@@ -17,7 +17,7 @@ from konductor_webhook.injection.grant_volume import GRANTS_NAME
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from konductor_core.pods.coordination import Acquire, Coordination
+    from konductor_core.pods.parsed_annotations import Acquire, ParsedAnnotations
     from konductor_core.pods.plan import Plan
     from konductor_core.values.shapes import Json
 
@@ -26,26 +26,26 @@ __all__ = ["check_pod", "dns_warnings", "overrun", "summary", "unknown_container
 
 def check_pod(plan: Plan, spec: Json) -> None:
     """Raise `InvalidInput` if the pod's spec contradicts its annotations."""
-    wanted = plan.wanted
+    requested = plan.requested
     if field := _windows_field(spec):
         raise InvalidInput(f"{field} asks for Windows, which has no containers of Konductor: leave out the annotations")
-    if wanted.arrives and wanted.arrive_on == "success" and spec.get("restartPolicy", "Always") == "Always":
-        annotation = ARRIVES[wanted.arrives[0].kind]
+    if requested.arrives and requested.arrive_on == "success" and spec.get("restartPolicy", "Always") == "Always":
+        annotation = ARRIVES[requested.arrives[0].kind]
         raise InvalidInput(
-            f"annotation {annotation} {quoted(wanted.arrives[0].name)} counts when the pod succeeds, which "
+            f"annotation {annotation} {quoted(requested.arrives[0].name)} counts when the pod succeeds, which "
             f"restartPolicy Always prevents: use OnFailure or Never, or {Annotation.ARRIVE_ON}: start"
         )
-    if any(plan.gate) and spec.get("nodeName"):
+    if any(plan.scheduling_gate) and spec.get("nodeName"):
         cause, remedy = (
             Annotation.WAIT_FOR.value,
             "replace spec.nodeName with a nodeSelector for kubernetes.io/hostname",
         )
-        if not wanted.conditions and wanted.sidecar:
+        if not requested.conditions and requested.sidecar:
             cause, remedy = f"{Annotation.WAIT_MODE} 'schedule'", "take out spec.nodeName, or use init"
-        elif not wanted.conditions:
-            cause = wanted.no_sidecar_setting
+        elif not requested.conditions:
+            cause = requested.no_sidecar_setting
         raise InvalidInput(f"annotation {cause} cannot hold back a pod that names its node: {remedy}")
-    if wanted.early_release:
+    if requested.early_release:
         _check_early_release(spec)
     _check_volume(spec)
 
@@ -124,14 +124,14 @@ def _check_volume(spec: Json) -> None:
                     )
 
 
-def user_of(wanted: Coordination, spec: Json, default: int | None, covered: Collection[str] = ()) -> int | None:
+def user_of(requested: ParsedAnnotations, spec: Json, default: int | None, covered: Collection[str] = ()) -> int | None:
     """Return the user ID of added containers: the app's for `on-lost: signal`, else the pod's or `default`.
 
     None leaves it to the pod's securityContext. Raises `InvalidInput` if the keeper could not signal the app, or
     the init containers that are `covered` by the leases.
     """
     of_pod = mapping(spec, "securityContext", "spec.").get("runAsUser")
-    if wanted.on_lost != "signal":
+    if requested.on_lost != "signal":
         return None if of_pod else default
     if spec.get("hostPID") or spec.get("shareProcessNamespace") is False:
         raise InvalidInput(
@@ -155,29 +155,29 @@ def user_of(wanted: Coordination, spec: Json, default: int | None, covered: Coll
 _ARRIVING: Final = {Kind.BARRIER: "arrives at", Kind.WAITGROUP: "is done in"}
 
 
-def summary(wanted: Coordination) -> str:
+def summary(requested: ParsedAnnotations) -> str:
     """Return one line that describes the pod's coordination, for the annotation `status`."""
     parts = []
-    if wanted.conditions:
-        parts.append(f"waits unscheduled for {', '.join(map(str, wanted.conditions))}")
-    if wanted.is_unscheduled:
-        parts.append(f"waits unscheduled for {', '.join(each.id for each in (*wanted.waits, *wanted.acquires))}")
-    elif wanted.waits:
-        parts.append(f"waits for {', '.join(each.id for each in wanted.waits)}")
-    if wanted.acquires:
-        where = f" in namespace {wanted.acquire_namespace}" if wanted.acquire_namespace else ""
-        until = {"": "", "job": " until its Job has ended"}.get(wanted.hold_until, f" until {wanted.hold_until}")
-        if wanted.releases_when_ready:
+    if requested.conditions:
+        parts.append(f"waits unscheduled for {', '.join(map(str, requested.conditions))}")
+    if requested.is_unscheduled:
+        parts.append(f"waits unscheduled for {', '.join(each.id for each in (*requested.waits, *requested.acquires))}")
+    elif requested.waits:
+        parts.append(f"waits for {', '.join(each.id for each in requested.waits)}")
+    if requested.acquires:
+        where = f" in namespace {requested.acquire_namespace}" if requested.acquire_namespace else ""
+        until = {"": "", "job": " until its Job has ended"}.get(requested.hold_until, f" until {requested.hold_until}")
+        if requested.releases_when_ready:
             until = " until it is ready"
-        purpose = f" for {' and '.join(wanted.acquire_for)}" if wanted.acquire_for else ""
-        parts.append(f"holds {', '.join(_held(each) for each in wanted.acquires)}{where}{purpose}{until}")
+        purpose = f" for {' and '.join(requested.acquire_for)}" if requested.acquire_for else ""
+        parts.append(f"holds {', '.join(_held(each) for each in requested.acquires)}{where}{purpose}{until}")
     for kind, verb in _ARRIVING.items():
-        if there := [each.id for each in wanted.arrives if each.kind is kind]:
-            parts.append(f"{verb} {', '.join(there)} on {wanted.arrive_on}")
-    if wanted.api:
+        if there := [each.id for each in requested.arrives if each.kind is kind]:
+            parts.append(f"{verb} {', '.join(there)} on {requested.arrive_on}")
+    if requested.api:
         parts.append("offers the API")
-    if wanted.run:
-        parts.append(f"is part of run {wanted.run}")
+    if requested.run:
+        parts.append(f"is part of run {requested.run}")
     return ", ".join(parts)
 
 
@@ -188,17 +188,17 @@ def _held(each: Acquire) -> str:
     return each.id + (f" ({each.permits} permits)" if each.permits > 1 else "")
 
 
-def warnings_about(wanted: Coordination, spec: Json) -> list[str]:
+def warnings_about(requested: ParsedAnnotations, spec: Json) -> list[str]:
     """Return warnings about valid settings that may fail later."""
     found = []
-    if overran := overrun(wanted, spec.get("activeDeadlineSeconds"), ends="the pod"):
+    if overran := overrun(requested, spec.get("activeDeadlineSeconds"), ends="the pod"):
         found.append(overran)
-    found += unknown_containers(wanted, spec)
-    if wanted.releases_after_main and not wanted.main_containers:
+    found += unknown_containers(requested, spec)
+    if requested.releases_after_main and not requested.main_containers:
         found.append(f"{Annotation.EARLY_RELEASE} waits for all containers: name some in {Annotation.MAIN_CONTAINER}")
-    if wanted.releases_when_ready and not _has_probe(spec):
+    if requested.releases_when_ready and not _has_probe(spec):
         found.append(
-            f"{wanted.no_sidecar_setting} releases as soon as the containers run, so starts can overlap: "
+            f"{requested.no_sidecar_setting} releases as soon as the containers run, so starts can overlap: "
             "give the app a readinessProbe or a startupProbe"
         )
     return found
@@ -211,14 +211,14 @@ def _has_probe(spec: Json) -> bool:
     return any(container.get("startupProbe") for container in named(spec, "containers", "spec."))
 
 
-def unknown_containers(wanted: Coordination, spec: Json) -> list[str]:
+def unknown_containers(requested: ParsedAnnotations, spec: Json) -> list[str]:
     """Return a warning for each annotation that names containers which the pod does not have, or not yet."""
     init, own = ({each["name"] for each in named(spec, key, "spec.")} for key in ("initContainers", "containers"))
     found = []
     for annotation, names, known in (
-        (Annotation.INIT_FIRST, wanted.init_first, init),
-        (Annotation.MAIN_CONTAINER, wanted.main_containers, own),
-        (Annotation.CONNECT, wanted.connect or (), {*init, *own, "*"}),
+        (Annotation.INIT_FIRST, requested.init_first, init),
+        (Annotation.MAIN_CONTAINER, requested.main_containers, own),
+        (Annotation.CONNECT, requested.connect or (), {*init, *own, "*"}),
     ):
         if missing := [name for name in names if name not in known]:
             found.append(f"{annotation} names {', '.join(missing)}, which the pod does not have")
@@ -235,14 +235,16 @@ def dns_warnings(spec: Json, service: str) -> list[str]:
     return [f"the pod uses its node's DNS, which may not know {service}: set dnsPolicy to {better}"]
 
 
-def overrun(wanted: Coordination, deadline_s: object, *, ends: str) -> str | None:
+def overrun(requested: ParsedAnnotations, deadline_s: object, *, ends: str) -> str | None:
     """Return a warning if activeDeadlineSeconds, which `ends` the pod or the Job, may pass while the pod waits."""
     if not isinstance(deadline_s, int):
         return None
-    unscheduled = wanted.wait_mode == "schedule" and ends == "the pod"  # its deadline counts from when it is scheduled
-    timeouts = [] if unscheduled else [wait.timeout_ms for wait in wanted.waits]
-    if wanted.acquires and not unscheduled:
-        timeouts.append(wanted.acquire_timeout_ms)
+    unscheduled = (
+        requested.wait_mode == "schedule" and ends == "the pod"
+    )  # its deadline counts from when it is scheduled
+    timeouts = [] if unscheduled else [wait.timeout_ms for wait in requested.waits]
+    if requested.acquires and not unscheduled:
+        timeouts.append(requested.acquire_timeout_ms)
     known = [ms for ms in timeouts if ms is not None]
     if len(known) == len(timeouts) and sum(known) < deadline_s * SECOND:
         return None

@@ -21,7 +21,7 @@ from konductor_core.pods.annotations import (
     RELEASER,
     RUN_DIRECTORY,
 )
-from konductor_core.pods.coordination import Arrive, Wait
+from konductor_core.pods.parsed_annotations import Arrive, AwaitedLatch
 from konductor_core.pods.plan import LeaseStep, Plan
 from konductor_core.values import amounts
 from konductor_core.values.durations import to_text
@@ -36,7 +36,7 @@ from konductor_webhook.injection.limits import Limits
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from konductor_core.pods.coordination import Coordination, Target, WaitMode
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations, Target, WaitMode
     from konductor_core.values.shapes import Json
 
 __all__ = [
@@ -49,7 +49,7 @@ __all__ = [
     "SLIM_IMAGE",
     "VOLUME",
     "VOLUME_NAME",
-    "Builder",
+    "ContainerBuilder",
     "Defaults",
     "container_name",
     "resources_for",
@@ -137,7 +137,7 @@ def container_name(verb: str, each: Target) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Builder:
+class ContainerBuilder:
     """Creates the containers of one pod, each with `environment` and `resources`.
 
     A `user` of None leaves it to the image or the pod. `token` is that of `token_mounts`. An image without
@@ -146,7 +146,7 @@ class Builder:
     termination grace period.
     """
 
-    wanted: Coordination
+    requested: ParsedAnnotations
     defaults: Defaults
     environment: Sequence[dict[str, Any]]
     resources: Sequence[Amount]
@@ -163,7 +163,7 @@ class Builder:
     @property
     def hands_over(self) -> bool:
         """True if the keeper starts before the acquire, whose end then holds back the app: no hook or probe does."""
-        return self.is_current and self.wanted.keeper and bool(self.wanted.acquires)
+        return self.is_current and self.requested.keeper and bool(self.requested.acquires)
 
     def init_containers(self, plan: Plan) -> list[Json]:
         """Return the pod's own init containers with a container for each step of Konductor.
@@ -171,9 +171,9 @@ class Builder:
         Each container delays the pod by about a second. So adjacent waits share one, or the acquire does them.
         """
         containers: list[Json] = []
-        waits: list[Wait] = []
+        waits: list[AwaitedLatch] = []
         for step in plan.init:
-            if isinstance(step, Wait):
+            if isinstance(step, AwaitedLatch):
                 waits.append(step)
                 continue
             if waits and not (step is LeaseStep.ACQUIRE and self.is_current):
@@ -186,14 +186,14 @@ class Builder:
             waits = []
         return [*containers, self.wait(waits)] if waits else containers
 
-    def _for_leases(self, step: LeaseStep, plan: Plan, waits: Sequence[Wait]) -> list[Json]:
+    def _for_leases(self, step: LeaseStep, plan: Plan, waits: Sequence[AwaitedLatch]) -> list[Json]:
         if step is LeaseStep.END_INIT:
             return [self.end_init(plan)]
         acquire: list[Json] = [self.acquire(waits)] if step is LeaseStep.ACQUIRE else []
-        keeper: list[Json] = [self.keeper(plan)] if self.wanted.keeper else []
+        keeper: list[Json] = [self.keeper(plan)] if self.requested.keeper else []
         return keeper + acquire if self.hands_over else acquire + keeper
 
-    def wait(self, waits: Sequence[Wait]) -> dict[str, Any]:
+    def wait(self, waits: Sequence[AwaitedLatch]) -> dict[str, Any]:
         """Return the container that waits for one object after the other. The first one names it."""
         args = []
         for wait in waits:
@@ -204,18 +204,18 @@ class Builder:
         """Return the container that arrives at one object as the pod starts."""
         return self._container(container_name("arrive", arrive), "arrive", arrive.id)
 
-    def acquire(self, after: Sequence[Wait] = ()) -> dict[str, Any]:
+    def acquire(self, after: Sequence[AwaitedLatch] = ()) -> dict[str, Any]:
         """Return the container that acquires all permits, `after` these waits, and writes the grants to the volume."""
-        wanted = self.wanted
-        args = [amounts.named(each.kind, each.name, each.permits, each.key) for each in wanted.acquires]
-        if wanted.ttl_ms is not None:
-            args += ["--ttl", to_text(wanted.ttl_ms)]
-        if wanted.acquire_timeout_ms is not None:
-            args += ["--timeout", to_text(wanted.acquire_timeout_ms)]
-        if wanted.priority:
-            args += ["--priority", str(wanted.priority)]
-        if wanted.acquire_namespace:
-            args += ["--namespace", wanted.acquire_namespace]
+        requested = self.requested
+        args = [amounts.named(each.kind, each.name, each.permits, each.key) for each in requested.acquires]
+        if requested.ttl_ms is not None:
+            args += ["--ttl", to_text(requested.ttl_ms)]
+        if requested.acquire_timeout_ms is not None:
+            args += ["--timeout", to_text(requested.acquire_timeout_ms)]
+        if requested.priority:
+            args += ["--priority", str(requested.priority)]
+        if requested.acquire_namespace:
+            args += ["--namespace", requested.acquire_namespace]
         if self.hold:
             args += ["--holder", self.hold, "--hold"]
         for wait in after:
@@ -229,14 +229,14 @@ class Builder:
     @property
     def _acquires_in_keeper(self) -> bool:
         """True if the keeper runs the acquire. One with the API does not: it answers while the pod waits."""
-        return self.hands_over and not self.wanted.api
+        return self.hands_over and not self.requested.api
 
     def _acquire_variables(self) -> list[dict[str, str]]:
         """Return the variables of the acquire. They are no options, because an image of 0.2.0 would refuse those."""
         variables = {}
         if self.role:
             variables[HOLD_ROLE] = str(self.role)
-        if self.restarts_always and any(lock.kind is Kind.MUTEX for lock in self.wanted.acquires):
+        if self.restarts_always and any(lock.kind is Kind.MUTEX for lock in self.requested.acquires):
             variables[RESTARTS_ALWAYS] = "true"
         if self._acquires_in_keeper:
             variables[ACQUIRE_IN_KEEPER] = "true"
@@ -244,23 +244,23 @@ class Builder:
 
     def keeper(self, plan: Plan) -> dict[str, Any]:
         """Return the native sidecar that renews the leases and serves the API."""
-        args = ["--on-lost", self.wanted.on_lost]
+        args = ["--on-lost", self.requested.on_lost]
         start: Json = {"startupProbe": _PROBE}
         if self.hands_over:
             args, start = [*args, "--before-acquire"], {}
             # An older image loads all its modules for the hook, which the keeper's memory limit may not allow.
-            if self.wanted.image in {None, self.defaults.image}:
+            if self.requested.image in {None, self.defaults.image}:
                 start = {"lifecycle": _SIGNAL_HOOK}
-            args += [f"--release-after={name}" for name in self.wanted.releases_after(self.app)]
+            args += [f"--release-after={name}" for name in self.requested.releases_after(self.app)]
             if LeaseStep.END_INIT in plan.init:
                 args += ["--init-grace", to_text(self.grace_ms)]
             if plan.releases_after_init:
                 args += ["--release-after-init"]
         elif self.is_current:
             args, start = [*args, "--no-wait"], {"lifecycle": _HOOK}
-        if self.wanted.acquire_namespace:
-            args += ["--namespace", self.wanted.acquire_namespace]
-        if self.wanted.api:
+        if self.requested.acquire_namespace:
+            args += ["--namespace", self.requested.acquire_namespace]
+        if self.requested.api:
             args += ["--api"]
             if self.host_network:  # other pods on the node can reach its loopback
                 args += ["--no-loopback"]
@@ -272,7 +272,7 @@ class Builder:
     def end_init(self, plan: Plan) -> dict[str, Any]:
         """Return the container that tells the keeper that the init containers under the leases have succeeded."""
         name = RELEASER if plan.releases_after_init else INIT_DONE
-        options = [] if self.wanted.on_lost == "continue" else ["--unless-lost"]
+        options = [] if self.requested.on_lost == "continue" else ["--unless-lost"]
         return self._container(name, "end-init", *options)
 
     def idle(self) -> dict[str, Any]:
@@ -280,11 +280,11 @@ class Builder:
         return self._container(f"{PREFIX}done-before", "--version")
 
     def _container(self, name: str, *args: str) -> dict[str, Any]:
-        wanted, defaults = self.wanted, self.defaults
+        requested, defaults = self.requested, self.defaults
         return {
             "name": name,
-            "image": wanted.image or defaults.image,
-            "imagePullPolicy": wanted.image_pull_policy or defaults.image_pull_policy,
+            "image": requested.image or defaults.image,
+            "imagePullPolicy": requested.image_pull_policy or defaults.image_pull_policy,
             "command": [PROGRAM],
             "args": list(args),
             "env": list(self.environment),
@@ -329,8 +329,8 @@ _DECISIVE: Final = ("cpu", "memory")
 """Resources that determine the quality of service class."""
 
 
-def resources_for(spec: Json, defaults: Iterable[Amount], wanted: Iterable[Amount]) -> tuple[Amount, ...]:
-    """Return the resources of each added container: `defaults`, overridden by those that the pod `wanted`.
+def resources_for(spec: Json, defaults: Iterable[Amount], requested: Iterable[Amount]) -> tuple[Amount, ...]:
+    """Return the resources of each added container: `defaults`, overridden by those that the pod `requested`.
 
     In a Guaranteed pod each request equals its limit, so that the pod keeps its quality of service class. Defaults are
     left out for resources that the pod sets as a whole: see `pod_resources`.
@@ -338,7 +338,7 @@ def resources_for(spec: Json, defaults: Iterable[Amount], wanted: Iterable[Amoun
     of_pod = mapping(spec, "resources", "spec.")
     shared = {name for key in ("requests", "limits") for name in mapping(of_pod, key, "spec.resources.")}
     chosen = {each.resource: each for each in defaults if each.resource not in shared}
-    chosen |= {each.resource: each for each in wanted}
+    chosen |= {each.resource: each for each in requested}
     if of_pod or not _is_guaranteed(spec):
         return tuple(chosen.values())
     complete = {each.resource: each for each in RESOURCES} | chosen

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
     from datetime import datetime
 
-    from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations
     from konductor_core.values.shapes import Json
 
 __all__ = [
@@ -127,40 +127,40 @@ def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
     return {WORK: job.work or job_name or job_uid, **({POOL: "true"} if is_pool else {})}
 
 
-def role_in_hold(metadata: Json, wanted: Coordination, job: PodJob) -> PodRole:
+def role_in_hold(metadata: Json, requested: ParsedAnnotations, job: PodJob) -> PodRole:
     """Return the role of a pod with its `work_annotations`."""
     annotations = mapping(metadata, "annotations", "metadata.")
     step, (job_name, job_uid) = annotations.get(WORK, ""), job_of(metadata)
     if not job_uid:
-        return PodRole(annotations.get(Annotation.ARRIVAL_ID, step).strip(), run=wanted.run)
+        return PodRole(annotations.get(Annotation.ARRIVAL_ID, step).strip(), run=requested.run)
     parallelism = job.parallelism if POOL in annotations else 1
-    return PodRole(step, job_name, annotations.get(JOB_INDEX, ""), parallelism, wanted.run)
+    return PodRole(step, job_name, annotations.get(JOB_INDEX, ""), parallelism, requested.run)
 
 
 def environment(
-    metadata: Json, wanted: Coordination, job: PodJob = NO_JOB, installation: str = ""
+    metadata: Json, requested: ParsedAnnotations, job: PodJob = NO_JOB, installation: str = ""
 ) -> list[tuple[dict[str, Any], ...]]:
     """Return the variables for all containers of a pod with its `work_annotations`, in groups of `with_missing`."""
     groups = [(variable,) for variable in _IDENTITY]
     if installation:
         groups.append(({"name": INSTALLATION, "value": installation},))
-    if wanted.holder is not None:
-        groups.append(({"name": "KONDUCTOR_HOLDER", "value": PLACEHOLDER.sub(r"$(KONDUCTOR_\1)", wanted.holder)},))
-    if wanted.run:
+    if requested.holder is not None:
+        groups.append(({"name": "KONDUCTOR_HOLDER", "value": PLACEHOLDER.sub(r"$(KONDUCTOR_\1)", requested.holder)},))
+    if requested.run:
         groups.append((_from_field("KONDUCTOR_RUN", f"metadata.annotations['{Annotation.RUN}']"),))
-    if stamp := _stamp(metadata, wanted, job):
+    if stamp := _stamp(metadata, requested, job):
         groups.append(({"name": JOB_STAMP, "value": str(stamp)},))
     return [*groups, _arrival(metadata)]
 
 
-def _stamp(metadata: Json, wanted: Coordination, job: PodJob) -> JobStamp | None:
+def _stamp(metadata: Json, requested: ParsedAnnotations, job: PodJob) -> JobStamp | None:
     """Return the stamp of a pod's Job or task. A mutex keeps the time of the first pod of a task that asks for it."""
     if uid := job_of(metadata).uid:
         return job.stamp(uid)
     arrival_id = mapping(metadata, "annotations", "metadata.").get(Annotation.ARRIVAL_ID, "").strip()
-    if not (wanted.run and arrival_id and job.admitted_ms):
+    if not (requested.run and arrival_id and job.admitted_ms):
         return None
-    parts = text(metadata, "namespace", "metadata."), wanted.run, arrival_id
+    parts = text(metadata, "namespace", "metadata."), requested.run, arrival_id
     return JobStamp("task/" + "/".join(quote(part, safe="") for part in parts), exact_ms(job.admitted_ms))
 
 
@@ -214,15 +214,17 @@ It is for text in lower case: a pattern that begins with fixed letters is found 
 """
 
 
-def uses_redis(container: Json, wanted: Coordination, added: Collection[str], path: str, *, is_strict: bool) -> bool:
+def uses_redis(
+    container: Json, requested: ParsedAnnotations, added: Collection[str], path: str, *, is_strict: bool
+) -> bool:
     """Return whether one of the pod's own containers gets the connection to Redis.
 
     The annotation `connect` names those. Without it all get it, unless the rule `is_strict` and the pod asks for
     something: then those get it that name koncli or Konductor. `added` are the variables that all containers get.
     """
-    if wanted.connect is not None:
-        return wanted.connect == ("*",) or container["name"] in wanted.connect
-    if not (is_strict and wanted.asks):
+    if requested.connect is not None:
+        return requested.connect == ("*",) or container["name"] in requested.connect
+    if not (is_strict and requested.asks):
         return True
     own = [each for each in named(container, "env", path) if each["name"] not in added]
     place = f"{path}env."

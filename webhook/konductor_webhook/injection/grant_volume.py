@@ -12,7 +12,7 @@ from konductor_webhook.injection.mounts import with_mount
 from konductor_webhook.injection.placement import with_volume
 
 if TYPE_CHECKING:
-    from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations
 
 __all__ = ["GRANTS_NAME", "with_grant_volume"]
 
@@ -20,13 +20,13 @@ GRANTS_NAME: Final = "konductor-grants"
 _MOUNT: Final = {"name": GRANTS_NAME, "mountPath": RUN_DIRECTORY, "readOnly": True}
 
 
-def with_grant_volume(spec: Json, wanted: Coordination) -> Json:
+def with_grant_volume(spec: Json, requested: ParsedAnnotations) -> Json:
     """Return the spec with the files `token` and `slot` of each acquire in all containers. Raises `InvalidInput`."""
     volumes = named(spec, "volumes", "spec.")
     if any(volume["name"] == GRANTS_NAME and "downwardAPI" not in volume for volume in volumes):
         raise InvalidInput(f"the volume {GRANTS_NAME} is Konductor's: give the pod's own another name")
     files = []
-    for index, acquire in enumerate(wanted.acquires):
+    for index, acquire in enumerate(requested.acquires):
         for name in ("token", "slot"):
             source = {"apiVersion": "v1", "fieldPath": f"metadata.annotations['{grant_annotation(name, index)}']"}
             files.append({"path": f"{grant_folder(acquire.ref(''))}/{name}", "fieldRef": source})

@@ -14,27 +14,27 @@ from konductor_core.values.shapes import Json, named
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations
 
 __all__ = ["check_scope", "order_warnings"]
 
 
 def check_scope(plan: Plan, spec: Json) -> None:
     """Raise `InvalidInput` if a pod's `acquire-for` has no clear meaning."""
-    wanted, init = plan.wanted, plan.ordinary
-    if not wanted.acquire_for:
+    requested, init = plan.requested, plan.ordinary
+    if not requested.acquire_for:
         return
     app = [container["name"] for container in named(spec, "containers", "spec.")]
     known = [*(container["name"] for container in init), *app]
-    for name in wanted.acquire_for:
+    for name in requested.acquire_for:
         if name not in {"*", *known}:
-            _refuse_name(name, wanted, spec, known)
+            _refuse_name(name, requested, spec, known)
     sidecars = [container["name"] for container in init if is_sidecar(container)]
     if plan.releases_after_init:
-        _check_release(wanted, sidecars)
-    elif wanted.early_release:
+        _check_release(requested, sidecars)
+    elif requested.early_release:
         for name in (*sidecars, *app):
-            if {"*", name} & set(wanted.acquire_for) and name not in wanted.releases_after(app):
+            if {"*", name} & set(requested.acquire_for) and name not in requested.releases_after(app):
                 _refuse(f"covers {name}, for which {Annotation.EARLY_RELEASE} does not wait: leave out one of them")
 
 
@@ -42,26 +42,26 @@ def _refuse(reason: str) -> NoReturn:
     raise InvalidInput(f"annotation {Annotation.ACQUIRE_FOR} {reason}")
 
 
-def _refuse_name(name: str, wanted: Coordination, spec: Json, known: list[str]) -> NoReturn:
+def _refuse_name(name: str, requested: ParsedAnnotations, spec: Json, known: list[str]) -> NoReturn:
     if " " in name:
         _refuse(f"names {quoted(name)}, which the pod does not have: put commas between the names")
     if all(container["name"] != name for container in named(spec, "initContainers", "spec.")):
         _refuse(f"names {quoted(name)}, which the pod does not have: {instead(name, known)}")
-    if name in wanted.init_first:
+    if name in requested.init_first:
         _refuse(f"names {name}, which {Annotation.INIT_FIRST} runs before the acquire: take it out of one of them")
     _refuse(f"names {name}, which has a fixed place so that Konductor can reach Redis: take it out of the list")
 
 
-def _check_release(wanted: Coordination, sidecars: list[str]) -> None:
+def _check_release(requested: ParsedAnnotations, sidecars: list[str]) -> None:
     """Refuse what contradicts a release before the app starts."""
     remedy = "or add an ordinary container to the list, so that the pod releases when it ends"
-    for name in wanted.acquire_for:
+    for name in requested.acquire_for:
         if name in sidecars:
             _refuse(f"names {name}, a native sidecar that never completes: take it out, {remedy}")
     for is_set, annotation, conflict in (
-        (wanted.hold_until, Annotation.HOLD_UNTIL, "keeps the leases beyond the pod"),
-        (wanted.early_release, Annotation.EARLY_RELEASE, "releases after the app"),
-        (wanted.api, Annotation.API, "keeps leases for the app"),
+        (requested.hold_until, Annotation.HOLD_UNTIL, "keeps the leases beyond the pod"),
+        (requested.early_release, Annotation.EARLY_RELEASE, "releases after the app"),
+        (requested.api, Annotation.API, "keeps leases for the app"),
     ):
         if is_set:
             _refuse(f"releases before the app starts, but {annotation} {conflict}: leave that out, {remedy}")
@@ -69,18 +69,18 @@ def _check_release(wanted: Coordination, sidecars: list[str]) -> None:
 
 def order_warnings(plan: Plan) -> Iterator[str]:
     """Yield a warning if init containers run outside the pod's mutex, and if they run after its gang has met."""
-    wanted, validators = plan.wanted, {mesh.validator for mesh in MESHES}
+    requested, validators = plan.requested, {mesh.validator for mesh in MESHES}
     names = [each["name"] for each in plan.ordinary if not is_sidecar(each) and each["name"] not in validators]
     if not names:
         return
     subject = f"init container {names[0]} runs" if len(names) == 1 else f"init containers {', '.join(names)} run"
-    mutex = next((lock for lock in wanted.acquires if lock.kind in {Kind.MUTEX, Kind.RWMUTEX}), None)
+    mutex = next((lock for lock in requested.acquires if lock.kind in {Kind.MUTEX, Kind.RWMUTEX}), None)
     if mutex and not plan.acquire_for:
         yield (
             f"{subject} outside {mutex.id}: list the containers that need the lock in {Annotation.ACQUIRE_FOR}; "
             "list only the app to keep this order"
         )
-    if barrier := next(filter(wanted.meets_at, wanted.arrives), None):
+    if barrier := next(filter(requested.meets_at, requested.arrives), None):
         yield (
             f"{subject} after the pods have met at {barrier.id}, so their apps may start far apart: "
             f"add {', '.join(names)} to {Annotation.INIT_FIRST}"

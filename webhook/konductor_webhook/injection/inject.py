@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotation_values import Values
+from konductor_core.pods.annotation_values import AnnotationValues
 from konductor_core.pods.annotations import (
     COORDINATED_LABEL,
     DONE_INDEXES,
@@ -31,12 +31,12 @@ from konductor_core.pods.annotations import (
     WORK,
     Annotation,
 )
-from konductor_core.pods.coordination import Coordination, wants_sidecar
-from konductor_core.pods.doubts import doubts
 from konductor_core.pods.grants import GRANT_PREFIX
 from konductor_core.pods.meshes import PROXIES
+from konductor_core.pods.parsed_annotations import ParsedAnnotations, wants_sidecar
 from konductor_core.pods.plan import Custody, Plan
 from konductor_core.pods.tools import exit_code_warning, has_tool_init, results_warning
+from konductor_core.pods.typo_warnings import typo_warnings
 from konductor_core.pods.variables import Variables
 from konductor_core.rules.arrivals.attempts import called
 from konductor_core.rules.arrivals.jobs import is_within, ranges_of
@@ -50,7 +50,14 @@ from konductor_webhook.injection.checks import (
     user_of,
     warnings_about,
 )
-from konductor_webhook.injection.containers import FILES, FILES_MOUNT, VOLUME, Builder, resources_for, token_mounts
+from konductor_webhook.injection.containers import (
+    FILES,
+    FILES_MOUNT,
+    VOLUME,
+    ContainerBuilder,
+    resources_for,
+    token_mounts,
+)
 from konductor_webhook.injection.copies import as_copy
 from konductor_webhook.injection.environment import (
     CONNECTION,
@@ -104,7 +111,7 @@ class Injection:
     """The changed pod, the coordination that it asks for, and warnings."""
 
     pod: Json
-    wanted: Coordination
+    requested: ParsedAnnotations
     warnings: tuple[str, ...] = ()
 
 
@@ -120,82 +127,82 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         raise InvalidInput(f"the pod has {count} containers: split it into pods of at most {MAX_CONTAINERS}")
     annotations = mapping(metadata, "annotations", "metadata.")
     if _MIRROR in annotations:
-        return Injection(given, Coordination(inject=False))
+        return Injection(given, ParsedAnnotations(inject=False))
     replaced = Variables(mapping(metadata, "labels", "metadata."), annotations, job.scheduled).replaced()
     plain = _with_wait_mode(replaced, defaults, spec)
-    wanted = Coordination.from_annotations(plain)
-    if defaults.windows.issuperset(each.id for each in wanted.acquires):
-        wanted = replace(wanted, renews=False)
-    if not wanted.inject:
-        return Injection(given, wanted)
-    doubted = doubts(plain)
+    requested = ParsedAnnotations.from_annotations(plain)
+    if defaults.windows.issuperset(each.id for each in requested.acquires):
+        requested = replace(requested, renews=False)
+    if not requested.inject:
+        return Injection(given, requested)
+    doubted = typo_warnings(plain)
     if _is_done(annotations):
-        return Injection(_without_work(pod, wanted, defaults), Coordination())
-    if job.is_unread and (wanted.arrives or any(each.verb == "arrive" for each in called(spec, ""))):
+        return Injection(_without_work(pod, requested, defaults), ParsedAnnotations())
+    if job.is_unread and (requested.arrives or any(each.verb == "arrive" for each in called(spec, ""))):
         raise InvalidInput(f"the pod has no arrival ID yet: {job.scheduled}")
     plain = {name: value for name, value in plain.items() if name not in {WORK, POOL, STOPPED}}
     # A copy of a pod, or one from a backup, does not have the leases of its original.
     plain = {name: value for name, value in plain.items() if not name.startswith(GRANT_PREFIX)}
     plain |= work_annotations(metadata, job)
-    variables = environment({**metadata, "annotations": plain}, wanted, job, defaults.installation)
-    connected = _with_variables(spec, _with_connect(wanted, plain, defaults.namespace), variables, defaults)
-    if not wanted.asks:
-        warned = tuple(f"konductor: {each}" for each in (*unknown_containers(wanted, spec), *starved(spec)))
-        return Injection(_with(pod, plain, _with_volumes(connected)), wanted, warned)
-    plan = Plan.of(wanted, own_init_containers(connected))
+    variables = environment({**metadata, "annotations": plain}, requested, job, defaults.installation)
+    connected = _with_variables(spec, _with_connect(requested, plain, defaults.namespace), variables, defaults)
+    if not requested.asks:
+        warned = tuple(f"konductor: {each}" for each in (*unknown_containers(requested, spec), *starved(spec)))
+        return Injection(_with(pod, plain, _with_volumes(connected)), requested, warned)
+    plan = Plan.of(requested, own_init_containers(connected))
     check_pod(plan, spec)
     check_scope(plan, spec)
-    resources, raised = _resources(spec, wanted, defaults)
-    hold = wanted.hold_holder(*job_of(metadata))
-    builder = Builder(
-        wanted=wanted,
+    resources, raised = _resources(spec, requested, defaults)
+    hold = requested.hold_holder(*job_of(metadata))
+    builder = ContainerBuilder(
+        requested=requested,
         defaults=defaults,
         environment=[variable for group in (CONNECTION, *variables) for variable in group],
         resources=resources,
-        user=user_of(wanted, spec, defaults.run_as_user, plan.covered),
+        user=user_of(requested, spec, defaults.run_as_user, plan.covered),
         host_network=bool(spec.get("hostNetwork")),
         token=token_mounts(spec),
         is_current=bool(hold or plan.covered)
-        or (wanted.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image)),
+        or (requested.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image)),
         restarts_always=spec.get("restartPolicy") == "Always",
         hold=hold,
-        role=role_in_hold({**metadata, "annotations": plain}, wanted, job) if hold else None,
+        role=role_in_hold({**metadata, "annotations": plain}, requested, job) if hold else None,
         app=[container["name"] for container in named(spec, "containers", "spec.")],
         grace_ms=KubePod({"spec": spec}).grace_ms,
     )
-    found = [*doubted, *warnings_about(wanted, spec), *starved(spec)]
-    if wanted.early_release and not builder.is_current:
+    found = [*doubted, *warnings_about(requested, spec), *starved(spec)]
+    if requested.early_release and not builder.is_current:
         found.append(f"{Annotation.EARLY_RELEASE} has no effect with an image that may be of an earlier release")
     if plan.adds_containers:
         found += [*raised, *mesh_warnings(metadata, spec, defaults), *dns_warnings(spec, defaults.redis_service)]
     injected = _with_pull_secrets(_with_volumes(_with_plan(connected, plan, builder)), defaults)
     changed = KubePod({"metadata": metadata, "spec": injected})
     found += [] if has_tool_init(changed) else order_warnings(plan)
-    found += filter(None, (exit_code_warning(changed, wanted), results_warning(changed, plan)))
+    found += filter(None, (exit_code_warning(changed, requested), results_warning(changed, plan)))
     warned = tuple(f"konductor: {each}" for each in (*found, *moved_mounts(injected)))
-    return Injection(_with(pod, {**plain, str(Annotation.STATUS): summary(wanted)}, injected), wanted, warned)
+    return Injection(_with(pod, {**plain, str(Annotation.STATUS): summary(requested)}, injected), requested, warned)
 
 
 def needs_no_redis(annotations: Json) -> bool:
     """Tell if the controller does all for a pod: it has no sidecar, or only `wait-for`. Raises `InvalidInput`."""
-    values = Values(annotations)
+    values = AnnotationValues(annotations)
     if not wants_sidecar(values):
         return Annotation.CONNECT not in values
     return values.keys() - {Annotation.WAIT_TIMEOUT, Annotation.WAIT_MODE, Annotation.STATUS} == {Annotation.WAIT_FOR}
 
 
-def _with_connect(wanted: Coordination, annotations: Json, namespace: Json) -> Coordination:
+def _with_connect(requested: ParsedAnnotations, annotations: Json, namespace: Json) -> ParsedAnnotations:
     """Withhold the Redis password from a pod that needs no Redis, unless its namespace is enabled or unreadable."""
     if needs_no_redis(annotations) and namespace and mapping(namespace, "labels").get(ENABLED_LABEL) not in TRUE:
-        return replace(wanted, connect=())
-    return wanted
+        return replace(requested, connect=())
+    return requested
 
 
-def _resources(spec: Json, wanted: Coordination, defaults: Defaults) -> tuple[tuple[Amount, ...], list[str]]:
+def _resources(spec: Json, requested: ParsedAnnotations, defaults: Defaults) -> tuple[tuple[Amount, ...], list[str]]:
     """Return the resources of added containers, and warnings about them."""
-    asked = resources_for(spec, defaults.resources, wanted.resources)
-    amounts, warnings = enough_memory(fitted(asked, defaults.limits, own=wanted.resources), defaults.limits)
-    amounts, conflicts = within_pod(spec, amounts, defaults, has_sidecar=wanted.keeper)
+    asked = resources_for(spec, defaults.resources, requested.resources)
+    amounts, warnings = enough_memory(fitted(asked, defaults.limits, own=requested.resources), defaults.limits)
+    amounts, conflicts = within_pod(spec, amounts, defaults, has_sidecar=requested.keeper)
     return amounts, [*warnings, *conflicts]
 
 
@@ -204,12 +211,14 @@ def _is_done(annotations: Mapping[str, str]) -> bool:
     return is_within(str(annotations.get(JOB_INDEX, "")), ranges_of(str(annotations.get(DONE_INDEXES, ""))))
 
 
-def _without_work(pod: Json, wanted: Coordination, defaults: Defaults) -> Json:
+def _without_work(pod: Json, requested: ParsedAnnotations, defaults: Defaults) -> Json:
     """Return the pod with one container that succeeds at once. It neither waits, nor acquires, nor arrives."""
     spec, annotations = mapping(pod, "spec"), mapping(pod["metadata"], "annotations")
-    resources, _ = _resources(spec, wanted, defaults)
-    user = user_of(Coordination(), spec, defaults.run_as_user)
-    idle = Builder(wanted, defaults, (), resources, user, host_network=False, token=token_mounts(spec)).idle()
+    resources, _ = _resources(spec, requested, defaults)
+    user = user_of(ParsedAnnotations(), spec, defaults.run_as_user)
+    idle = ContainerBuilder(
+        requested, defaults, (), resources, user, host_network=False, token=token_mounts(spec)
+    ).idle()
     if any(each["name"] == idle["name"] for each in named(spec, "containers", "spec.")):
         return pod
     kept = {name: value for name, value in annotations.items() if not name.startswith((PREFIX, *_NAME_CONTAINERS))}
@@ -239,7 +248,7 @@ def _with_wait_mode(annotations: Mapping[str, str], defaults: Defaults, spec: Js
         return annotations
     found = {**annotations, str(Annotation.WAIT_MODE): defaults.wait_mode}
     try:
-        return found if Coordination.from_annotations(found).is_unscheduled else annotations
+        return found if ParsedAnnotations.from_annotations(found).is_unscheduled else annotations
     except InvalidInput:  # for another mode, or for both
         return annotations
 
@@ -260,7 +269,7 @@ def _with(pod: Json, annotations: Json, spec: Json) -> Json:
 
 
 def _with_variables(
-    spec: Json, wanted: Coordination, variables: Sequence[tuple[dict[str, Any], ...]], defaults: Defaults
+    spec: Json, requested: ParsedAnnotations, variables: Sequence[tuple[dict[str, Any], ...]], defaults: Defaults
 ) -> Json:
     """Return the spec with these variables in all containers but those of meshes, and the connection where needed."""
     added = {variable["name"] for group in variables for variable in group}
@@ -271,7 +280,7 @@ def _with_variables(
         is_added = path == "spec.initContainers." and is_ours(container)
         plain = () if is_added else plain_identity(container, path, defaults.pod_variables)
         known = with_missing(container, [*variables, *plain], path)
-        if not uses_redis(container, wanted, added, path, is_strict=defaults.connect == "detected"):
+        if not uses_redis(container, requested, added, path, is_strict=defaults.connect == "detected"):
             return known
         found = with_missing(known, [CONNECTION], path)
         return known if found is known else with_mount(found, FILES_MOUNT, spec)
@@ -298,20 +307,20 @@ def _with_volumes(spec: Json) -> Json:
     return {**spec, "volumes": volumes} if volumes else spec
 
 
-def _with_plan(spec: Json, plan: Plan, builder: Builder) -> Json:
-    wanted, covered = plan.wanted, plan.covered
+def _with_plan(spec: Json, plan: Plan, builder: ContainerBuilder) -> Json:
+    requested, covered = plan.requested, plan.covered
     changed: dict[str, Any] = {}
     containers = place(spec, builder.init_containers(plan))
-    if wanted.keeper:
+    if requested.keeper:
         containers = [with_mount(each, RUN_MOUNT, spec) if each["name"] in covered else each for each in containers]
         changed["containers"] = [with_mount(each, RUN_MOUNT, spec) for each in named(spec, "containers", "spec.")]
     if containers or "initContainers" in spec:
         changed["initContainers"] = containers
-    if any(plan.gate):
+    if any(plan.scheduling_gate):
         gates = items(spec, "schedulingGates", "spec.")
         if not any(gate.get("name") == SCHEDULING_GATE for gate in gates):
             changed["schedulingGates"] = [*gates, {"name": SCHEDULING_GATE}]
-    if wanted.on_lost == "signal" or (wanted.early_release and builder.hands_over):
+    if requested.on_lost == "signal" or (requested.early_release and builder.hands_over):
         changed["shareProcessNamespace"] = True
     spec = {**spec, **changed}
-    return with_grant_volume(spec, wanted) if plan.custody is Custody.BOUND else spec
+    return with_grant_volume(spec, requested) if plan.custody is Custody.BOUND else spec

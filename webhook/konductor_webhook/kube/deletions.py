@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from konductor_webhook.kube.cluster import Cluster
     from konductor_webhook.review import Request
 
-__all__ = ["Deletions"]
+__all__ = ["TombstoneWriter"]
 
 log = logging.getLogger(__name__)
 
@@ -42,7 +42,7 @@ class _Count:
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
-class Deletions:
+class TombstoneWriter:
     """Writes tombstones into the webhook's own namespace, up to the limit of the namespace that they are from."""
 
     def __init__(self, cluster: Cluster) -> None:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from konductor_core.values.shapes import Json
     from konductor_webhook.kube.cluster import Cluster
 
-__all__ = ["Gates", "Jobs"]
+__all__ = ["GateLookup", "JobLookup"]
 
 log = logging.getLogger(__name__)
 
@@ -35,7 +35,7 @@ SEARCH_TIMEOUT: Final = 2.0
 """Seconds for a search. The controller reports the remaining cycles in the status of their gates."""
 
 
-class Jobs:
+class JobLookup:
     """Looks up the Jobs of pods, each once: what the pods need of a Job does not change.
 
     The pods of a Job are created at one time, so that their reviews share a lookup that is under way.
@@ -96,7 +96,7 @@ class Jobs:
         )
 
 
-class Gates:
+class GateLookup:
     """Searches the cluster for dependency cycles of gates."""
 
     def __init__(self, cluster: Cluster) -> None:

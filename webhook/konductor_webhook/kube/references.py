@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.check.check import check_alone
 from konductor_core.errors import InvalidInput
 from konductor_core.models import BarrierSpec
-from konductor_core.pods.annotation_values import Values
+from konductor_core.pods.annotation_values import AnnotationValues
 from konductor_core.pods.annotations import Annotation
-from konductor_core.pods.coordination import Target
+from konductor_core.pods.parsed_annotations import Target
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
 from konductor_core.values.shapes import mapping
@@ -26,12 +26,12 @@ from konductor_webhook.validation.sharing import refuse_spanning, refuse_uninvit
 from konductor_webhook.validation.templates import superseded_warning
 
 if TYPE_CHECKING:
-    from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations
     from konductor_core.values.shapes import Json
     from konductor_webhook.kube.cluster import Cluster
     from konductor_webhook.review import Request
 
-__all__ = ["NamespaceLimits", "Objects"]
+__all__ = ["NamespaceLimits", "ObjectLookup"]
 
 log = logging.getLogger(__name__)
 
@@ -45,7 +45,7 @@ POD_WARNINGS_TIMEOUT: Final = 1.0
 """Seconds for the lookups behind a pod's warnings. A pod is refused if its review times out."""
 
 
-class Objects:
+class ObjectLookup:
     """Looks up the objects that a pod or a template names."""
 
     def __init__(self, cluster: Cluster) -> None:
@@ -54,7 +54,7 @@ class Objects:
 
     async def with_window(self, namespace: str, pod: Json) -> frozenset[str]:
         """Return those semaphores with a window that the pod acquires, like `semaphore/api`."""
-        values = Values(mapping(mapping(pod, "metadata"), "annotations", "metadata."))
+        values = AnnotationValues(mapping(mapping(pod, "metadata"), "annotations", "metadata."))
         acquired = values.targets_with_amounts(Annotation.ACQUIRE_SEMAPHORE, Kind.SEMAPHORE)
         namespace = values.namespace(Annotation.ACQUIRE_NAMESPACE) or namespace
         refs = [ObjectRef(Kind.SEMAPHORE, namespace, name, key) for (name, key), _ in acquired]
@@ -73,25 +73,25 @@ class Objects:
         self._windows[ref] = monotonic() + KEPT, known
         return known
 
-    async def check_sharing(self, namespace: str, wanted: Coordination) -> None:
+    async def check_sharing(self, namespace: str, requested: ParsedAnnotations) -> None:
         """Raise `InvalidInput` unless pods of a namespace can acquire in the other one that they name.
 
         Nothing is cached, so that a withdrawn invitation counts at once. Without an answer of the API, Redis decides.
         """
-        if wanted.acquire_namespace in {"", namespace}:
+        if requested.acquire_namespace in {"", namespace}:
             return
-        refs = [*dict.fromkeys(each.ref(namespace).parent for each in wanted.acquires)][:NAMED]
+        refs = [*dict.fromkeys(each.ref(namespace).parent for each in requested.acquires)][:NAMED]
         try:
-            refuse_uninvited(wanted, namespace, await self._cluster.namespace(wanted.acquire_namespace))
+            refuse_uninvited(requested, namespace, await self._cluster.namespace(requested.acquire_namespace))
             shared = await self._existing(refs) if len(refs) > 1 else set()
             own = [ref._replace(namespace=namespace) for ref in refs if shared and ref not in shared]
-            refuse_spanning(wanted, namespace, shared | await self._existing(own))
+            refuse_spanning(requested, namespace, shared | await self._existing(own))
         except ApiError as error:
-            log.warning("namespace %s: %s; its guests are admitted without a check", wanted.acquire_namespace, error)
+            log.warning("namespace %s: %s; its guests are admitted without a check", requested.acquire_namespace, error)
 
-    async def check_hold(self, namespace: str, wanted: Coordination) -> None:
+    async def check_hold(self, namespace: str, requested: ParsedAnnotations) -> None:
         """Raise `InvalidInput` if the barrier of a hold might never end it. The acquire container checks that again."""
-        if not (end := HoldEnd.of(wanted.hold_until, namespace)):
+        if not (end := HoldEnd.of(requested.hold_until, namespace)):
             return
         flaw = ""
         with suppress(ApiError, InvalidInput):
@@ -108,14 +108,20 @@ class Objects:
         documents = await asyncio.gather(*map(self._cluster.object, refs))
         return {ref for ref, document in zip(refs, documents, strict=True) if document}
 
-    async def warnings(self, namespace: str, wanted: Coordination, workload: Json) -> list[str]:
+    async def warnings(self, namespace: str, requested: ParsedAnnotations, workload: Json) -> list[str]:
         """Return a warning for each object that does not exist, or that cannot give the pods what they ask for."""
-        named = {each.ref(namespace).parent: each for each in (*wanted.waits, *wanted.arrives, *wanted.acquires)}
-        if end := HoldEnd.of(wanted.hold_until, namespace):
-            named.setdefault(end.ref.parent, Target(Kind.BARRIER, end.ref.name, key="" if wanted.run else end.ref.key))
+        named = {
+            each.ref(namespace).parent: each for each in (*requested.waits, *requested.arrives, *requested.acquires)
+        }
+        if end := HoldEnd.of(requested.hold_until, namespace):
+            named.setdefault(
+                end.ref.parent, Target(Kind.BARRIER, end.ref.name, key="" if requested.run else end.ref.key)
+            )
         documents = await self._read([*named])
         found = [
-            self._warning(ref, namespace, named[ref], wanted.run, documents[ref]) for ref in named if ref in documents
+            self._warning(ref, namespace, named[ref], requested.run, documents[ref])
+            for ref in named
+            if ref in documents
         ]
         ending = [
             ref for ref, each in documents.items() if mapping(each or {}, "spec").get("onConflict", "Queue") != "Queue"
@@ -130,18 +136,18 @@ class Objects:
             found = [each for each in check_alone(workload, specs) if each not in said]
         if ending:
             found.append(superseded_warning(ending[0], workload))
-        found = [*guess_warnings(namespace, wanted, documents), *found]
+        found = [*guess_warnings(namespace, requested, documents), *found]
         return [each for each in dict.fromkeys(found) if each]
 
-    async def pod_warnings(self, namespace: str, wanted: Coordination) -> list[str]:
+    async def pod_warnings(self, namespace: str, requested: ParsedAnnotations) -> list[str]:
         """Return the `guess_warnings` for a pod that a user creates. Most pods need no lookup for them."""
         try:
             async with asyncio.timeout(POD_WARNINGS_TIMEOUT):
-                documents = await self._read(objects_to_read(namespace, wanted))
+                documents = await self._read(objects_to_read(namespace, requested))
         except TimeoutError:
             log.warning("namespace %s: no answer in time; a pod is admitted without warnings", namespace)
             return []
-        return guess_warnings(namespace, wanted, documents)
+        return guess_warnings(namespace, requested, documents)
 
     async def _read(self, refs: list[ObjectRef]) -> dict[ObjectRef, Json | None]:
         """Return the first objects, with None for one that does not exist. One that cannot be read is left out."""
@@ -169,11 +175,11 @@ class Objects:
             return f"{name} is keyed: give it a key, like {ref.name}/KEY{instead}"
         if target.key and not spec.get("keyed"):
             return f"{name} is not keyed: leave out the key"
-        permits, wanted = spec.get("permits"), getattr(target, "permits", 0)
-        if ref.kind == Kind.SEMAPHORE and isinstance(permits, int) and 0 < permits < wanted:
-            return f"asks for {wanted} permits of {name}, which has {permits}: the pod would fail"
-        if isinstance(cap := spec.get("maxPerNamespace"), int) and 0 < cap < wanted:
-            return f"asks for {wanted} permits of {name}, which has {cap} for each namespace: the pod would fail"
+        permits, requested = spec.get("permits"), getattr(target, "permits", 0)
+        if ref.kind == Kind.SEMAPHORE and isinstance(permits, int) and 0 < permits < requested:
+            return f"asks for {requested} permits of {name}, which has {permits}: the pod would fail"
+        if isinstance(cap := spec.get("maxPerNamespace"), int) and 0 < cap < requested:
+            return f"asks for {requested} permits of {name}, which has {cap} for each namespace: the pod would fail"
         return ""
 
 

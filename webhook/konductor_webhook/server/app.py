@@ -28,15 +28,15 @@ from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.review import Verdict, answer, read
 from konductor_webhook.server.budget import Budget
 from konductor_webhook.server.configuration import MUTATE, VALIDATE
-from konductor_webhook.validation.templates import TEMPLATES, acquire_namespace, coordination, is_known
+from konductor_webhook.validation.templates import TEMPLATES, acquire_namespace, is_known, parse_annotations
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from konductor_webhook.injection.containers import Defaults
-    from konductor_webhook.kube.deletions import Deletions
-    from konductor_webhook.kube.lookups import Gates, Jobs
-    from konductor_webhook.kube.references import NamespaceLimits, Objects
+    from konductor_webhook.kube.deletions import TombstoneWriter
+    from konductor_webhook.kube.lookups import GateLookup, JobLookup
+    from konductor_webhook.kube.references import NamespaceLimits, ObjectLookup
     from konductor_webhook.review import Request
     from konductor_webhook.server.rotation import Certificate
 
@@ -99,12 +99,12 @@ class Server:
 
     defaults: Defaults
     certificate: Certificate
-    jobs: Jobs | None = None
-    gates: Gates | None = None
+    jobs: JobLookup | None = None
+    gates: GateLookup | None = None
     namespaces: Namespaces | None = None
     limits: NamespaceLimits | None = None
-    objects: Objects | None = None
-    deletions: Deletions | None = None
+    objects: ObjectLookup | None = None
+    deletions: TombstoneWriter | None = None
     stall_s: float = 300.0
     state: Literal["no certificate yet", "ok", "ending"] = "no certificate yet"
     metrics: Metrics = field(default_factory=Metrics)
@@ -163,15 +163,15 @@ class Server:
             with suppress(InvalidInput):
                 defaults = replace(defaults, windows=await self.objects.with_window(request.namespace, request.object))
         verdict = mutate(request, defaults, replace(job, admitted_ms=admitted_ms))
-        if self.objects is not None and verdict.wanted is not None:
+        if self.objects is not None and verdict.requested is not None:
             try:
-                await self.objects.check_sharing(request.namespace, verdict.wanted)
-                await self.objects.check_hold(request.namespace, verdict.wanted)
+                await self.objects.check_sharing(request.namespace, verdict.requested)
+                await self.objects.check_hold(request.namespace, verdict.requested)
             except InvalidInput as error:
                 return Verdict(refusal=error.message)
             # No user sees the warnings of a pod that a controller creates. Its template has had them.
             if not mapping(request.object, "metadata").get("ownerReferences"):
-                warnings = await self.objects.pod_warnings(request.namespace, verdict.wanted)
+                warnings = await self.objects.pod_warnings(request.namespace, verdict.requested)
                 return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {text}" for text in warnings)))
         return verdict
 
@@ -215,7 +215,7 @@ class Server:
             return Verdict(refusal=error.message)
         return verdict
 
-    async def _with_references(self, objects: Objects, request: Request, verdict: Verdict) -> Verdict:
+    async def _with_references(self, objects: ObjectLookup, request: Request, verdict: Verdict) -> Verdict:
         """Add warnings about the objects that a new or changed template names, or refuse it if they are not shared.
 
         A workload whose invitation was withdrawn can still be changed, for example suspended.
@@ -223,13 +223,13 @@ class Server:
         where = TEMPLATES[request.kind]
         if request.operation == "DELETE" or is_known(where, request.object, request.old):
             return verdict
-        wanted = coordination(where, request.object)
+        requested = parse_annotations(where, request.object)
         try:
-            await objects.check_sharing(request.namespace, wanted)
-            await objects.check_hold(request.namespace, wanted)
-            found = await objects.warnings(request.namespace, wanted, {**request.object, "kind": where.kind})
+            await objects.check_sharing(request.namespace, requested)
+            await objects.check_hold(request.namespace, requested)
+            found = await objects.warnings(request.namespace, requested, {**request.object, "kind": where.kind})
         except InvalidInput as error:
-            if not request.old or acquire_namespace(where, request.old) != wanted.acquire_namespace:
+            if not request.old or acquire_namespace(where, request.old) != requested.acquire_namespace:
                 return Verdict(refusal=f"{'.'.join(where.template)}: {error.message}")
             found = [f"its new pods are refused: {error.message}"]
         return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {each}" for each in found)))

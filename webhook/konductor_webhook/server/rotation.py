@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from konductor_core.certificates.bundle import Lifetimes
     from konductor_webhook.kube.cluster import Cluster
 
-__all__ = ["Certificate", "Files", "Shared", "Source", "keep_loaded"]
+__all__ = ["Certificate", "CertificateFiles", "CertificateSource", "SharedCertificate", "keep_loaded"]
 
 log = logging.getLogger(__name__)
 
@@ -33,7 +33,7 @@ LOOK_INTERVAL: Final = 2.0
 """Seconds between two looks at the CA bundles, which a tool removes when it replaces the configurations from git."""
 
 
-class Source(Protocol):
+class CertificateSource(Protocol):
     """A source of certificates."""
 
     async def pair(self) -> tuple[bytes, bytes]:
@@ -45,7 +45,7 @@ class Source(Protocol):
         await asyncio.sleep(seconds)
 
 
-class Files(Source):
+class CertificateFiles(CertificateSource):
     """`tls.crt` and `tls.key` in a directory, such as a mounted Secret of cert-manager."""
 
     def __init__(self, directory: Path) -> None:
@@ -56,7 +56,7 @@ class Files(Source):
         return (self._directory / "tls.crt").read_bytes(), (self._directory / "tls.key").read_bytes()
 
 
-class Shared(Source):
+class SharedCertificate(CertificateSource):
     """The Secret that all replicas share and renew. The API server trusts its authorities."""
 
     def __init__(
@@ -132,7 +132,7 @@ class Certificate:
         return True
 
 
-async def keep_loaded(certificate: Certificate, source: Source, interval_s: float) -> None:
+async def keep_loaded(certificate: Certificate, source: CertificateSource, interval_s: float) -> None:
     """Check the source periodically and load a new certificate, until cancelled."""
     clock = asyncio.get_running_loop().time
     while True:

@@ -18,13 +18,13 @@ if TYPE_CHECKING:
     import ssl
 
     from konductor_webhook.injection.containers import Defaults
-    from konductor_webhook.kube.deletions import Deletions
-    from konductor_webhook.kube.lookups import Gates, Jobs
-    from konductor_webhook.kube.references import NamespaceLimits, Objects
+    from konductor_webhook.kube.deletions import TombstoneWriter
+    from konductor_webhook.kube.lookups import GateLookup, JobLookup
+    from konductor_webhook.kube.references import NamespaceLimits, ObjectLookup
     from konductor_webhook.server.app import Namespaces
-    from konductor_webhook.server.rotation import Source
+    from konductor_webhook.server.rotation import CertificateSource
 
-__all__ = ["Listening", "serve"]
+__all__ = ["ServerOptions", "serve"]
 
 log = logging.getLogger(__name__)
 
@@ -36,7 +36,7 @@ _KEEP_ALIVE = 300.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Listening:
+class ServerOptions:
     """Addresses, the seconds between checks of the certificate, and the seconds of serving after SIGTERM.
 
     `client_ca` is that of `Certificate`.
@@ -52,15 +52,15 @@ class Listening:
 
 async def serve(
     defaults: Defaults,
-    source: Source,
-    listening: Listening,
+    source: CertificateSource,
+    listening: ServerOptions,
     *,
-    jobs: Jobs | None = None,
-    gates: Gates | None = None,
+    jobs: JobLookup | None = None,
+    gates: GateLookup | None = None,
     namespaces: Namespaces | None = None,
     limits: NamespaceLimits | None = None,
-    objects: Objects | None = None,
-    deletions: Deletions | None = None,
+    objects: ObjectLookup | None = None,
+    deletions: TombstoneWriter | None = None,
 ) -> None:
     """Serve until `linger_s` seconds after SIGTERM or SIGINT."""
     loop = asyncio.get_running_loop()

@@ -17,36 +17,38 @@ from konductor_core.values.similar import behind_kind, kind_advice
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
 
 __all__ = ["guess_warnings", "objects_to_read"]
 
 
-def objects_to_read(namespace: str, wanted: Coordination) -> list[ObjectRef]:
+def objects_to_read(namespace: str, requested: ParsedAnnotations) -> list[ObjectRef]:
     """Return the resources on which the `guess_warnings` of a pod depend."""
-    refs = [ref.parent for ref in _named(namespace, wanted) if behind_kind(ref)]
-    if wanted.priority > 0:
-        refs += _locks(namespace, wanted)
+    refs = [ref.parent for ref in _named(namespace, requested) if behind_kind(ref)]
+    if requested.priority > 0:
+        refs += _locks(namespace, requested)
     return [*dict.fromkeys(refs)]
 
 
-def guess_warnings(namespace: str, wanted: Coordination, documents: Mapping[ObjectRef, Json | None]) -> list[str]:
+def guess_warnings(
+    namespace: str, requested: ParsedAnnotations, documents: Mapping[ObjectRef, Json | None]
+) -> list[str]:
     """Return the warnings. `documents` has the resources that were looked up, with None for those that do not exist."""
     absent = {ref for ref, document in documents.items() if document is None}
-    warnings = [kind_advice(ref) for ref in _named(namespace, wanted) if ref.parent in absent]
-    for lock in _locks(namespace, wanted):
+    warnings = [kind_advice(ref) for ref in _named(namespace, requested) if ref.parent in absent]
+    for lock in _locks(namespace, requested):
         if document := documents.get(lock):
             with suppress(InvalidInput):  # the resource's own status reports an invalid spec
                 spec = SPECS[Kind(lock.kind)].from_dict(document.get("spec"))
-                warnings.append(priority_warning(wanted.priority, lock.relative_to(namespace), spec))
+                warnings.append(priority_warning(requested.priority, lock.relative_to(namespace), spec))
     return [warning for warning in dict.fromkeys(warnings) if warning]
 
 
-def _named(namespace: str, wanted: Coordination) -> list[ObjectRef]:
-    return [target.ref(namespace) for target in (*wanted.waits, *wanted.arrives, *wanted.acquires)]
+def _named(namespace: str, requested: ParsedAnnotations) -> list[ObjectRef]:
+    return [target.ref(namespace) for target in (*requested.waits, *requested.arrives, *requested.acquires)]
 
 
-def _locks(namespace: str, wanted: Coordination) -> list[ObjectRef]:
-    return [acquire.ref(namespace).parent for acquire in wanted.acquires]
+def _locks(namespace: str, requested: ParsedAnnotations) -> list[ObjectRef]:
+    return [acquire.ref(namespace).parent for acquire in requested.acquires]

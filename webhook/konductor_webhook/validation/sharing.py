@@ -12,19 +12,19 @@ from konductor_core.values.shapes import mapping
 if TYPE_CHECKING:
     from collections.abc import Container
 
-    from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
 
 __all__ = ["refuse_spanning", "refuse_uninvited"]
 
 
-def refuse_uninvited(wanted: Coordination, namespace: str, host: Json | None) -> None:
+def refuse_uninvited(requested: ParsedAnnotations, namespace: str, host: Json | None) -> None:
     """Raise `InvalidInput` unless the pods of `namespace` may acquire where they want to.
 
     `host` is that Namespace, or None if it does not exist.
     """
-    name = wanted.acquire_namespace
+    name = requested.acquire_namespace
     if name in {"", namespace}:
         return
     what = f"annotation {Annotation.ACQUIRE_NAMESPACE}"
@@ -39,13 +39,13 @@ def refuse_uninvited(wanted: Coordination, namespace: str, host: Json | None) ->
         raise InvalidInput(f"{what}: {error.message}: {error.hint}")
 
 
-def refuse_spanning(wanted: Coordination, namespace: str, existing: Container[ObjectRef]) -> None:
+def refuse_spanning(requested: ParsedAnnotations, namespace: str, existing: Container[ObjectRef]) -> None:
     """Raise `InvalidInput` if some objects of a request are in the shared namespace, and others only in the pod's."""
-    refs = [each.ref(namespace).parent for each in wanted.acquires]
+    refs = [each.ref(namespace).parent for each in requested.acquires]
     shared = [ref for ref in refs if ref in existing]
     own = [ref for ref in refs if ref not in existing and ref._replace(namespace=namespace) in existing]
     if shared and own:
-        host = wanted.acquire_namespace
+        host = requested.acquire_namespace
         raise InvalidInput(
             f"{shared[0].id} is in namespace {host} and {own[0].id} in {namespace}, but {ONE_NAMESPACE}: create "
             f"{own[0].id} in {host}, or acquire it inside the pod with koncli exec"

@@ -10,9 +10,9 @@ from konductor_core import errors
 from konductor_core.check.check import check_alone
 from konductor_core.errors import InvalidInput, KonductorError, Superseded, quoted
 from konductor_core.pods.annotations import Annotation, resembled
-from konductor_core.pods.coordination import Coordination
-from konductor_core.pods.doubts import run_doubts, selector_doubts
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Plan
+from konductor_core.pods.typo_warnings import run_warnings, selector_warnings
 from konductor_core.pods.variables import TemplateVariables, missing_values
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import items, mapping
@@ -32,10 +32,10 @@ __all__ = [
     "TEMPLATES",
     "Template",
     "acquire_namespace",
-    "coordination",
     "inspect",
     "is_known",
     "misplaced",
+    "parse_annotations",
     "superseded_warning",
 ]
 
@@ -83,14 +83,14 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
     except InvalidInput as error:
         message = f"{'.'.join(where.template)}: {variables.restored(error.message)}"
         raise InvalidInput(message, hint=error.hint) from None
-    if injection.wanted.inject:
+    if injection.requested.inject:
         missing = missing_values(template.labels, template.annotations, where.kind, _at(document, where.maker))
         found += [missing_value_warning(value) for value in missing]
     if not where.kind.endswith("Job") and template.spec.get("restartPolicy", "Always") == "Always":
-        found += run_doubts(injection.wanted, variables)
-    if injection.wanted.asks:
-        found += selector_doubts(template.annotations)
-        found += _warnings(where, injection.wanted, _at(document, where.maker))
+        found += run_warnings(injection.requested, variables)
+    if injection.requested.asks:
+        found += selector_warnings(template.annotations)
+        found += _warnings(where, injection.requested, _at(document, where.maker))
         found += problems(template.spec, mapping(injection.pod, "spec"), defaults.limits)
         found += check_alone({**document, "kind": where.kind})
     return (*map(variables.restored, injection.warnings), *(f"konductor: {each}" for each in found))
@@ -109,10 +109,12 @@ def is_known(where: Template, document: Json, old: Json) -> bool:
     return _is_made_by_another(document) or bool(old and _relevant(where, document) == _relevant(where, old))
 
 
-def coordination(where: Template, document: Json) -> Coordination:
+def parse_annotations(where: Template, document: Json) -> ParsedAnnotations:
     """Return the coordination that the annotations of a valid template ask for."""
     template = KubeObject(_at(document, where.template))
-    return Coordination.from_annotations(TemplateVariables(template.labels, template.annotations, _ANY_TIME).replaced())
+    return ParsedAnnotations.from_annotations(
+        TemplateVariables(template.labels, template.annotations, _ANY_TIME).replaced()
+    )
 
 
 def acquire_namespace(where: Template, document: Json) -> str:
@@ -147,24 +149,24 @@ def _relevant(where: Template, document: Json) -> tuple[object, ...]:
     return spec, mapping(mapping(document, "metadata"), "annotations", "metadata.")
 
 
-def _warnings(where: Template, wanted: Coordination, maker: Json) -> list[str]:
+def _warnings(where: Template, requested: ParsedAnnotations, maker: Json) -> list[str]:
     found = []
     pods = [maker.get(key) for key in ("completions", "parallelism", "replicas")]
     several = where.kind == "DaemonSet" or any(isinstance(number, int) and number > 1 for number in pods)
-    if wanted.holder is not None and several and "$(POD_" not in wanted.holder:
-        found.append(f"all pods of this template hold as {quoted(wanted.holder)}, so that they share one lease")
-    if several and wanted.arrival_id and "_variable" not in wanted.arrival_id:
+    if requested.holder is not None and several and "$(POD_" not in requested.holder:
+        found.append(f"all pods of this template hold as {quoted(requested.holder)}, so that they share one lease")
+    if several and requested.arrival_id and "_variable" not in requested.arrival_id:
         found.append(
-            f"all pods of this template arrive as {quoted(wanted.arrival_id)}, so that the first counts for all: "
+            f"all pods of this template arrive as {quoted(requested.arrival_id)}, so that the first counts for all: "
             f"put a variable into {Annotation.ARRIVAL_ID}, or leave it out"
         )
     if not where.kind.endswith("Job"):
         return found
-    if overran := overrun(wanted, maker.get("activeDeadlineSeconds"), ends="the Job"):
+    if overran := overrun(requested, maker.get("activeDeadlineSeconds"), ends="the Job"):
         found.append(overran)
-    if Plan.of(wanted).adds_containers:
+    if Plan.of(requested).adds_containers:
         found += _misjudged(maker)
-    if several and wanted.arrives and wanted.arrive_on == "start" and maker.get("completionMode") != "Indexed":
+    if several and requested.arrives and requested.arrive_on == "start" and maker.get("completionMode") != "Indexed":
         found.append(
             "a pod of this Job that replaces a failed one arrives again: "
             "with completionMode: Indexed, each index arrives once"

@@ -52,7 +52,7 @@ LIST_SPACING: Final = 1.0
 
 
 class ArrivalReporter:
-    """Reports for the pods of a ledger. `note` must be called with every snapshot of an object or a key."""
+    """Reports for the pods of an `AttemptCache`. `note` must be called with every snapshot of an object or a key."""
 
     def __init__(
         self,

@@ -51,7 +51,7 @@ class BoundLeaseRestorer:
             # Users can write these annotations, and the controller's own rights reach every namespace.
             if not self._cache.invites(key.namespace, pod.key.namespace):
                 continue
-            for acquire, grant in zip(pod.wanted.acquires, pod.bound_leases, strict=True):
+            for acquire, grant in zip(pod.requested.acquires, pod.bound_leases, strict=True):
                 ref = acquire.ref(pod.key.namespace)
                 if ref.parent == key and not self._has_lost(pod.uid, ref):
                     records.append(self._record(pod, ref, acquire.permits, grant))

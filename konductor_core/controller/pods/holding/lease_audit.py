@@ -91,7 +91,7 @@ class LeaseAuditor:
         if pod is None or not _relies_on_leases(pod):
             self._queue.forget(key)
             return None
-        wanted, untraced = pod.wanted, []
+        requested, untraced = pod.requested, []
         for ref in pod.acquires:
             if not await self._store.run(upkeep.is_marked(ref.namespace)):
                 return RESTORING if self._cache.is_in_use(ref.namespace, ENABLED_LABEL) else None
@@ -99,7 +99,7 @@ class LeaseAuditor:
                 untraced.append(ref)
         if not pod.is_bound:
             # An app that may release its leases itself, or that has just ended, lacks them for a good reason.
-            if not untraced or wanted.api or wanted.early_release or not _is_at_work(pod):
+            if not untraced or requested.api or requested.early_release or not _is_at_work(pod):
                 return None
             if untraced_uid != pod.uid:
                 self._untraced[key] = pod.uid
@@ -142,7 +142,7 @@ def _is_at_work(pod: Pod) -> bool:
 
 def _holders_of(pod: Pod, namespace: str) -> list[str]:
     """Return the names under which a pod may hold the leases of a namespace. After its hold, it holds for itself."""
-    own = holder_in(namespace, pod.key.namespace, pod.wanted.holder_of(pod.key.name, pod.uid, pod.node))
+    own = holder_in(namespace, pod.key.namespace, pod.requested.holder_of(pod.key.name, pod.uid, pod.node))
     return [pod.hold, own] if pod.hold else [own]
 
 

@@ -194,16 +194,16 @@ class LostLeaseHandler:
         stop, is_stranded = stop_after_loss(pod), pod.node in self._nodes
         if not pod.is_active and not is_stranded:
             return
-        if stop and pod.wanted.on_lost == "continue":
+        if stop and pod.requested.on_lost == "continue":
             outcome = "; the pod is being deleted, because it has not started yet"
         elif stop:
             outcome = f"; the pod is being deleted, as {Annotation.ON_LOST} asks"
-        elif pod.wanted.on_lost == "continue":
+        elif pod.requested.on_lost == "continue":
             outcome = f"; it works on, maybe beside the next holder: stop it, or set {Annotation.ON_LOST}"
         else:
             outcome = ""
         if is_stranded:
-            stops = "only its keeper's signal" if pod.wanted.on_lost == "signal" else "no deletion"
+            stops = "only its keeper's signal" if pod.requested.on_lost == "signal" else "no deletion"
             outcome += f"; its node {pod.node} is not ready, so {stops} stops the app: check that the node is off"
         for lost, cause in tuple(self._lost[pod.uid].items()):
             message = f"lost its lease of {lost.relative_to(pod.key.namespace)}: {cause}{outcome}"

@@ -31,12 +31,12 @@ def keys_named_by(pod: Pod | None) -> set[ObjectRef]:
     """Return the keys that a pod names, of the kinds that open. A run stands for a key, also of an unkeyed object."""
     if pod is None or pod.ended:
         return set()
-    wanted, namespace = pod.wanted, pod.key.namespace
-    refs = [target.ref(namespace) for target in (*wanted.waits, *wanted.arrives)]
-    refs += [reference_of(condition, namespace) for condition in wanted.conditions]
-    if end := HoldEnd.of(wanted.hold_until, namespace):
+    requested, namespace = pod.requested, pod.key.namespace
+    refs = [target.ref(namespace) for target in (*requested.waits, *requested.arrives)]
+    refs += [reference_of(condition, namespace) for condition in requested.conditions]
+    if end := HoldEnd.of(requested.hold_until, namespace):
         refs.append(end.ref)
-    keys = {ref._replace(key=ref.key or wanted.run) for ref in refs if ref.kind in OPENING}
+    keys = {ref._replace(key=ref.key or requested.run) for ref in refs if ref.kind in OPENING}
     return {ref for ref in keys if ref.key}
 
 

@@ -93,6 +93,6 @@ class ControllerHeartbeat:
 
 def _acquires_in(pod: Pod | None) -> str:
     """Return the namespace in which a pod's sidecar renews permits; empty for none, and once it has ended."""
-    if pod is None or pod.ended or not pod.wanted.acquires or pod.is_bound:
+    if pod is None or pod.ended or not pod.requested.acquires or pod.is_bound:
         return ""
     return pod.lock_namespace

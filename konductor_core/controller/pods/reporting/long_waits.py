@@ -92,7 +92,7 @@ class LongWaitReporter:
         used = self._cache.namespaces_in_use(ENABLED_LABEL)
         if self._redis.refusal or self._stalls.undefined() or await self._store.has_awaited(used):
             return used
-        gated = {key.namespace for key, pod in self._cache.pods.items.items() if pod.gates and pod.wanted.conditions}
+        gated = {key.namespace for key, pod in self._cache.pods.items.items() if pod.gates and pod.requested.conditions}
         return used & (gated | self._stalls.namespaces(LONG))
 
     async def _check(self, namespace: str) -> None:

@@ -70,7 +70,7 @@ class OpenBarrierReporter:
             return
         attempt = pod.attempt
         if attempt is None:  # the pod arrives nowhere, but may have a hold
-            hold, awaited = pod.wanted.hold_until, tuple(wait.id for wait in pod.wanted.waits)
+            hold, awaited = pod.requested.hold_until, tuple(wait.id for wait in pod.requested.waits)
             attempt = Attempt(
                 namespace=key.namespace, name=key.name, uid=pod.uid, targets=(), awaited=awaited, hold=hold
             )

@@ -75,7 +75,7 @@ def _event(pod: Pod) -> tuple[str, str] | None:
         return reason, message or f"{text}: kubectl -n {pod.key.namespace} logs pod/{pod.key.name} -c {container}"
     if pod.ended and pod.attempt is None and any(each in pod.annotations for each in ARRIVES.values()):
         try:
-            _ = pod.coordination
+            _ = pod.parsed_annotations
         except InvalidInput as error:
             return "NotCounted", str(error)
     if pod.exit_code_warning:

@@ -46,7 +46,7 @@ class RedisOutageReporter:
             if self._told.get(pod.uid) == hour or events[pod.key.namespace] >= EVENTS_AT_ONCE:
                 continue
             self._told[pod.uid] = hour
-            if needed := Plan.of(pod.wanted, is_gated=True).gate.in_redis:
+            if needed := Plan.of(pod.requested, is_gated=True).scheduling_gate.in_redis:
                 events[pod.key.namespace] += 1
                 message = f"the controller cannot reach Redis, which the pod needs for {', '.join(needed)}; it waits on"
                 await self._recorder.emit(pod.key, pod.uid, "RedisUnavailable", message, identity=str(hour))

@@ -26,10 +26,16 @@ class StartProgressTracker:
         pod = self._cache.pod(ObjectRef("Pod", holder.namespace or key.namespace, holder.pod))
         if pod is None or pod.uid != holder.uid or holder.client:  # a program in the pod releases by itself
             return False
-        return pod.wanted.releases_when_ready and key in pod.acquires
+        return pod.requested.releases_when_ready and key in pod.acquires
 
     def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        if before and after and after.wanted.releases_when_ready and _has_started(after) and not _has_started(before):
+        if (
+            before
+            and after
+            and after.requested.releases_when_ready
+            and _has_started(after)
+            and not _has_started(before)
+        ):
             for ref in after.acquires:
                 self._stalls.note_ready(ref)
 

@@ -345,7 +345,7 @@ class ParkedRequestManager:
         elif standing.state == Code.ABSENT:
             parked_pod.due = inf
             self._on_news(parked_pod.pod.key)
-        elif (timeout_ms := parked_pod.pod.wanted.acquire_timeout_ms) is not None and standing.age_ms >= timeout_ms:
+        elif (timeout_ms := parked_pod.pod.requested.acquire_timeout_ms) is not None and standing.age_ms >= timeout_ms:
             message = f"has waited {about(timeout_ms)} for {parked_pod.request.what}, and waits on"
             await self._report(parked_pod, "AcquireTimedOut", message)
 
@@ -370,7 +370,7 @@ class ParkedRequestManager:
         if not pod.node and age_ms < UNSCHEDULED:
             parked_pod.due = min(parked_pod.due, self._now() + (UNSCHEDULED - age_ms) / SECOND)
         elif not pod.node:
-            timeout = about(pod.wanted.schedule_timeout_ms)
+            timeout = about(pod.requested.schedule_timeout_ms)
             message = f"holds {what} and is not scheduled: after {timeout} the permits go to others"
             await self._report(parked_pod, "NotScheduled", message)
 
@@ -389,17 +389,17 @@ def _parked_pod_for(pod: Pod, installation: str) -> _ParkedPod | None:
     is_asking = SCHEDULING_GATE in pod.gates if pod.is_bound else pod.plan.custody is Custody.PARKED
     if not is_asking or pod.phase not in {"", "Pending"} or not pod.is_active:
         return None
-    wanted, home = pod.wanted, pod.key.namespace
+    requested, home = pod.requested, pod.key.namespace
     try:
-        hold = wanted.hold_holder(pod.job, pod.job_uid)
+        hold = requested.hold_holder(pod.job, pod.job_uid)
         request = parked.request_for(
-            tuple(keys_of(each.ref(home)) for each in wanted.acquires),
-            tuple(each.permits for each in wanted.acquires),
-            holder_in(pod.lock_namespace, home, hold or wanted.holder_of(pod.key.name, pod.uid)),
+            tuple(keys_of(each.ref(home)) for each in requested.acquires),
+            tuple(each.permits for each in requested.acquires),
+            holder_in(pod.lock_namespace, home, hold or requested.holder_of(pod.key.name, pod.uid)),
             pod=pod.key.name,
             uid=pod.uid,
-            ttl_ms=UNBOUND_TTL if pod.is_bound else wanted.ttl_ms,
-            priority=wanted.priority,
+            ttl_ms=UNBOUND_TTL if pod.is_bound else requested.ttl_ms,
+            priority=requested.priority,
             job=pod.stamp.for_annotations(pod.uid, is_final=pod.can_fail or not pod.is_bound),
             is_hold=bool(hold),
             role=pod.role,
@@ -409,7 +409,7 @@ def _parked_pod_for(pod: Pod, installation: str) -> _ParkedPod | None:
         log.warning("%s: cannot be scheduled: %s", pod.key, error)
         return None
     order = pod.created_ms, len(pod.version), pod.version
-    return _ParkedPod(pod, request, order, is_ready=not (wanted.conditions or wanted.waits))
+    return _ParkedPod(pod, request, order, is_ready=not (requested.conditions or requested.waits))
 
 
 def _asks(parked_pod: _ParkedPod) -> bool:

@@ -28,7 +28,7 @@ from konductor_core.kube_client import ApiError, Conflict, ObjectMissing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.grants import BoundLease, grant_annotations
-from konductor_core.pods.plan import GateSteps, Plan
+from konductor_core.pods.plan import Plan, SchedulingGateSteps
 from konductor_core.rule_flows.superseded import are_superseded
 from konductor_core.rules.schedules import cron_job_of
 from konductor_core.storage.reply_codes import Code
@@ -68,7 +68,7 @@ class _WaitingPod:
 
     uid: str
     first_seen: Pod
-    gate: GateSteps
+    scheduling_gate: SchedulingGateSteps
     is_inherited: bool = False
     """True for a pod without a sidecar whose leases an earlier leader may have bound."""
     cycles: dict[ObjectRef, int] = field(default_factory=dict)
@@ -192,9 +192,9 @@ class SchedulingGateController:
 
     def _queue_waiters(self, parent: ObjectRef, unchanged: Container[str] = ()) -> None:
         for pod, waiting in self._waiting.items():
-            for wait in waiting.gate.waits:
+            for wait in waiting.scheduling_gate.waits:
                 target = wait.ref(pod.namespace)
-                if target.parent == parent and (target.key or waiting.first_seen.wanted.run) not in unchanged:
+                if target.parent == parent and (target.key or waiting.first_seen.requested.run) not in unchanged:
                     self._queue.add(pod)
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
@@ -203,7 +203,7 @@ class SchedulingGateController:
         elif key not in self._waiting or self._waiting[key].uid != after.uid:
             self._end_wait(key)
             try:
-                gate = Plan.of(after.coordination, is_gated=True).gate
+                gate = Plan.of(after.parsed_annotations, is_gated=True).scheduling_gate
             except InvalidInput as error:
                 log.warning("%s: cannot be scheduled: %s", key, error)
                 return
@@ -217,7 +217,7 @@ class SchedulingGateController:
 
     def _add(self, key: ObjectRef, delay: float = 0.0) -> None:
         pod = self._waiting.get(key)
-        if pod and pod.gate.in_redis:
+        if pod and pod.scheduling_gate.in_redis:
             self._queue.add(key, delay)
         elif pod:
             self._add_without_redis(key, delay)
@@ -245,7 +245,7 @@ class SchedulingGateController:
     async def _check_with_redis(self, key: ObjectRef) -> float | None:
         await self._drop_waiters(key)
         pod = self._waiting.get(key)
-        if pod is None or not pod.gate.in_redis:
+        if pod is None or not pod.scheduling_gate.in_redis:
             self._queue.forget(key)
             return None
         return await self._check(key, pod)
@@ -254,7 +254,7 @@ class SchedulingGateController:
         pod = self._waiting.get(key)
         if pod is None:
             self._queue_without_redis.forget(key)
-        elif pod.gate.in_redis:
+        elif pod.scheduling_gate.in_redis:
             await self._conditions.record_jobs(pod.first_seen, lambda: self._waiting.get(key) is pod)
         else:
             return await self._check(key, pod)
@@ -264,7 +264,7 @@ class SchedulingGateController:
         """Take one pod through its steps; return the seconds until the next check, or None."""
         request = self.permits.state(pod.uid)
         # Steps 1 and 2 run only while the pod surely has no request and no leases: its barrier may close again later.
-        if not pod.gate.acquires or (request == Code.ABSENT and not pod.is_inherited):
+        if not pod.scheduling_gate.acquires or (request == Code.ABSENT and not pod.is_inherited):
             # 1. Conditions.
             unmet = await self._unmet_conditions(pod)
             # 2. Latches. They count the pod as a waiter, and may fail it, also while conditions are unmet.
@@ -281,18 +281,18 @@ class SchedulingGateController:
         return None
 
     async def _unmet_conditions(self, pod: _WaitingPod) -> list[_Pending]:
-        unmet = await self._conditions.unmet(pod.first_seen) if pod.gate.conditions else []
+        unmet = await self._conditions.unmet(pod.first_seen) if pod.scheduling_gate.conditions else []
         if unmet is None:
             return [_Pending(pod.first_seen.key, "the list of its Jobs", timeout_ms=None)]
         if not unmet:
             return []
         names = ", ".join(condition.check.ref.relative_to(pod.first_seen.key.namespace) for condition in unmet)
-        return [_Pending(unmet[0].check.ref, names, pod.first_seen.wanted.conditions_timeout_ms)]
+        return [_Pending(unmet[0].check.ref, names, pod.first_seen.requested.conditions_timeout_ms)]
 
     async def _closed_latches(self, key: ObjectRef, pod: _WaitingPod) -> list[_Pending]:
         closed = []
-        for wait in pod.gate.waits:
-            target = await self._store.resolve(wait.ref(key.namespace), pod.first_seen.wanted.run)
+        for wait in pod.scheduling_gate.waits:
+            target = await self._store.resolve(wait.ref(key.namespace), pod.first_seen.requested.run)
             if not await self._is_open(key, pod, target):
                 closed.append(_Pending(target, f"{target.id}, which has not opened", wait.timeout_ms))
         return closed
@@ -313,13 +313,15 @@ class SchedulingGateController:
         found = self._cache.pod(key)
         if others := [gate for gate in found.gates if gate != SCHEDULING_GATE] if found else []:
             message = f"waits for another tool to remove the scheduling gate {', '.join(others)}"
-            if pod.gate.acquires:
-                message += f", and only then asks for {', '.join(acquire.id for acquire in pod.gate.acquires)}"
+            if pod.scheduling_gate.acquires:
+                message += (
+                    f", and only then asks for {', '.join(acquire.id for acquire in pod.scheduling_gate.acquires)}"
+                )
             await self._tell_once(key, pod, "WaitingForOtherGate", message, is_normal=True)
 
     async def _secure_permits(self, key: ObjectRef, pod: _WaitingPod, request: str) -> Sequence[BoundLease] | None:
         """Return None while the pod lacks its permits, and else the leases that are bound to it, if any."""
-        if not pod.gate.acquires:
+        if not pod.scheduling_gate.acquires:
             return ()
         if request == Code.SUPERSEDED:
             await self._fail(key, pod, SUPERSEDED, "the onConflict of a mutex has ended its request")
@@ -372,8 +374,8 @@ class SchedulingGateController:
     def _record_wait(self, key: ObjectRef, pod: _WaitingPod) -> None:
         waited_ms = wall_clock_ms() - pod.first_seen.created_ms
         self._waited.observe(max(0, waited_ms) / SECOND)
-        objects = [target.id for target in (*pod.gate.waits, *pod.gate.acquires)]
-        ended = ", ".join([*map(str, pod.gate.conditions), *objects])
+        objects = [target.id for target in (*pod.scheduling_gate.waits, *pod.scheduling_gate.acquires)]
+        ended = ", ".join([*map(str, pod.scheduling_gate.conditions), *objects])
         log.info("%s: scheduling gate removed after %s: it has waited for %s", key, about(waited_ms), ended)
 
     async def _enforce_timeouts(self, key: ObjectRef, pod: _WaitingPod, pending: Sequence[_Pending]) -> float:
@@ -410,7 +412,7 @@ class SchedulingGateController:
         """Write an Event about a wait, once. If the wait `fails` the pod, do that too."""
         # A pod that stays would wait for ever, so its Event is a warning even after superseded work.
         is_normal = False
-        if message not in pod.reported and fails and pod.first_seen.can_fail and pod.gate.in_redis:
+        if message not in pod.reported and fails and pod.first_seen.can_fail and pod.scheduling_gate.in_redis:
             is_normal = await self._store.run(are_superseded(key.namespace, [target.id]))
         await self._tell_once(key, pod, reason, message, is_normal=is_normal)
         if fails:

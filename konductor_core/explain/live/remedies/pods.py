@@ -34,16 +34,16 @@ def look_at_pod(namespace: str, pod: AwaitedPod) -> Remedy:
 
 def of_awaited_pod(target: ObjectRef, pod: AwaitedPod) -> Iterator[Remedy]:
     """Yield the steps for the pod that keeps a target from meeting a condition."""
-    if pod.trouble == "missing":
+    if pod.problem == "missing":
         workloads = kubectl(target.namespace, "get", "deployments,statefulsets")
         yield Remedy("see whether its workload exists, and has replicas", workloads, "inspect")
         yield Remedy(f"apply or scale up the workload behind {target.id}, or correct the Service's selector")
         return
     yield look_at_pod(target.namespace, pod)
     correction = "replace its Job with a corrected one" if target.kind == "Job" else "correct its manifest"
-    if pod.trouble == "stuck":
+    if pod.problem == "stuck":
         yield Remedy(f"provide what pod {pod.name} lacks, or {correction}")
-    elif pod.trouble == "crashing":
+    elif pod.problem == "crashing":
         yield Remedy(f"remove the cause of the crash of pod {pod.name}, or {correction}")
 
 

@@ -12,7 +12,7 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID
 from konductor_core.values.participants import Participant
 from konductor_webhook.kube.cluster import Cluster
-from konductor_webhook.kube.deletions import Deletions
+from konductor_webhook.kube.deletions import TombstoneWriter
 from konductor_webhook.review import Request
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import CONFIG_MAPS, JOBS, NAMESPACES, PODS
@@ -91,13 +91,13 @@ async def test_pods_and_jobs_that_were_deleted_while_no_controller_ran_count(any
         job = await Job(stage, "j", 2, indexed=True, arrive_barrier="b").create()
         old = {"metadata": {"name": job.running[0]}, "status": {"phase": "Succeeded"}}
         request = Request("r", ("", "Pod"), "DELETE", "etl", "pods", "", {}, old)
-        await Deletions(cluster).record(request)  # the API says that it runs
+        await TombstoneWriter(cluster).record(request)  # the API says that it runs
         await job.succeed(0)
-        await Deletions(cluster).record(replace(request, dry_run=True))
+        await TombstoneWriter(cluster).record(replace(request, dry_run=True))
         assert tombstones(stage) == []
         await job.fail()
         for each in (replace(request, kind=("batch", "Job"), old={"metadata": {"name": "j"}}), request, request):
-            await Deletions(cluster).record(each)
+            await TombstoneWriter(cluster).record(each)
         await job.delete()
         async with stage.controller() as controller:
             await stage.shown("b", arrived=1)
@@ -132,7 +132,7 @@ async def test_only_a_job_that_owes_an_arrival_gets_a_tombstone(any_server, temp
     ):
         await stage.api.add(NAMESPACES, "konductor-system")
         await stage.api.add(JOBS, "j", "etl", spec={"completions": completions, "template": template}, status=status)
-        await Deletions(cluster).record(deletion(("batch", "Job"), "j"))
+        await TombstoneWriter(cluster).record(deletion(("batch", "Job"), "j"))
         assert len(tombstones(stage)) == is_written
 
 
@@ -146,7 +146,7 @@ async def test_tombstones_have_a_limit_and_do_not_wait_for_a_suspended_job(any_s
         await stage.api.add(NAMESPACES, "konductor-system")
         await stage.api.apply(B, "b", {"expected": 3})
         job = await Job(stage, "j", 3, indexed=True, arrive_barrier="b").create()
-        replicas, warnings = [Deletions(cluster), Deletions(cluster)], []
+        replicas, warnings = [TombstoneWriter(cluster), TombstoneWriter(cluster)], []
         for index, name in enumerate(job.running.values()):
             await pods.end(stage, name, "Failed")
             warnings += await replicas[index // 2].record(deletion(("", "Pod"), name))

@@ -107,7 +107,7 @@ class RefusedWorkloadWatcher:
     def _awaited_by_pods(self, namespace: str) -> set[ObjectRef]:
         """Return what the pods behind their scheduling gate name in `wait-for`."""
         gated = (pod for pod in self._cache.pods_of(namespace) if SCHEDULING_GATE in pod.gates and pod.is_active)
-        return {reference_of(condition, namespace) for pod in gated for condition in pod.wanted.conditions}
+        return {reference_of(condition, namespace) for pod in gated for condition in pod.requested.conditions}
 
     async def _look(self, namespace: str, refusals: list[Refusal], awaited: set[ObjectRef]) -> list[Obstacle]:
         self._settled.intersection_update(self._refusals.items.values())
@@ -150,5 +150,5 @@ def _owed_by(job: Mapping[str, Any]) -> tuple[str, ...]:
 def will_end(pod: Pod) -> bool:
     """Tell if a pod takes up room, and ends by itself unless its program waits."""
     is_waiting = pod.phase == "Pending" and not pod.annotations.keys().isdisjoint(WAITS.values())
-    is_waiting |= bool(pod.gates and pod.wanted.conditions)
+    is_waiting |= bool(pod.gates and pod.requested.conditions)
     return not pod.ended and (pod.deleting or (pod.can_fail and not is_waiting))

@@ -94,7 +94,7 @@ class ConditionEvaluator:
             if target is None:
                 unmet += await self._judge_object(pod, condition, fresh=False)
                 continue
-            job_snapshot = await self._snapshot_reader.watched(target, pod.wanted.run)
+            job_snapshot = await self._snapshot_reader.watched(target, pod.requested.run)
             if job_snapshot.is_outdated:
                 self._judge_again(pod.key, job_snapshot.grace)
             unmet += self._judge_jobs(pod, state, condition, job_snapshot)
@@ -133,11 +133,11 @@ class ConditionEvaluator:
             elif is_selector(target.name):
                 selectors[condition] = target
             else:
-                job_snapshot = await self._snapshot_reader.fresh(target, pod.wanted.run)
+                job_snapshot = await self._snapshot_reader.fresh(target, pod.requested.run)
                 confirmation.verdicts[condition] = self._judge_jobs(pod, state, condition, job_snapshot)
         # Selectors come last, because a named Job may create the selected ones just before it completes.
         for condition, target in selectors.items():
-            confirmation.requests[condition] = self._snapshot_reader.request(target, pod.wanted.run)
+            confirmation.requests[condition] = self._snapshot_reader.request(target, pod.requested.run)
             confirmation.requests[condition].add_done_callback(lambda _: self._judge_again(pod.key, 0.0))
         return confirmation
 
@@ -153,14 +153,14 @@ class ConditionEvaluator:
         )
         if any(observed_state.is_unverified for observed_state in observed_states.values()):
             self._judge_again(pod.key, RETRY)
-        return unmet_conditions([condition], home, pod.wanted.run, observed_states)
+        return unmet_conditions([condition], home, pod.requested.run, observed_states)
 
     def _judge_jobs(self, pod: Pod, state: PodState, condition: Condition, job_snapshot: JobSnapshot) -> list[Unmet]:
         pod_records, own_job = state.pod_records, job_snapshot.jobs.get(pod.job_uid)
         if job_snapshot.listing:
             state.listings[job_snapshot.target] = job_snapshot.listing
         pod_context = PodContext(
-            pod.wanted.run,
+            pod.requested.run,
             has_passed=condition in pod_records.passed,
             proven=job_snapshot.proven(pod_records.proofs, pod.created_ms),
             own_attempt_group=own_job.attempt_group if own_job else "",

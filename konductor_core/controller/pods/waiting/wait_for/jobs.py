@@ -290,7 +290,7 @@ class JobCache:
         has_gone = before and not before.ended and (after is None or after.ended)
         is_stopped = pod.attempt and pod.attempt.is_ended_by_konductor
         entry = self._namespaces[key.namespace].entries.get(pod.job, {}).get(pod.job_uid)
-        if entry and (is_stopped or (has_gone and pod.wanted.acquires)):
+        if entry and (is_stopped or (has_gone and pod.requested.acquires)):
             if entry.verified and entry.verified.observed_state.is_unverified:
                 entry.verified = None
             self._changed(key.namespace, entry.job)

@@ -46,7 +46,7 @@ class RecordResolver:
 
     async def resolve(self, pod: Pod) -> PodRecords:
         """Return what is recorded for a pod. Raises `ApiError`, also if the records cannot be read."""
-        conditions, run = [*filter(is_remembered, pod.wanted.conditions)], pod.wanted.run
+        conditions, run = [*filter(is_remembered, pod.requested.conditions)], pod.requested.run
         if not conditions:
             return PodRecords()
         await self._records.await_list()

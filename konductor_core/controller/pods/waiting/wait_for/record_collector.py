@@ -51,7 +51,7 @@ class RecordCollector:
                 self._queue.add(namespace, DELAY)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        if before and after and before.wanted.conditions and _is_waiting(before) and not _is_waiting(after):
+        if before and after and before.requested.conditions and _is_waiting(before) and not _is_waiting(after):
             self._queue.add(key.namespace, DELAY)
 
     async def _search(self, namespace: str) -> float | None:

@@ -18,7 +18,7 @@ from konductor_core.kube_client import KubernetesClient, Scope
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_record import KIND
 from konductor_core.pods.annotations import SCHEDULING_GATE, Annotation
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.variables import Variables
 from konductor_core.rules.schedules import cron_job_of, is_by_hand, scheduled_time
 from konductor_core.rules.wait_for.records import record_key, record_spec
@@ -54,13 +54,13 @@ async def record_started(api: KubernetesClient, namespace: str) -> AsyncIterator
         revision, scheduled = found
         started_workloads.add(revision.workload_uid)
         try:
-            wanted = _coordination(pod, scheduled)
+            requested = _parse_annotations(pod, scheduled)
         except InvalidInput as error:
             yield f"warning: the webhook will refuse a replacement of pod/{pod.name}: {error.message}"
             continue
-        key = record_key(revision, record_spec(wanted.conditions, namespace, wanted.run), is_complete=True)
-        if any(map(is_remembered, wanted.conditions)) and key.name not in recorded:
-            await records.write_complete(revision, wanted.conditions, wanted.run)
+        key = record_key(revision, record_spec(requested.conditions, namespace, requested.run), is_complete=True)
+        if any(map(is_remembered, requested.conditions)) and key.name not in recorded:
+            await records.write_complete(revision, requested.conditions, requested.run)
             recorded.add(key.name)
             yield f"{revision.ref.kind.lower()}/{revision.ref.name} recorded"
 
@@ -107,7 +107,7 @@ async def _read_revision(api: KubernetesClient, pod: KubePod) -> tuple[Revision,
     return revision, scheduled_time(job.metadata, cron_job)
 
 
-def _coordination(pod: KubePod, scheduled: datetime | str) -> Coordination:
+def _parse_annotations(pod: KubePod, scheduled: datetime | str) -> ParsedAnnotations:
     """Return what a replacement of the pod will wait for. Raises `InvalidInput`."""
     # The variables are still there in a pod that the webhook has not seen.
-    return Coordination.from_annotations(Variables(pod.labels, pod.annotations, scheduled).replaced())
+    return ParsedAnnotations.from_annotations(Variables(pod.labels, pod.annotations, scheduled).replaced())

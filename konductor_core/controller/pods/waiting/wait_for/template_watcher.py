@@ -73,7 +73,7 @@ class TemplateWatcher:
             self._state_reader.watch(ObjectRef("Namespace", "", namespace), kinds)
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
-        if after and after.wanted.run and (after.job_uid or after.wanted.conditions):
+        if after and after.requested.run and (after.job_uid or after.requested.conditions):
             self._watch(key.namespace)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:

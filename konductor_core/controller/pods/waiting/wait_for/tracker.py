@@ -166,9 +166,9 @@ class WaitForTracker:
         return unmet
 
     def _record_jobs(self, pod: Pod, followed: _TrackedPod) -> None:
-        source, wanted = own_revision(pod), pod.wanted
+        source, requested = own_revision(pod), pod.requested
         dependent = Dependent.of(
-            source, pod.created_ms, followed.pod_records.revision or source, wanted.run, wanted.conditions
+            source, pod.created_ms, followed.pod_records.revision or source, requested.run, requested.conditions
         )
         self._outcome_recorder.follow(dependent, followed.listings)
         followed.listings.clear()
@@ -223,9 +223,11 @@ class WaitForTracker:
         if not followed.has_read_records:
             await self._read_wait_records(pod, followed)
         pod_records = followed.pod_records
-        conditions = [each for each in pod.wanted.conditions if not (pod_records.is_complete and is_remembered(each))]
+        conditions = [
+            each for each in pod.requested.conditions if not (pod_records.is_complete and is_remembered(each))
+        ]
         if any(map(is_in_redis, conditions)):
-            conditions = await self._store.run(resolve_and_create_keys(conditions, pod.key, pod.uid, pod.wanted.run))
+            conditions = await self._store.run(resolve_and_create_keys(conditions, pod.key, pod.uid, pod.requested.run))
         unmet = await self._evaluator.unmet(pod, followed, conditions)
         if unmet == [] and pod_records.revision:
             await self._write_wait_record(pod, followed, pod_records.revision)
@@ -242,14 +244,14 @@ class WaitForTracker:
         else:
             # After a restore, a pod may be there before its revision, or before the owner of that.
             lacks_revision = pod.revision and not followed.pod_records.revision
-            if not (lacks_revision and any(map(is_remembered, pod.wanted.conditions))):
+            if not (lacks_revision and any(map(is_remembered, pod.requested.conditions))):
                 return
         followed.has_read_records = False
         self._judge_again(pod.key, RETRY)
 
     async def _write_wait_record(self, pod: Pod, followed: _TrackedPod, revision: Revision) -> None:
         try:
-            await self._records.write_complete(revision, pod.wanted.conditions, pod.wanted.run)
+            await self._records.write_complete(revision, pod.requested.conditions, pod.requested.run)
         except ApiUnavailable:
             raise
         except ApiError as error:
@@ -263,7 +265,7 @@ class WaitForTracker:
 
 def _targets(pod: Pod) -> list[ObjectRef]:
     """Return the objects after whose changes a pod is judged again. Its StatefulSet may outdate it."""
-    targets = [reference_of(condition, pod.key.namespace) for condition in pod.wanted.conditions]
+    targets = [reference_of(condition, pod.key.namespace) for condition in pod.requested.conditions]
     if pod.revision and pod.revision.stateful_set and any(target.kind == "Job" for target in targets):
         targets.append(pod.revision.stateful_set)
     return targets

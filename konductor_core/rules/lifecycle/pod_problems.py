@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, get_args
 
 from konductor_core.rules.arrivals.attempts import Exit, exit_of
 from konductor_core.rules.lifecycle.pods import Pod, owners_of
-from konductor_core.values.awaited_pods import AwaitedPod, Trouble
+from konductor_core.values.awaited_pods import AwaitedPod, PodProblem
 from konductor_core.values.kube_objects import KubeObject, KubePod
 from konductor_core.values.shapes import mapping
 
@@ -55,12 +55,12 @@ class NamespacePods:
         # A pod that has failed matters only until it is replaced.
         pods = [pod for pod in pods if not pod.has_ended] or pods
         troubled = [_diagnose(pod, self._warnings.get(pod.uid, {})) for pod in pods if not pod.condition("Ready")]
-        troubled.sort(key=lambda pod: get_args(Trouble).index(pod.trouble))
+        troubled.sort(key=lambda pod: get_args(PodProblem).index(pod.problem))
         return tuple(pod._replace(text=f"pod {pod.name} {pod.text}") for pod in troubled[:MOST_PODS])
 
 
 def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:
-    """Return the trouble of a pod that is not ready. Its text lacks the subject."""
+    """Return the problem of a pod that is not ready. Its text lacks the subject."""
     if body.has_ended:
         end = exit_of(body)
         why = body.status.get("message") or end.description or body.status.get("reason") or "no reason is recorded"

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.errors import quoted
 from konductor_core.models.gate import WORKLOADS
 from konductor_core.models.wait_conditions import StatusField, ends_in_selector, is_in_redis, split_at_commas
-from konductor_core.pods.annotation_values import Values
+from konductor_core.pods.annotation_values import AnnotationValues
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
 from konductor_core.values.api_kinds import ApiKind
 from konductor_core.values.identity import Kind
@@ -18,24 +18,24 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from konductor_core.models.gate import Condition
-    from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations
     from konductor_core.pods.variables import TemplateVariables
 
-__all__ = ["doubts", "kind_doubt", "run_doubts", "selector_doubts"]
+__all__ = ["kind_doubt", "run_warnings", "selector_warnings", "typo_warnings"]
 
 _LOWEST_PORT: Final = 80
 """From this number on, the value of a Service's condition is more likely meant as a port."""
 
 
-def doubts(annotations: Mapping[str, str]) -> list[str]:
+def typo_warnings(annotations: Mapping[str, str]) -> list[str]:
     """Return warnings about valid annotations without variables. Those that are a `Typo` stay one."""
-    values, found = Values(annotations), []
+    values, found = AnnotationValues(annotations), []
     for annotation in (each for each in Annotation if each in values):
         found += [type(each)(f"annotation {annotation}: {each}") for each in _of(annotation, values) if each]
     return sorted(found)
 
 
-def selector_doubts(written: Mapping[str, str]) -> list[str]:
+def selector_warnings(written: Mapping[str, str]) -> list[str]:
     """Return a warning for each selector that is the same in every run. The annotations still have their variables."""
     if Annotation.RUN in written or Annotation.STATUS in written:  # a pod with a status has lost its variables
         return []
@@ -48,7 +48,7 @@ def selector_doubts(written: Mapping[str, str]) -> list[str]:
     ]
 
 
-def run_doubts(app: Coordination, variables: TemplateVariables) -> list[str]:
+def run_warnings(app: ParsedAnnotations, variables: TemplateVariables) -> list[str]:
     """Return a warning if a long-running app has a run and waits for a workload, but for nothing of that run."""
     if not app.run or app.waits or any(map(_may_have_run, app.conditions)):
         return []
@@ -83,7 +83,7 @@ def kind_doubt(condition: Condition) -> str:
     return f"{condition} never becomes {condition.wanted}: {instead}"
 
 
-def _of(annotation: Annotation, values: Values) -> Iterator[str]:
+def _of(annotation: Annotation, values: AnnotationValues) -> Iterator[str]:
     if annotation in WAITS.values():
         yield from (key_doubt(split_timeout(entry)[0]) for entry in values.words(annotation))
     elif annotation is Annotation.WAIT_FOR:

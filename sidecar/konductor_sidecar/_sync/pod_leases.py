@@ -1,3 +1,4 @@
+# Made from sidecar/konductor_sidecar/_async/pod_leases.py by `make generate`: edit that file.
 """The leases of a pod as the keeper holds them: taken over, renewed, lost, released."""
 
 from __future__ import annotations
@@ -18,20 +19,20 @@ from konductor_core.values.durations import HEARTBEAT
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.process import owner
 from konductor_sidecar import hand_over
-from konductor_sidecar.async_limits import all_in_time, in_time
 from konductor_sidecar.init_end import INIT_ENDED
+from konductor_sidecar.limits import all_in_time, in_time
 from konductor_sidecar.volume import HELD, LOST, RELEASED, Grant, Volume, as_grant, boot_ms, expiry_ms
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_core.aio import AsyncKonductor
+    from konductor_core.client import Konductor
     from konductor_core.flows.acquisition.permits import Released
     from konductor_core.flows.protocol.steps import Flow
-    from konductor_core.handles._async.permits import AsyncPermitHandle
-    from konductor_core.handles.async_lease import AsyncLease
+    from konductor_core.handles._sync.permits import PermitHandle
+    from konductor_core.handles.lease import Lease
 
-__all__ = ["AsyncHeld", "AsyncLedger"]
+__all__ = ["HeldLease", "PodLeases"]
 
 CALL_TIMEOUT: Final = 5.0
 """Seconds for a call to Redis that no container of the pod waits for."""
@@ -50,7 +51,7 @@ GONE_TIMEOUT: Final = 0.5
 """Seconds in which a keeper that stops finds out whether its pod was deleted by force."""
 
 
-class AsyncHeld:
+class HeldLease:
     """One lease. If it is not `renewing`, the container that acquired it must renew it through the API.
 
     `checked_ms` is the time by `boot_ms` at which Redis last confirmed a lease without expiry.
@@ -59,7 +60,7 @@ class AsyncHeld:
     __slots__ = ("checked_ms", "grant", "lease", "renewing", "state")
 
     grant: Grant
-    lease: AsyncLease
+    lease: Lease
     """Both are set after the lease was made, which may be lost by then."""
 
     def __init__(self, *, renewing: bool = True) -> None:
@@ -73,7 +74,7 @@ class AsyncHeld:
         return self.state == HELD and self.lease.expires_in <= 0
 
 
-class AsyncLedger:
+class PodLeases:
     """All leases of the pod.
 
     `on_lost` is called once for each lost lease, with the reason. `wake` is called when `check` should run before its
@@ -82,7 +83,7 @@ class AsyncLedger:
 
     def __init__(
         self,
-        k: AsyncKonductor,
+        k: Konductor,
         volume: Volume,
         pod_uid: str,
         on_lost: Callable[[Grant, str], None],
@@ -92,7 +93,7 @@ class AsyncLedger:
         self.host = self.k
         """The client for semaphores, leases and locks, which may be in a shared namespace."""
         self.volume = volume
-        self.entries: list[AsyncHeld] = []
+        self.entries: list[HeldLease] = []
         self.wake = wake
         self._unreported: list[tuple[Grant, str]] = []
         """Losses that are still to be reported to Redis, with their reasons."""
@@ -111,17 +112,17 @@ class AsyncLedger:
         self._shown_ms: dict[str, int] = {}
         """When the keeper last showed that it runs, in each namespace where it has held a lease."""
 
-    def client_for(self, ref: ObjectRef) -> AsyncKonductor:
+    def client_for(self, ref: ObjectRef) -> Konductor:
         """Return the client of the namespace that an object is in."""
         return self.host if ref.kind in LEASED else self.k
 
-    def _handle(self, target: str) -> AsyncPermitHandle:
+    def _handle(self, target: str) -> PermitHandle:
         """Return the library's handle for `semaphore/x`."""
         ref = ObjectRef.parse(target)
-        return cast("AsyncPermitHandle", getattr(self.client_for(ref), ref.kind.lower())(ref.name, key=ref.key or None))
+        return cast("PermitHandle", getattr(self.client_for(ref), ref.kind.lower())(ref.name, key=ref.key or None))
 
     @property
-    def held(self) -> list[AsyncHeld]:
+    def held(self) -> list[HeldLease]:
         """The leases that are held now."""
         return [each for each in self.entries if each.state == HELD]
 
@@ -142,7 +143,7 @@ class AsyncLedger:
 
     # ---- beginnings
 
-    async def adopt_all(self, *, queues: bool) -> None:
+    def adopt_all(self, *, queues: bool) -> None:
         """Take over the grants in the volume.
 
         Unless the keeper `queues` for a lease that has ended, this raises `WouldBlock`, and the pod holds nothing. A
@@ -153,9 +154,9 @@ class AsyncLedger:
             self.volume.write("", "started")  # the app may start as soon as the keeper has taken any grant
         try:
             for grant in grants:
-                await self._adopt(grant, queues=queues)
+                self._adopt(grant, queues=queues)
         except WouldBlock as error:
-            await self.release_all(CALL_TIMEOUT)
+            self.release_all(CALL_TIMEOUT)
             self.volume.write_grants(grants)
             error.hint = "the keeper tries again at its next start; delete the pod to let its successor queue"
             raise
@@ -171,7 +172,7 @@ class AsyncLedger:
     def _announce(self) -> None:
         message(f"keeping {', '.join(each.grant.object for each in self.held) or 'nothing yet'}")
 
-    async def _take_offer(self) -> None:
+    def _take_offer(self) -> None:
         """Take over what the acquire container offers. It runs again after its own restart, and in a new sandbox."""
         grants = hand_over.take(self.volume)
         if grants is None:
@@ -185,12 +186,12 @@ class AsyncLedger:
                 held.state = RELEASED  # Redis has ended it, and no running app relies on it
                 self.entries.remove(held)
             self.volume.show_state(grant, HELD)
-            self._keep(grant, await self._confirm(grant))
+            self._keep(grant, self._confirm(grant))
         self.save()
         if grants:
             self._announce()
 
-    async def _adopt(self, grant: Grant, *, queues: bool) -> None:
+    def _adopt(self, grant: Grant, *, queues: bool) -> None:
         """Take over a grant of the acquire container or of an earlier keeper.
 
         An expired lease is lost if the pod's own containers have started. Before that it is acquired again, because no
@@ -200,17 +201,17 @@ class AsyncLedger:
             self._unreported.append((grant, "found by a keeper that has ended since"))
             return
         # To confirm a lease renews it, which must not happen for a container that renews by itself and may hang.
-        left = await self._confirm(grant) if grant.renewing else grant.seconds_left()
+        left = self._confirm(grant) if grant.renewing else grant.seconds_left()
         if left <= 0 and grant.shown and not self.volume.has("started"):
-            grant, left = await self._acquire_again(grant, None if queues else 0)
+            grant, left = self._acquire_again(grant, None if queues else 0)
         self._keep(grant, left)
 
     def _keep(self, grant: Grant, left: float) -> None:
         """Take over a lease that ends in `left` seconds. Renew it from now on, unless its container does that."""
-        held = AsyncHeld(renewing=grant.renewing)
+        held = HeldLease(renewing=grant.renewing)
         held.grant = grant
         handle = self._handle(grant.object)
-        adopt: Callable[..., AsyncLease] = partial(handle.adopt, ends_with_pod=grant.shown)
+        adopt: Callable[..., Lease] = partial(handle.adopt, ends_with_pod=grant.shown)
         if not grant.renewing:
             adopt = handle._adopt_without_renewal  # noqa: SLF001 - our own
         held.lease = adopt(
@@ -223,15 +224,15 @@ class AsyncLedger:
         )
         self.entries.append(held)
 
-    async def _renew(self, grant: Grant) -> AsyncLease:
+    def _renew(self, grant: Grant) -> Lease:
         """Renew a lease for the pod's own TTL: other members may have another."""
         renew = partial(self._handle(grant.object).renew, grant.holder, grant.token, grant.ttl_ms / 1000 or None)
-        return await in_time(CALL_TIMEOUT, partial(renew, ends_with_pod=grant.shown))
+        return in_time(CALL_TIMEOUT, partial(renew, ends_with_pod=grant.shown))
 
-    async def _confirm(self, grant: Grant) -> float:
+    def _confirm(self, grant: Grant) -> float:
         """Renew a lease and return the seconds until it expires: from the volume if Redis does not answer."""
         try:
-            renewed = await self._renew(grant)
+            renewed = self._renew(grant)
         except LeaseLost:
             return 0.0
         except (KonductorError, TimeoutError) as error:
@@ -239,24 +240,24 @@ class AsyncLedger:
             return grant.seconds_left()
         return renewed.expires_in
 
-    async def _acquire_again(self, grant: Grant, timeout: float | None) -> tuple[Grant, float]:
+    def _acquire_again(self, grant: Grant, timeout: float | None) -> tuple[Grant, float]:
         message(f"{grant.object}: the lease ended before the pod's own containers started; acquiring it again")
         ttl = grant.ttl_ms / 1000 or None
-        lease = await self._handle(grant.object).take(grant.permits, ttl, timeout, holder=grant.holder)
+        lease = self._handle(grant.object).take(grant.permits, ttl, timeout, holder=grant.holder)
         grant = as_grant(grant.object, lease)
         self.volume.show(grant, HELD)
         return grant, lease.expires_in
 
     # ---- while it is held
 
-    async def check(self) -> None:
+    def check(self) -> None:
         """Write changed expiries to the volume, confirm leases without expiry, report losses to Redis."""
-        await self._follow_pod()
+        self._follow_pod()
         self.note_expiries()
         moved = False
         for held in self.held:
             if held.lease.ttl_ms == 0:
-                await self._check_endless(held)
+                self._check_endless(held)
                 continue
             expiry = expiry_ms(held.lease.expires_in)
             if abs((expiry or 0) - (held.grant.until_ms or 0)) > MIN_SHIFT_MS:
@@ -266,11 +267,11 @@ class AsyncLedger:
                         self.volume.show_expiry(held.grant)
         if moved:
             self.save()
-        await self._show_presence()
+        self._show_presence()
         for loss in list(self._unreported):
             with suppress(KonductorError, TimeoutError):  # the next check tries again
-                if not await self._resume(*loss):
-                    await self._report(*loss)
+                if not self._resume(*loss):
+                    self._report(*loss)
         lost = [each for each in self.entries if each.state == LOST and not each.grant.shown]
         for held in lost[:-MAX_LOST]:
             self.entries.remove(held)
@@ -281,36 +282,36 @@ class AsyncLedger:
             if held.has_expired and not held.renewing:
                 held.state = LOST
 
-    async def _follow_pod(self) -> None:
+    def _follow_pod(self) -> None:
         """Take over what the acquire container offers, and release everything once no container needs it."""
         if self.takes_offers:
-            await self._take_offer()
+            self._take_offer()
         if self.app_has_exited and self.held:
             message("the pod's own containers have exited")
-            await self.release_all(CALL_TIMEOUT)
+            self.release_all(CALL_TIMEOUT)
         elif self.held and self._is_release_due:
             message("the init containers have succeeded")
-            await self.release_all(CALL_TIMEOUT)
+            self.release_all(CALL_TIMEOUT)
 
-    async def _show_presence(self) -> None:
+    def _show_presence(self) -> None:
         """Tell the controller that the pod still works, in case that it is deleted by force."""
         for namespace in {self.client_for(each.grant.ref).namespace for each in self.held if self._pod_uid}:
             if namespace not in self._shown_ms or boot_ms() - self._shown_ms[namespace] >= PRESENCE_EVERY:
                 self._shown_ms[namespace] = boot_ms()
                 with suppress(KonductorError, TimeoutError):
-                    await in_time(CALL_TIMEOUT, partial(self.k.driver.run, presence.show(namespace, self._pod_uid)))
+                    in_time(CALL_TIMEOUT, partial(self.k.driver.run, presence.show(namespace, self._pod_uid)))
 
     def _everywhere(self, flow: Callable[[str, str], Flow[object]]) -> list[partial[Any]]:
         """Return a call of a flow for each namespace in which the keeper has shown that it runs."""
         return [partial(self.k.driver.run, flow(namespace, self._pod_uid)) for namespace in self._shown_ms]
 
-    async def _check_endless(self, held: AsyncHeld) -> None:
+    def _check_endless(self, held: HeldLease) -> None:
         if boot_ms() - held.checked_ms < HEARTBEAT:
             return
         held.checked_ms = boot_ms()
         with suppress(KonductorError, TimeoutError):
             try:
-                await in_time(CALL_TIMEOUT, held.lease.renew)
+                in_time(CALL_TIMEOUT, held.lease.renew)
             except LeaseLost:
                 self._note_lost(held, held.lease)
 
@@ -323,7 +324,7 @@ class AsyncLedger:
 
     # ---- ends
 
-    def _note_lost(self, held: AsyncHeld, lease: AsyncLease) -> None:
+    def _note_lost(self, held: HeldLease, lease: Lease) -> None:
         if held.state != HELD or self._is_release_due:  # no container relies on the lease any more
             return
         reason = lease.reason or ENDED
@@ -336,18 +337,18 @@ class AsyncLedger:
         self.wake()
         self._on_lost(held.grant, reason)
 
-    async def _resume(self, grant: Grant, reason: str) -> bool:
+    def _resume(self, grant: Grant, reason: str) -> bool:
         """Keep a lease again that Redis still has after an outage: no other holder has had it, and the app may run."""
         if not grant.shown or reason == ENDED:
             return False
         handle = self._handle(grant.object)
         try:
-            renewed = await self._renew(grant)
+            renewed = self._renew(grant)
         except (LeaseLost, NotFound):
             return False
         if self.is_loss_final:
             detail = lost_detail(reason, self._pod_uid)
-            await in_time(CALL_TIMEOUT, partial(handle.report_lost, grant.holder, grant.token, detail))
+            in_time(CALL_TIMEOUT, partial(handle.report_lost, grant.holder, grant.token, detail))
         else:
             with suppress(OSError):
                 self.volume.show_state(grant, HELD)
@@ -360,23 +361,23 @@ class AsyncLedger:
         message(f"{grant.object}: the lease of {grant.holder} has outlasted the outage, and is kept again")
         return True
 
-    async def _report(self, grant: Grant, reason: str) -> None:
+    def _report(self, grant: Grant, reason: str) -> None:
         """Report a loss to Redis; after an error, the next check tries again."""
         with suppress(KonductorError, TimeoutError):
             with suppress(NotFound):  # a deleted object has no history to write to
-                await in_time(CALL_TIMEOUT, partial(self._write_loss, grant, reason))
+                in_time(CALL_TIMEOUT, partial(self._write_loss, grant, reason))
             self._unreported.remove((grant, reason))
             self.save()
 
-    async def _write_loss(self, grant: Grant, reason: str) -> None:
+    def _write_loss(self, grant: Grant, reason: str) -> None:
         """Record a loss. The release comes first: a renewal may have reached Redis after the keeper gave it up."""
         handle = self._handle(grant.object)
-        await handle.release(grant.holder, grant.token)
-        await handle.report_lost(grant.holder, grant.token, lost_detail(reason, self._pod_uid))
+        handle.release(grant.holder, grant.token)
+        handle.report_lost(grant.holder, grant.token, lost_detail(reason, self._pod_uid))
 
-    async def release(self, held: AsyncHeld) -> Released:
+    def release(self, held: HeldLease) -> Released:
         """Release a lease and return the outcome. Raises `Unavailable`."""
-        outcome = await held.lease.release()
+        outcome = held.lease.release()
         held.state = LOST if outcome.was_lost and not self._is_release_due else RELEASED
         if held.grant.shown:
             with suppress(OSError):
@@ -386,38 +387,38 @@ class AsyncLedger:
         self.save()
         return outcome
 
-    async def stop(self, seconds: float) -> None:
+    def stop(self, seconds: float) -> None:
         """Release all leases within `seconds`, unless the app may still run.
 
         The kubelet stops the keeper after the app. Only in a pod that was deleted by force it stops both together.
         It does not wait for an init container, however, and the keeper cannot see when that container exits.
         """
         if self.init_grace_ms is not None and not self.volume.has(INIT_ENDED):
-            await self._bind_all(self.init_grace_ms)
+            self._bind_all(self.init_grace_ms)
             return
         if self.held and self._shown_ms:
             seconds -= GONE_TIMEOUT
-            if True in await all_in_time(GONE_TIMEOUT, self._everywhere(presence.is_gone)):
+            if True in all_in_time(GONE_TIMEOUT, self._everywhere(presence.is_gone)):
                 message("the pod was deleted by force: the controller releases its leases when the app has ended")
-                await all_in_time(seconds, self._everywhere(presence.linger))
+                all_in_time(seconds, self._everywhere(presence.linger))
                 return
-        await self.release_all(seconds)
+        self.release_all(seconds)
 
-    async def _bind_all(self, grace_ms: int) -> None:
+    def _bind_all(self, grace_ms: int) -> None:
         """Leave the leases to the controller, which releases them when the kubelet reports the pod's end."""
         for held in self.held:
             # A renewal that reached Redis after the binding would let the lease expire again. This call waits for one
             # that is under way.
             with suppress(KonductorError, TimeoutError):
-                await in_time(CALL_TIMEOUT, held.lease.renew)
+                in_time(CALL_TIMEOUT, held.lease.renew)
             held.lease._give_up()  # noqa: SLF001 - our own
         for grant in self.volume.read_grants():
             if grant.shown:
                 keys = ObjectKeys(self.host.namespace, *leased_object(grant.object))
-                if await self.k.driver.run(binding.bind_patiently(keys, grant.holder, owner(os.environ), grace_ms)):
+                if self.k.driver.run(binding.bind_patiently(keys, grant.holder, owner(os.environ), grace_ms)):
                     message(f"{grant.object}: an init container may still run, so the lease lasts until the pod ends")
 
-    async def release_all(self, seconds: float) -> None:
+    def release_all(self, seconds: float) -> None:
         """Release all leases, also those not taken over yet, and report losses, within `seconds`."""
         adopted = {each.grant.token for each in self.entries}
         left = [each for each in self.volume.read_grants() if each.token not in adopted and not each.lost]
@@ -428,16 +429,16 @@ class AsyncLedger:
         ]
         reports = [partial(self._report, *each) for each in self._unreported]
         held_before = len(self.held)
-        outcomes = await all_in_time(seconds, [*releases, *reports, *self._everywhere(presence.leave)])
+        outcomes = all_in_time(seconds, [*releases, *reports, *self._everywhere(presence.leave)])
         if len(self.held) < held_before:
             self.save()  # releases save side by side, so an older list may have been written last
         for name, outcome in zip(names, outcomes, strict=False):  # those of the reports come last
             late = "could not be released (no answer in time); its TTL ends it"
             message(f"{name}: {late if isinstance(outcome, TimeoutError) else outcome}")
 
-    async def _give_up(self, grant: Grant) -> Released:
+    def _give_up(self, grant: Grant) -> Released:
         """Release a lease that was not taken over yet."""
-        outcome = await self._handle(grant.object).release(grant.holder, grant.token)
+        outcome = self._handle(grant.object).release(grant.holder, grant.token)
         if grant.shown:
             with suppress(OSError):
                 self.volume.show_state(grant, RELEASED)

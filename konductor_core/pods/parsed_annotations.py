@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal
 
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
-from konductor_core.pods.annotation_values import PLACEHOLDER, Values
+from konductor_core.pods.annotation_values import PLACEHOLDER, AnnotationValues
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, PREFIX, WAITS, Annotation
 from konductor_core.values.durations import MIN_KEPT_TTL, SCHEDULE_TIMEOUT, SECOND, START_TIMEOUT
 from konductor_core.values.holds import job_holder
@@ -22,7 +22,16 @@ if TYPE_CHECKING:
     from konductor_core.models.gate import Condition
     from konductor_core.values.quantities import Amount
 
-__all__ = ["WHEN_READY", "Acquire", "Arrive", "Coordination", "Target", "Wait", "WaitMode", "wants_sidecar"]
+__all__ = [
+    "WHEN_READY",
+    "Acquire",
+    "Arrive",
+    "AwaitedLatch",
+    "ParsedAnnotations",
+    "Target",
+    "WaitMode",
+    "wants_sidecar",
+]
 
 WaitMode = Literal["init", "schedule"]
 ArriveOn = Literal["success", "completion", "start"]
@@ -59,7 +68,7 @@ class Target:
 
 
 @dataclass(frozen=True, slots=True)
-class Wait(Target):
+class AwaitedLatch(Target):
     """An object that the pod waits for; a `timeout_ms` of None means no timeout."""
 
     timeout_ms: int | None = None
@@ -88,7 +97,7 @@ class Arrive(Target):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Coordination:
+class ParsedAnnotations:
     """The checked annotations of a pod. Times are in milliseconds; None stands for the object's value or no limit.
 
     `renews` is false if what the pod acquires only counts as a start, which nothing renews or releases. `hold_until`
@@ -100,7 +109,7 @@ class Coordination:
     inject: bool = True
     conditions: tuple[Condition, ...] = ()
     conditions_timeout_ms: int | None = None
-    waits: tuple[Wait, ...] = ()
+    waits: tuple[AwaitedLatch, ...] = ()
     wait_mode: WaitMode = "init"
     sidecar: bool = True
     acquires: tuple[Acquire, ...] = ()
@@ -183,12 +192,12 @@ class Coordination:
         return job_holder(job, uid)
 
     @classmethod
-    def from_annotations(cls, annotations: Mapping[str, str] | None) -> Coordination:
+    def from_annotations(cls, annotations: Mapping[str, str] | None) -> ParsedAnnotations:
         """Parse the annotations of a pod or a pod template; those of other programs are ignored.
 
         Raises `InvalidInput` for an unknown name, a malformed value, a setting without effect, and a deadlock.
         """
-        values = Values(annotations)
+        values = AnnotationValues(annotations)
         if not values.flag(Annotation.INJECT, default=True):
             return cls(inject=False)
         _refuse_unknown(values)
@@ -204,7 +213,7 @@ class Coordination:
             conditions=conditions,
             conditions_timeout_ms=timeout_ms if conditions else None,
             waits=tuple(
-                Wait(kind, name, timeout_ms if own_ms is None else own_ms, key=key)
+                AwaitedLatch(kind, name, timeout_ms if own_ms is None else own_ms, key=key)
                 for kind, annotation in WAITS.items()
                 for (name, key), own_ms in values.targets_with_timeouts(annotation)
             ),
@@ -252,12 +261,12 @@ class Coordination:
         return found
 
 
-def wants_sidecar(values: Values) -> bool:
+def wants_sidecar(values: AnnotationValues) -> bool:
     """Return the value of `sidecar`, which `early-release: ready` makes false by default. Raises `InvalidInput`."""
     return values.flag(Annotation.SIDECAR, default=values.word(Annotation.EARLY_RELEASE) != WHEN_READY)
 
 
-def _containers(values: Values) -> tuple[str, ...] | None:
+def _containers(values: AnnotationValues) -> tuple[str, ...] | None:
     """Return the containers that get the connection: names or `*`. None leaves the choice to the webhook."""
     if Annotation.CONNECT not in values:
         return None
@@ -265,7 +274,7 @@ def _containers(values: Values) -> tuple[str, ...] | None:
     return () if names == ("none",) else names
 
 
-def _container_names(values: Values, annotation: Annotation, *keywords: str) -> tuple[str, ...]:
+def _container_names(values: AnnotationValues, annotation: Annotation, *keywords: str) -> tuple[str, ...]:
     """Return a list of containers, or one of the `keywords` that stand in place of a list."""
     names = values.words(annotation)
     if len(names) > 1 and (alone := next((keyword for keyword in keywords if keyword in names), None)):
@@ -276,14 +285,14 @@ def _container_names(values: Values, annotation: Annotation, *keywords: str) -> 
     return names
 
 
-def _on_lost(values: Values) -> OnLost:
+def _on_lost(values: AnnotationValues) -> OnLost:
     if Annotation.ACQUIRE_FOR in values and Annotation.ON_LOST not in values:
         # The kubelet repeats a failed init container, but not the acquire before it.
         return "delete-pod"
     return values.choice(Annotation.ON_LOST, "continue", "signal", "delete-pod")
 
 
-def _hold_until(values: Values) -> str:
+def _hold_until(values: AnnotationValues) -> str:
     """Return `job`, a barrier with its key or the pod's run, or nothing."""
     annotation = Annotation.HOLD_UNTIL
     words = values.words(annotation)
@@ -301,7 +310,7 @@ def _hold_until(values: Values) -> str:
     return check_holder(barrier.id, f"annotation {annotation} with its key or run")
 
 
-def _refuse_unknown(values: Values) -> None:
+def _refuse_unknown(values: AnnotationValues) -> None:
     for name in values:
         if name not in _KNOWN:
             guess = did_you_mean(name.removeprefix(PREFIX), [each.word for each in Annotation])
@@ -323,7 +332,7 @@ _HOLDING: Final = (
 )
 
 
-def _refuse_other_timeout(values: Values, found: Coordination) -> None:
+def _refuse_other_timeout(values: AnnotationValues, found: ParsedAnnotations) -> None:
     """Raise `InvalidInput` for the timeout of waits on a pod that only acquires, and the other way round."""
     is_waiting = bool(found.conditions or found.waits)
     if found.acquires and not is_waiting:
@@ -338,7 +347,7 @@ def _refuse_other_timeout(values: Values, found: Coordination) -> None:
         )
 
 
-def _refuse_unused(values: Values, found: Coordination) -> None:
+def _refuse_unused(values: AnnotationValues, found: ParsedAnnotations) -> None:
     """Raise `InvalidInput` for a setting without the annotation that it applies to."""
     waits, acquires = [*WAITS.values()], [*ACQUIRES.values()]
     has_semaphore = any(each.kind is Kind.SEMAPHORE for each in found.acquires)
@@ -359,7 +368,7 @@ def _refuse_unused(values: Values, found: Coordination) -> None:
                 )
 
 
-def _refuse_containers(values: Values, found: Coordination) -> None:
+def _refuse_containers(values: AnnotationValues, found: ParsedAnnotations) -> None:
     """Raise `InvalidInput` for a setting that a pod without added containers cannot have."""
     for annotation, is_asked, reason in (
         (Annotation.SIDECAR, found.sidecar, "only the controller sees that the pod is ready"),
@@ -381,7 +390,7 @@ def _refuse_containers(values: Values, found: Coordination) -> None:
             )
 
 
-def _refuse_deadlock(found: Coordination) -> None:
+def _refuse_deadlock(found: ParsedAnnotations) -> None:
     """Raise `InvalidInput` if the pod waits for an object that cannot open before the pod has ended."""
     waited = {(wait.kind, wait.name, wait.key or found.run) for wait in found.waits}
     both = next((each for each in found.arrives if (each.kind, each.name, each.key or found.run) in waited), None)
@@ -397,7 +406,7 @@ def _refuse_deadlock(found: Coordination) -> None:
         raise InvalidInput(f"{what}, and an unscheduled pod cannot arrive: leave out {Annotation.WAIT_MODE}: schedule")
 
 
-def _refuse_node(found: Coordination) -> None:
+def _refuse_node(found: ParsedAnnotations) -> None:
     """Raise `InvalidInput` if the holder depends on the node of a pod that acquires before it has one."""
     if found.is_unscheduled and found.acquires and "$(NODE_NAME)" in (found.holder or ""):
         raise InvalidInput(

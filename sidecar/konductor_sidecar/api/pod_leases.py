@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from konductor_core.errors import KonductorError, LeaseLost
-from konductor_sidecar._async.ledger import AsyncHeld, AsyncLedger
+from konductor_sidecar._async.pod_leases import AsyncHeldLease, AsyncPodLeases
 from konductor_sidecar.volume import HELD, LOST, RELEASED, as_grant, expiry_ms
 
 if TYPE_CHECKING:
@@ -17,12 +17,12 @@ if TYPE_CHECKING:
     from konductor_core.handles.async_lease import AsyncLease
     from konductor_core.values.durations import Duration
 
-__all__ = ["ApiLedger"]
+__all__ = ["ApiPodLeases"]
 
 T = TypeVar("T")
 
 
-class ApiLedger(AsyncLedger):
+class ApiPodLeases(AsyncPodLeases):
     """All leases of the pod."""
 
     async def acquire(
@@ -33,13 +33,13 @@ class ApiLedger(AsyncLedger):
         holder: str | None,
         renew: bool | None,
         **ask: Any,  # noqa: ANN401 - as the library takes them
-    ) -> AsyncHeld:
+    ) -> AsyncHeldLease:
         """Acquire permits of `semaphore/x` for a container of the pod that calls the API.
 
         If `renew` is None, a new lease is renewed, and a lease that the holder already has keeps its setting.
         """
         known = self.find(target, self.holder(target, holder))
-        held = AsyncHeld(renewing=known is None and renew is not False)
+        held = AsyncHeldLease(renewing=known is None and renew is not False)
         note_lost = partial(self._note_lost, held) if known is None else None
         lease = await self._handle(target).take(permits, holder=holder, renew=held.renewing, on_lost=note_lost, **ask)
         if known is None:
@@ -55,7 +55,7 @@ class ApiLedger(AsyncLedger):
         self.wake()
         return held
 
-    async def _update(self, held: AsyncHeld, repeated: AsyncLease, ttl: Duration | None) -> None:
+    async def _update(self, held: AsyncHeldLease, repeated: AsyncLease, ttl: Duration | None) -> None:
         """Apply a holder's second request, which may change its permits. Raises `LeaseLost`."""
         if repeated.token == held.grant.token:
             held.grant = as_grant(held.grant.object, repeated)._replace(shown=held.grant.shown)
@@ -68,7 +68,7 @@ class ApiLedger(AsyncLedger):
                     await repeated.release()
             raise
 
-    async def renew(self, held: AsyncHeld, ttl: Duration | None) -> None:
+    async def renew(self, held: AsyncHeldLease, ttl: Duration | None) -> None:
         """Renew a lease for a container. Raises `LeaseLost`."""
         try:
             await held.lease.renew(ttl)
@@ -90,7 +90,7 @@ class ApiLedger(AsyncLedger):
             if not held.renewing:
                 self._save_expiry(held)
 
-    def _save_expiry(self, held: AsyncHeld) -> None:
+    def _save_expiry(self, held: AsyncHeldLease) -> None:
         """Store the expiry of a lease that its container renews. The next keeper knows the expiry only from that."""
         lease = held.lease
         held.grant = held.grant._replace(until_ms=expiry_ms(lease.expires_in), ttl_ms=lease.ttl_ms)
@@ -100,11 +100,11 @@ class ApiLedger(AsyncLedger):
         """Return the name under which `semaphore/x` lists a holder, if one is named."""
         return None if name is None else self._handle(target).holder_name(name)
 
-    def find(self, target: str, holder: str | None) -> AsyncHeld | None:
+    def find(self, target: str, holder: str | None) -> AsyncHeldLease | None:
         """Return the lease of a holder on `semaphore/x`, or None if it has none."""
         return next((each for each in self.held if (each.grant.object, each.grant.holder) == (target, holder)), None)
 
-    async def finish(self, held: AsyncHeld, end: Callable[[AsyncRun], Awaitable[T]]) -> T:
+    async def finish(self, held: AsyncHeldLease, end: Callable[[AsyncRun], Awaitable[T]]) -> T:
         """Complete or fail the run of a once, and forget its lease.
 
         Raises the errors of `end`. The lease is not renewed after one, and the call can be repeated until it expires.
