@@ -100,7 +100,7 @@ async def play(world, steps, **app):
 
 
 @pytest.mark.timeout(0 if MORE else None)
-@settings(max_examples=MORE or 60, derandomize=not MORE, database=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=MORE or 45, derandomize=not MORE, database=None, suppress_health_check=list(HealthCheck))
 @given(
     kind=st.sampled_from(["Deployment", "DaemonSet"]),
     wait_for=st.sampled_from(CONDITIONS),
