@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from benchmarks import report
 from benchmarks.figures import Line, at_most, line
 from konductor_core import Konductor, KonductorError
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.settings.config import Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -168,7 +168,7 @@ def measure(namespace: Namespace, faults: Sequence[Sequence[str]], rounds: int) 
         for thread in threads:
             thread.join()
         barrier = ObjectKeys(namespace.name, Kind.BARRIER, "b")
-        lost = sum(not k.driver.run(upkeep.has_arrived(barrier, each)) for each in load.arrived)
+        lost = sum(not k.driver.run(pod_arrivals.has_arrived(barrier, each)) for each in load.arrived)
     found = [each for held in load.held.values() for each in violations(held)]
     verdict = (
         f"{rounds} rounds, {sum(map(len, load.held.values())):,} grants: {found.count('two holders')} with a second "

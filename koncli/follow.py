@@ -135,7 +135,7 @@ class Follower:
                     started = True
                     yield heard
             except Unavailable as error:
-                if not started or not error.passing:
+                if not started or not error.is_transient:
                     raise
                 on_outage(error)
                 self.stopped.wait(RETRY)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from koncli.follow import AT_ONCE, Follower
 from konductor_core.errors import NotFound, Unreadable
-from konductor_core.flows.reading import scenes
+from konductor_core.flows.reading import namespace_snapshots
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from konductor_core.models import Status
 
-AddPods: TypeAlias = "Callable[[scenes.NamespaceSnapshot], scenes.NamespaceSnapshot]"
+AddPods: TypeAlias = "Callable[[namespace_snapshots.NamespaceSnapshot], namespace_snapshots.NamespaceSnapshot]"
 """Completes a snapshot from the cluster."""
 
 CALM: Final = 0.2
@@ -43,7 +43,7 @@ class LiveSnapshot:
         self.follower = Follower(
             client, self._find, self._read, calm=CALM, rest=rest, at_once=AT_ONCE, finish=self._complete
         )
-        self.latest: scenes.NamespaceSnapshot | None = None
+        self.latest: namespace_snapshots.NamespaceSnapshot | None = None
         """The last complete snapshot. It is replaced as a whole, so a holder never appears before its pod's check."""
         self.unreadable: dict[ObjectRef, Unreadable] = {}
         self._client = client
@@ -59,18 +59,18 @@ class LiveSnapshot:
         """Return the server's time."""
         return int(time.monotonic() * 1000 + self.ahead_ms)
 
-    def objects(self) -> scenes.NamespaceSnapshot:
+    def objects(self) -> namespace_snapshots.NamespaceSnapshot:
         """Return the objects that were read so far. They are not enough for a diagnosis."""
         objects = self._objects.copy()
         statuses = tuple(status for key in sorted(objects) for status in objects[key][0])
         unread = len(self._beyond_limit - objects.keys()) + sum(keys for _, keys in objects.values())
-        return scenes.NamespaceSnapshot(self._client.namespace, statuses, unread=unread)
+        return namespace_snapshots.NamespaceSnapshot(self._client.namespace, statuses, unread=unread)
 
     def _complete(self) -> None:
         began = time.monotonic()
-        snapshot = self._client.driver.run(scenes.complete(self.objects()))
+        snapshot = self._client.driver.run(namespace_snapshots.complete(self.objects()))
         self.latest = self._add_pods(snapshot) if self._add_pods else snapshot
-        self.ahead_ms = self.latest.awaited.now_ms - began * 1000
+        self.ahead_ms = self.latest.notes.now_ms - began * 1000
 
     def _find(self) -> list[Key]:
         listed = self._client.objects()
@@ -84,7 +84,7 @@ class LiveSnapshot:
         ref = ObjectRef(key[0], self._client.namespace, key[1])
         statuses: list[Status] = []
         try:
-            statuses, _ = self._objects[key] = self._client.driver.run(scenes.read_object(ref))
+            statuses, _ = self._objects[key] = self._client.driver.run(namespace_snapshots.read_object(ref))
             self.ahead_ms = statuses[0].now_ms - time.monotonic() * 1000
             self.unreadable.pop(ref, None)
         except NotFound:

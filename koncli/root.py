@@ -98,7 +98,7 @@ def run(arguments: Sequence[str]) -> int:
         hint = None if usage is None else f"see {usage.command_path} --help"
         raise InvalidInput(error.format_message(), hint=hint) from None
     except Unavailable as error:
-        if app.cluster and app.cluster.remedy and error.passing and not (error.answered and error.hint):
+        if app.cluster and app.cluster.remedy and error.is_transient and not (error.answered and error.hint):
             error.hint = app.cluster.remedy
         if app.without_redis and not isinstance(error, NotShared):
             error.hint = "; ".join(filter(None, (error.hint, app.without_redis)))

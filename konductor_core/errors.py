@@ -173,7 +173,7 @@ class AlreadyWaiting(Denied):
 class Unavailable(KonductorError):  # noqa: N818
     """Redis cannot be reached, refuses writes, or too few replicas acknowledged.
 
-    `passing` is true if a retry may help; a wait then retries until its deadline. `forgotten` is true if the
+    If the error `is_transient`, a wait retries until its deadline. `forgotten` is true if the
     server refused the user. After a restart it may not know its users yet, so a user it accepted before can retry.
     `answered` is false if there was no server, or no answer from it.
     """
@@ -194,6 +194,11 @@ class Unavailable(KonductorError):  # noqa: N818
         self.passing = passing
         self.forgotten = forgotten
         self.answered = answered
+
+    @property
+    def is_transient(self) -> bool:
+        """True if a retry may help. `passing` is another name for it."""
+        return self.passing
 
 
 class NotShared(Unavailable):

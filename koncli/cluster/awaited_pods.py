@@ -19,7 +19,7 @@ from konductor_core.values.names import check_namespace
 
 if TYPE_CHECKING:
     from koncli.cluster.connection import Cluster
-    from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.values.awaited_pods import AwaitedPod
     from konductor_core.values.identity import ObjectRef
 

@@ -132,11 +132,11 @@ def _examine_all(app: App) -> tuple[dict[str, Finding], bool]:
 def _vacancy(app: App) -> str:
     """Return the namespace of the controllers if none of them leads. The user of any namespace may read that."""
     from konductor_core.flows.maintenance.election import read_vacancy
-    from konductor_core.flows.reading.scenes import read_awaited
+    from konductor_core.flows.reading.namespace_snapshots import read_wait_notes
 
     client = app.client()
     with suppress(KonductorError):  # the checks of Redis report why
-        now_ms = client.driver.run(read_awaited(client.namespace)).now_ms
+        now_ms = client.driver.run(read_wait_notes(client.namespace)).now_ms
         return client.driver.run(read_vacancy(now_ms))
     return ""
 

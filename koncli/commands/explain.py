@@ -36,10 +36,10 @@ class Subject(Checked):
     def complete(self, app: App, _incomplete: str) -> Iterable[str]:
         """Return the objects, pods and holders of the namespace."""
         from konductor_core.explain.live.explanation import explainable
-        from konductor_core.flows.reading.scenes import read_scene
+        from konductor_core.flows.reading.namespace_snapshots import read_namespace_snapshot
 
         client = app.client()
-        return explainable(client.driver.run(read_scene(client.namespace)))
+        return explainable(client.driver.run(read_namespace_snapshot(client.namespace)))
 
 
 @click.command("explain", cls=Command, example="koncli explain semaphore/load-concurrency")
@@ -71,7 +71,7 @@ def _explain(app: App, subject: str | None) -> Explanation | Overview:
     from koncli.cluster.awaited_pods import PodReader
     from koncli.cluster.workloads import is_workload
     from konductor_core.explain.live import explanation, overview
-    from konductor_core.flows.reading.scenes import read_with_hosts
+    from konductor_core.flows.reading.namespace_snapshots import read_with_hosts
 
     client = app.client()
     snapshot = PodReader(app.cluster).add_pods(client.driver.run(read_with_hosts(client.namespace, subject or "")))
@@ -83,7 +83,7 @@ def _explain(app: App, subject: str | None) -> Explanation | Overview:
         if snapshot.missing_controller:  # then the waits of a workload are unknown
             raise
         if app.cluster and app.cluster.has_redis and is_workload(app.cluster, client.namespace, subject):
-            return explanation.explain_idle(subject, snapshot.namespace, snapshot.awaited.now_ms)
+            return explanation.explain_idle(subject, snapshot.namespace, snapshot.notes.now_ms)
         raise
 
 
@@ -91,14 +91,14 @@ def _without_secret(app: App, subject: str | None) -> Explanation | Overview | N
     """Explain from Events. A namespace gets its connection with its first pod, which the webhook may prevent."""
     from koncli.cluster.workloads import refused_by_webhook
     from konductor_core.explain.live import explanation, overview
-    from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 
     namespace = app.settings.namespace
     if not (app.cluster and app.cluster.lacks_secret and (refused := refused_by_webhook(app.cluster, namespace))):
         return None
-    scene = NamespaceSnapshot(namespace, (), Awaited(int(time.time() * 1000), obstacles=refused))  # noqa: TID251 - shown only
+    snapshot = NamespaceSnapshot(namespace, (), WaitNotes(int(time.time() * 1000), obstacles=refused))  # noqa: TID251 - shown only
     with suppress(NotFound):
-        return overview.overview(scene) if subject is None else explanation.explain(scene, subject)
+        return overview.overview(snapshot) if subject is None else explanation.explain(snapshot, subject)
     return None
 
 

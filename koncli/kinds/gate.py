@@ -89,7 +89,7 @@ def _mistyped_key_warning(app: App, ref: ObjectRef) -> str:
     """Return a warning if only other keys of a gate have waiters. Any key can be opened, for an approval in advance."""
     from konductor_core.explain.live.sentences import named
     from konductor_core.flows.reading import gated_pods
-    from konductor_core.flows.reading.scenes import read_object
+    from konductor_core.flows.reading.namespace_snapshots import read_object
     from konductor_core.models import GateStatus
     from konductor_core.models.failures import command_line
 

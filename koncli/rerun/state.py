@@ -17,7 +17,7 @@ from konductor_core.errors import InvalidInput, NotFound, NotShared, did_you_mea
 from konductor_core.explain.live.statuses import failures
 from konductor_core.flows.holds import read_hold
 from konductor_core.flows.protocol.objects import events
-from konductor_core.flows.reading.scenes import LATEST_READ, read_hosts, read_scene
+from konductor_core.flows.reading.namespace_snapshots import LATEST_READ, read_hosts, read_namespace_snapshot
 from konductor_core.flows.reading.snapshots import READERS, read_barrier, read_keys, read_waitgroup
 from konductor_core.models import GateStatus, PermitStatus
 from konductor_core.rules.schedules import cron_job_of
@@ -55,11 +55,11 @@ class ClusterState:
         self._named_holds: list[RunHold] = []
         self.namespace = client.namespace
         self._cron_jobs = api.cron_jobs()
-        scene = client.driver.run(read_scene(client.namespace))
-        self._listed = scene.statuses
+        snapshot = client.driver.run(read_namespace_snapshot(client.namespace))
+        self._listed = snapshot.statuses
         self._statuses: dict[ObjectRef, Status | None] = {}
         self._histories: dict[ObjectRef, History] = {}
-        self.now_ms = scene.awaited.now_ms
+        self.now_ms = snapshot.notes.now_ms
         self.gates = [status for status in self._listed if isinstance(status, GateStatus) and status.phase != "Open"]
         self._keyed = [
             status.ref for status in self._listed if status.kind.opens and status.spec.keyed and not status.key

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from konductor_core.errors import Unavailable
     from konductor_core.explain.live.causes import Cause
-    from konductor_core.flows.reading.scenes import (
+    from konductor_core.flows.reading.namespace_snapshots import (
         NamespaceSnapshot,
     )
     from konductor_core.models import Event, Status
@@ -148,5 +148,5 @@ class Board:
                 *self._outage,
                 causes=self._causes,
                 ahead_ms=self._live.ahead_ms,
-                gated=len(snapshot.awaited.gated) if snapshot else 0,
+                gated=len(snapshot.notes.gated) if snapshot else 0,
             )

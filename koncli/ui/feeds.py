@@ -84,17 +84,17 @@ class Feed:
     def state_with_past(self) -> State:
         """Return the present state, and the histories of the objects that were used."""
         state = self.state()
-        return replace(state, histories=self.histories.recent(state.scene.statuses))
+        return replace(state, histories=self.histories.recent(state.snapshot.statuses))
 
     def state(self, named: ObjectRef | None = None) -> State:
         """Return the present state. It has the keys that are in use, and also a `named` one or a `named` object."""
         partial = self.is_partial
-        scene = self._live.latest or self._live.objects()
-        may_be_unread = named and (named.key or partial or scene.unread)
-        if named and may_be_unread and all(status.ref != named for status in scene.statuses):
-            scene = replace(scene, statuses=(*scene.statuses, *self._read_named(named)))
+        snapshot = self._live.latest or self._live.objects()
+        may_be_unread = named and (named.key or partial or snapshot.unread)
+        if named and may_be_unread and all(status.ref != named for status in snapshot.statuses):
+            snapshot = replace(snapshot, statuses=(*snapshot.statuses, *self._read_named(named)))
         with self._lock:
-            state = State.at(self._outage_ms if self._outage else self._live.now_ms(), scene)
+            state = State.at(self._outage_ms if self._outage else self._live.now_ms(), snapshot)
             return replace(state, outage=self._outage, partial=partial, unreadable=self._live.unreadable.copy())
 
     def keys(self, ref: ObjectRef) -> Sequence[Status]:

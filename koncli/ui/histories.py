@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from konductor_core.client import Konductor
-    from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
 
@@ -85,13 +85,13 @@ class Histories:
                 known = self._leases[ref] = _Known(read, EVENTS_READ, changes)
         return known.events
 
-    def with_present_pods(self, scene: NamespaceSnapshot) -> NamespaceSnapshot:
+    def with_present_pods(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
         """Return a snapshot with the latest times and results of its pods. No nudge tells the feed about those."""
         if not self._is_away():
             with suppress(Unavailable):
-                pods = self._client.driver.run(origins.read(scene.namespace))
-                return replace(scene, origins=pods)
-        return scene
+                pods = self._client.driver.run(origins.read(snapshot.namespace))
+                return replace(snapshot, origins=pods)
+        return snapshot
 
     def recent(self, statuses: Iterable[Status]) -> Mapping[ObjectRef, Sequence[Event]]:
         """Return the newest events of all objects that were used, and of the keys that were used last."""

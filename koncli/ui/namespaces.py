@@ -42,7 +42,7 @@ class Entry(NamedTuple):
         """The number of objects, and for how many of them requests wait; else the problem."""
         if self.state is None:
             return self.problem
-        statuses = self.state.scene.statuses
+        statuses = self.state.snapshot.statuses
         awaited = sum(bool(self.state.graph.waiting(status.ref)) for status in statuses)
         so_far = " so far" if self.state.partial else ""
         return f"{counted(len(statuses), 'object')}{so_far}, {awaited or 'none'} with waiters"
@@ -87,6 +87,6 @@ class Namespaces:
         try:
             return Entry(name, self._feeds.get(name).state())
         except KonductorError as error:
-            if not (isinstance(error, Unavailable) and error.passing):
+            if not (isinstance(error, Unavailable) and error.is_transient):
                 problems[name] = error.message
             return Entry(name, None, error.message)

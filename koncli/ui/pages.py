@@ -116,9 +116,9 @@ class Pages:
                 return self._fill("overview.html", namespace, state, overview.view(state, query))
             case ["pipeline"]:
                 state = feed.state_with_past()
-                state = replace(state, scene=feed.histories.with_present_pods(state.scene))
+                state = replace(state, snapshot=feed.histories.with_present_pods(state.snapshot))
                 content = pipeline.view(state, query, self._source.planned(namespace), self._source.phases(namespace))
-                statuses = [*feed.histories.keys(state.scene.statuses), *state.scene.statuses]
+                statuses = [*feed.histories.keys(state.snapshot.statuses), *state.snapshot.statuses]
                 content["grid"] = grid.grid(statuses, content["uses"])
                 return self._fill("pipeline.html", f"Pipeline · {namespace}", state, content)
             case ["holder"]:
@@ -140,7 +140,7 @@ class Pages:
         content = objects.view(state, ref, feed.keys(ref))
         events = feed.histories.of_leases(state.graph.statuses.get(ref.parent), ref.key)
         if events:
-            state = replace(state, scene=feed.histories.with_present_pods(state.scene))
+            state = replace(state, snapshot=feed.histories.with_present_pods(state.snapshot))
         span_ms = to_ms(since, what="since") if since else None
         content |= {"since": since, "lanes": leases.draw(state, ref, events, span_ms)}
         return self._fill("object.html", f"{ref.id} · {ref.namespace}", state, content)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from konductor_core.errors import Unreadable
     from konductor_core.explain.past.history import History
-    from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
 
@@ -36,7 +36,7 @@ class State:
     `histories` has the events of the objects that a view needs, oldest first.
     """
 
-    scene: NamespaceSnapshot
+    snapshot: NamespaceSnapshot
     read_ms: int
     outage: str = ""
     partial: bool = False
@@ -44,20 +44,20 @@ class State:
     histories: Mapping[ObjectRef, Sequence[Event]] = field(default_factory=dict)
 
     @classmethod
-    def at(cls, now_ms: int, scene: NamespaceSnapshot) -> State:
+    def at(cls, now_ms: int, snapshot: NamespaceSnapshot) -> State:
         """Return the state as it is at `now_ms` on the server's clock, so that durations count to that moment."""
-        moved = tuple(_moved(status, now_ms) for status in scene.statuses)
-        return cls(replace(scene, statuses=moved, awaited=replace(scene.awaited, now_ms=now_ms)), now_ms)
+        moved = tuple(_moved(status, now_ms) for status in snapshot.statuses)
+        return cls(replace(snapshot, statuses=moved, notes=replace(snapshot.notes, now_ms=now_ms)), now_ms)
 
     @property
     def namespace(self) -> str:
         """The namespace."""
-        return self.scene.namespace
+        return self.snapshot.namespace
 
     @cached_property
     def graph(self) -> WaitGraph:
         """The wait graph."""
-        return WaitGraph(self.scene)
+        return WaitGraph(self.snapshot)
 
     @cached_property
     def _diagnosed(self) -> tuple[tuple[Cause, ...], int]:
@@ -95,7 +95,7 @@ class State:
     @cached_property
     def keys(self) -> Counter[ObjectRef]:
         """The number of keys in use of each keyed object."""
-        return Counter(status.ref.parent for status in self.scene.statuses if status.key)
+        return Counter(status.ref.parent for status in self.snapshot.statuses if status.key)
 
     @property
     def linked(self) -> Callable[..., Markup]:

@@ -77,7 +77,7 @@ class KonductorSensor(BaseSensorOperator):
             with KonductorHook(self.konductor_conn_id, run=self.run).plain_client() as client:
                 latch_of(client, self.target).wait(0)
         except KonductorError as error:
-            if isinstance(error, WaitTimeout) or (isinstance(error, Unavailable) and error.passing):
+            if isinstance(error, WaitTimeout) or (isinstance(error, Unavailable) and error.is_transient):
                 self.log.info("%s", str(error).removeprefix("timed out after 0s "))  # a poke is no timeout
             else:
                 self.execute_complete(context, event_of(error))

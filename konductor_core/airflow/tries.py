@@ -40,7 +40,7 @@ def release_killed(namespace: str, task: str) -> Flow[list[str]]:
 
     A lease that was acquired outside a block has no recorded process, and stays: a later task may be working under it.
     """
-    snapshot = yield from flows.scenes.read_with_hosts(namespace)
+    snapshot = yield from flows.namespace_snapshots.read_with_hosts(namespace)
     released = []
     for place in (snapshot, *snapshot.hosts):
         for status in place.statuses:

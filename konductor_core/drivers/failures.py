@@ -104,20 +104,20 @@ def normalized(error: Exception, server: tuple[str, int] | str | None, *, is_new
 
 
 class _Kind(NamedTuple):
-    """The message of a failure, "Redis at … <what>". A wait continues if it is `passing`."""
+    """The message of a failure, "Redis at … <what>". A wait continues if it is `is_transient`."""
 
     what: str
     hint: str | None = None
-    passing: bool = False
+    is_transient: bool = False
 
 
 _PASSWORD: Final = "check the URL, or KONDUCTOR_REDIS_USERNAME and KONDUCTOR_REDIS_PASSWORD"  # noqa: S105 - no password
 _NO_PASSWORD: Final = _Kind("wants a password", "put it into the URL or KONDUCTOR_REDIS_PASSWORD")
-_MOVING: Final = _Kind("is moving this namespace to another node", None, passing=True)
+_MOVING: Final = _Kind("is moving this namespace to another node", None, is_transient=True)
 _LACKING: Final = _Kind(
     f"lacks the functions of this release, {NAME}, and does not allow this user to load them",
     "a controller of this release loads them; without one, run koncli doctor once as a user with +function|load",
-    passing=True,
+    is_transient=True,
 )
 _RIGHTS: Final = _Kind("does not allow this user to do that", "see docs/redis.md for the rights a user needs")
 _NO_CLUSTER: Final = _Kind("is not part of a cluster", "use redis:// instead of redis+cluster://")
@@ -129,21 +129,23 @@ _CLIENT_CERTIFICATE: Final = _Kind(
 
 _BY_CODE: Final[dict[str, _Kind]] = {
     "ASK": _MOVING,
-    "BUSY": _Kind("is busy with a script or function", None, passing=True),
-    "CLUSTERDOWN": _Kind("belongs to a cluster that is down", "see what CLUSTER INFO says", passing=True),
+    "BUSY": _Kind("is busy with a script or function", None, is_transient=True),
+    "CLUSTERDOWN": _Kind("belongs to a cluster that is down", "see what CLUSTER INFO says", is_transient=True),
     "DENIED": _Kind("is in protected mode and serves its own host only", "set a password there, or bind it"),
-    "LOADING": _Kind("is loading its data", None, passing=True),
-    "MASTERDOWN": _Kind("is a replica that has lost its master", None, passing=True),
-    "MISCONF": _Kind("takes no writes because it cannot save to disk", "see its log and its disk", passing=True),
-    "MOVED": _Kind("has moved this namespace to another node", None, passing=True),
+    "LOADING": _Kind("is loading its data", None, is_transient=True),
+    "MASTERDOWN": _Kind("is a replica that has lost its master", None, is_transient=True),
+    "MISCONF": _Kind("takes no writes because it cannot save to disk", "see its log and its disk", is_transient=True),
+    "MOVED": _Kind("has moved this namespace to another node", None, is_transient=True),
     "NOPERM": _RIGHTS,
-    "NOREPLICAS": _Kind("has too few replicas to take writes", "see its min-replicas-to-write", passing=True),
+    "NOREPLICAS": _Kind("has too few replicas to take writes", "see its min-replicas-to-write", is_transient=True),
     "OOM": _Kind(
-        "is out of memory and takes no writes", "raise maxmemory or free memory; releases still work", passing=True
+        "is out of memory and takes no writes", "raise maxmemory or free memory; releases still work", is_transient=True
     ),
-    "READONLY": _Kind("is a read-only replica", "point the URL at the master, or use redis+sentinel://", passing=True),
+    "READONLY": _Kind(
+        "is a read-only replica", "point the URL at the master, or use redis+sentinel://", is_transient=True
+    ),
     "TRYAGAIN": _MOVING,
-    "UNBLOCKED": _Kind("ended a blocked wait, most likely in a failover", None, passing=True),
+    "UNBLOCKED": _Kind("ended a blocked wait, most likely in a failover", None, is_transient=True),
 }
 """By the first word of a server's error."""
 
@@ -174,15 +176,19 @@ _BY_TEXT: Final[tuple[tuple[str, _Kind], ...]] = (
     ("DB index is out of range", _Kind("has no database of that number", "see its setting `databases`, or use /0")),
     (
         "max number of clients reached",
-        _Kind("has as many clients as it takes", "raise its maxclients", passing=True),
+        _Kind("has as many clients as it takes", "raise its maxclients", is_transient=True),
     ),
     (
         "Too many open files",
-        _Kind("gets no connection: this process has as many files open as it may", "raise `ulimit -n`", passing=True),
+        _Kind(
+            "gets no connection: this process has as many files open as it may", "raise `ulimit -n`", is_transient=True
+        ),
     ),
     (
         "Too many connections",
-        _Kind("is reached by as many connections as max_connections in the URL allows", "leave it out", passing=True),
+        _Kind(
+            "is reached by as many connections as max_connections in the URL allows", "leave it out", is_transient=True
+        ),
     ),
     (CLOSED, _Kind("cannot be used: this client is closed", "create a new one")),
     (
@@ -272,7 +278,7 @@ def translate(error: Exception, url: RedisUrl, *, managed: bool = False) -> Kond
     kind = _known(error, text, url)
     if isinstance(error, UnacknowledgedError):
         hint = "check the replicas, or lower KONDUCTOR_MIN_REPLICAS; a repeated call counts once"
-        kind = _Kind(f"may lose a write in a failover: {text} it", hint, passing=True)
+        kind = _Kind(f"may lose a write in a failover: {text} it", hint, is_transient=True)
     refused = isinstance(error, AuthenticationError)
     if kind is None and refused:
         kind = _Kind("refused the user name or password", _PASSWORD)
@@ -281,7 +287,7 @@ def translate(error: Exception, url: RedisUrl, *, managed: bool = False) -> Kond
     if kind is not None:
         what = f"{_named(error, url)} {kind.what}"
         comes_soon = managed and (refused or "CERTIFICATE_VERIFY_FAILED" in text)
-        return Unavailable(what, hint=kind.hint, passing=kind.passing or comes_soon, forgotten=refused)
+        return Unavailable(what, hint=kind.hint, passing=kind.is_transient or comes_soon, forgotten=refused)
     if is_lost(error):
         return _unreachable(error, text, url)
     if isinstance(error, TooLongError) or "WRONGTYPE" in text:
@@ -345,20 +351,20 @@ def _no_master(problems: list[RedisError], url: RedisUrl) -> _Kind:
         return _Kind(
             "is in a failover, and no Sentinel names the new master to this user yet",
             "wait until the replicas follow it, or allow the Sentinels' user +sentinel|get-master-addr-by-name",
-            passing=True,
+            is_transient=True,
         )
     if len(problems) >= len(url.hosts):
         return _Kind(
-            "has no Sentinel that answers", "are they running there, with TLS if the URL says so?", passing=True
+            "has no Sentinel that answers", "are they running there, with TLS if the URL says so?", is_transient=True
         )
     name = url.service
     if not name:
         what = "has Sentinels that know no master, several, or one that is down"
-        return _Kind(what, "if there are several, name one in the URL: ?master_name=NAME", passing=True)
+        return _Kind(what, "if there are several, name one in the URL: ?master_name=NAME", is_transient=True)
     return _Kind(
         f"has no master for the service {name}: its Sentinels do not know it, or it is down",
         f"see what SENTINEL MASTER {name} says",
-        passing=True,
+        is_transient=True,
     )
 
 

@@ -70,7 +70,7 @@ class Attempts:
         """
         self._failed += 1
         self._unanswered += isinstance(error, exceptions.TimeoutError | UnacknowledgedError)
-        may_pass = isinstance(failure, Unavailable) and (failure.passing or (failure.forgotten and known))
+        may_pass = isinstance(failure, Unavailable) and (failure.is_transient or (failure.forgotten and known))
         is_spent = (self._failed > self._retries or self._unanswered > 1) and boottime() >= self._patient_until
         backoff = min(LONGEST_PAUSE, FIRST_PAUSE * 2 ** (self._failed - 1)) * (0.25 + JITTER.random() / 2)
         pause = 0.0 if self._failed == 1 else backoff

@@ -6,9 +6,7 @@ Modules are imported when they are first used, as in `flows.barriers.arrive`: a 
 from __future__ import annotations
 
 from importlib import import_module
-from typing import TYPE_CHECKING
-
-from konductor_core.deprecated import MOVED, PACKAGE
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from types import ModuleType
@@ -16,7 +14,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.acquisition import leases, pauses, permits
     from konductor_core.flows.opening import barriers, failing, gates, latches, onces, waitgroups
     from konductor_core.flows.protocol import objects
-    from konductor_core.flows.reading import scenes, snapshots
+    from konductor_core.flows.reading import namespace_snapshots, snapshots
 
 __all__ = [
     "barriers",
@@ -24,19 +22,29 @@ __all__ = [
     "gates",
     "latches",
     "leases",
+    "namespace_snapshots",
     "objects",
     "onces",
     "pauses",
     "permits",
-    "scenes",
     "snapshots",
     "waitgroups",
 ]
 
+_FOLDERS: Final = {
+    **dict.fromkeys(("leases", "pauses", "permits"), "acquisition"),
+    **dict.fromkeys(("barriers", "failing", "gates", "latches", "onces", "waitgroups"), "opening"),
+    "objects": "protocol",
+    **dict.fromkeys(("namespace_snapshots", "snapshots"), "reading"),
+}
+"""Module → its folder."""
+
 if not TYPE_CHECKING:  # a type checker would take any name for one of these
 
     def __getattr__(name: str) -> ModuleType:
-        if name not in __all__:
+        if name == "scenes":  # the former name of `namespace_snapshots`, whose import warns
+            return import_module(f"{__name__}.scenes")
+        if name not in _FOLDERS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        globals()[name] = import_module(PACKAGE + MOVED[f"flows.{name}"])
+        globals()[name] = import_module(f"{__name__}.{_FOLDERS[name]}.{name}")
         return globals()[name]

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from konductor_core.errors import InvalidInput, NotFound
-from konductor_core.flows.maintenance.upkeep import count_waiter, drop_waiter
+from konductor_core.flows.maintenance.gated_waiters import count_waiter, drop_waiter
+from konductor_core.flows.protocol.named_fields import rows_of, to_record
 from konductor_core.flows.protocol.objects import events
-from konductor_core.flows.protocol.records import rows_of, to_record
 from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.flows.protocol.unreadable import reads
 from konductor_core.flows.reading.snapshots import read_barrier

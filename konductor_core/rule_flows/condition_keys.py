@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.errors import InvalidInput, NotFound
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import gated_waiters
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading.snapshots import read_summary
 from konductor_core.storage.keys import ObjectKeys
@@ -46,8 +46,8 @@ def _create_key(gate: ObjectRef, pod: str, uid: str) -> Flow[None]:
     if (yield from _is_missing(keys)) and not (
         yield from _is_missing(ObjectKeys(gate.namespace, Kind.GATE, gate.name))
     ):
-        yield from upkeep.count_waiter(keys, pod, uid)
-        yield from upkeep.drop_waiter(keys, uid)
+        yield from gated_waiters.count_waiter(keys, pod, uid)
+        yield from gated_waiters.drop_waiter(keys, uid)
 
 
 def _is_missing(keys: ObjectKeys) -> Flow[bool]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from konductor_core.conditions.selections import is_of_run
 from konductor_core.errors import InvalidInput, NotFound
 from konductor_core.flows.holds import TendedHold, Verdict, judge_barrier, read_hold
-from konductor_core.flows.maintenance.upkeep import note_hold
+from konductor_core.flows.maintenance.pod_arrivals import note_hold
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading.snapshots import read_summary
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
 
     from konductor_core.conditions.observed_states import ObservedState
-    from konductor_core.flows.maintenance.upkeep import Expected
+    from konductor_core.flows.maintenance.pod_arrivals import Expected
     from konductor_core.flows.protocol.steps import Flow
     from konductor_core.models import Failure, Status
     from konductor_core.values.shapes import Json

@@ -1,4 +1,4 @@
--- Named fields in arguments and replies. flows/protocol/records.py is the other side.
+-- Named fields in arguments and replies. flows/protocol/named_fields.py is the other side.
 --
 -- The build takes the names from the models. FIELDS has lists: `permit_spec`, `barrier_spec` and so on for specs;
 -- `permit_state` and so on, `holder` and `arrival` for what is restored. IS_NUMBER has those of whole numbers.

@@ -103,7 +103,7 @@ def _await_barrier(k: Konductor, ref: ObjectRef, seconds: float | None) -> Barri
         try:
             return k.driver.run(barrier_of(ref))
         except (NotFound, Unavailable) as error:
-            if isinstance(error, Unavailable) and not error.passing:
+            if isinstance(error, Unavailable) and not error.is_transient:
                 raise
             if seconds is not None and boottime() - began >= seconds:
                 raise WaitTimeout(f"the hold has no barrier: {error.message}", hint=error.hint) from None

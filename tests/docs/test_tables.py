@@ -10,7 +10,7 @@ from konductor_core import Konductor, errors
 from konductor_core.errors import KonductorError
 from konductor_core.flows.acquisition.permits import AcquireRequest, acquire
 from konductor_core.flows.maintenance import presence
-from konductor_core.flows.maintenance.upkeep import expect
+from konductor_core.flows.maintenance.pod_arrivals import expect
 from konductor_core.settings.config import DEFAULT_URL, IN_CLUSTER_URL, SOURCES, Settings
 from konductor_core.settings.redis_url import IGNORED, OPTIONS
 from konductor_core.storage import keys

@@ -19,7 +19,7 @@ from konductor_core.errors import (
 )
 from konductor_core.flows.acquisition.permits import RENEW, AcquireRequest, LeaseState, acquire
 from konductor_core.flows.acquisition.requests import ACQUIRE
-from konductor_core.flows.protocol.records import to_words
+from konductor_core.flows.protocol.named_fields import to_words
 from konductor_core.flows.protocol.steps import (
     CONFIGURED,
     HEARTBEAT_DUE,

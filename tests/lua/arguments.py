@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from konductor_core.flows.protocol.records import to_words
+from konductor_core.flows.protocol.named_fields import to_words
 from konductor_core.models import BarrierSpec, GateSpec, SemaphoreSpec, WaitGroupSpec
 from konductor_core.models.storing import encode_spec
 from konductor_core.values.identity import Kind

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.flows.acquisition.permits import AcquireRequest, release_call
-from konductor_core.flows.protocol.records import to_record
+from konductor_core.flows.protocol.named_fields import to_record
 from konductor_core.flows.protocol.steps import Call
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys

@@ -9,7 +9,7 @@ from konductor_core.values.process import Owner
 from tests.lua.bench import NAMESPACE, Bench, Request
 
 if TYPE_CHECKING:
-    from konductor_core.flows.acquisition.parked import Standing
+    from konductor_core.flows.acquisition.parked import ParkedState
     from konductor_core.flows.acquisition.permits import AcquireRequest
 
 SECOND = 1_000
@@ -35,7 +35,7 @@ class Parked:
         return self.bench.k.driver.run(parked.ask(self.request))
 
     @property
-    def standing(self) -> Standing:
+    def standing(self) -> ParkedState:
         (found,) = beat(self)
         return found
 
@@ -52,6 +52,6 @@ class Parked:
         return Request(self.bench, own)
 
 
-def beat(*pods: Parked) -> list[Standing]:
+def beat(*pods: Parked) -> list[ParkedState]:
     bench = pods[0].bench
     return bench.k.driver.run(parked.heartbeat(NAMESPACE, [each.request.request for each in pods]))

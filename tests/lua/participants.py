@@ -4,7 +4,7 @@ import uuid
 
 import pytest
 
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.values.identity import Kind
 from konductor_core.values.participants import participant_of
 
@@ -28,4 +28,4 @@ def latch(bench, kind, size=9):
 
 
 def count(bench, kind, who, name=""):
-    return bench.k.driver.run(upkeep.arrive_once(bench.keys("x", kind), who, uuid.uuid4().hex, name)).counted
+    return bench.k.driver.run(pod_arrivals.arrive_once(bench.keys("x", kind), who, uuid.uuid4().hex, name)).counted

@@ -5,7 +5,7 @@ import pytest
 from konductor_core import KonductorError
 from konductor_core.flows.acquisition import binding
 from konductor_core.flows.acquisition.permits import release_call
-from konductor_core.flows.maintenance import restore, upkeep
+from konductor_core.flows.maintenance import reclaiming, restore
 from konductor_core.flows.protocol import objects
 from konductor_core.models import SemaphoreSpec
 from konductor_core.storage.reply_codes import Code
@@ -137,7 +137,7 @@ def test_the_cancellation_of_its_request_does_not_end_a_bound_lease(bench):
     bench.semaphore()
     pod = granted(bench)
     bind(pod)
-    bench.k.driver.run(upkeep.abandon(bench.keys(), "p", pod.request.request))
+    bench.k.driver.run(reclaiming.abandon(bench.keys(), "p", pod.request.request))
     assert ends(bench) == {"p": "bound"}
 
 
@@ -153,7 +153,7 @@ def test_the_controller_releases_a_bound_lease_only_with_its_token_and_its_pod(b
     bench.semaphore()
     ((token, *_),) = bind(granted(bench))
     attempts = ((token + 1, "uid-p"), (token, "uid-successor"), (token, ""), (token, "uid-p"))
-    released = [bench.k.driver.run(upkeep.reclaim(bench.keys(), "p", *attempt)) for attempt in attempts]
+    released = [bench.k.driver.run(reclaiming.reclaim(bench.keys(), "p", *attempt)) for attempt in attempts]
     assert (released, ends(bench)) == ([False, False, False, True], {})
 
 

@@ -9,7 +9,7 @@ from konductor_core import Denied, InvalidInput, NotFound, WaitTimeout
 from konductor_core.controller.objects.projection import project
 from konductor_core.controller.objects.restore import recover
 from konductor_core.errors import Failed
-from konductor_core.flows.maintenance import restore, upkeep
+from konductor_core.flows.maintenance import pod_arrivals, restore
 from konductor_core.values.identity import Kind
 from tests.support.failed_jobs import REASON, failed, report
 
@@ -51,7 +51,9 @@ def test_fail_ends_present_and_later_waits_until_it_is_reopened(real, kind):
 def test_work_that_ends_after_the_failure_opens_it_when_it_is_reopened(bench, kind):
     handle, _ = half_full(bench, kind)
     handle.fail("why")
-    assert bench.k.driver.run(upkeep.arrive_once(bench.keys("x", Kind.parse(kind)), "late", "r")).phase == "Failed"
+    assert (
+        bench.k.driver.run(pod_arrivals.arrive_once(bench.keys("x", Kind.parse(kind)), "late", "r")).phase == "Failed"
+    )
     assert handle.reopen().phase in {"Open", "Done"}
 
 
@@ -83,7 +85,7 @@ def test_a_failure_is_shown_until_its_work_is_tried_again(bench, kind):
     assert handle.status().failures == (failed().failure,)
     with pytest.raises(WaitTimeout, match=f"extract-2 has failed: {REASON}.*koncli rerun job/extract"):
         handle.wait(0)
-    assert report(bench.k, f"{kind}/x", upkeep.Expected("extract/2", "extract-2")) == 0
+    assert report(bench.k, f"{kind}/x", pod_arrivals.Expected("extract/2", "extract-2")) == 0
     assert handle.status().failures == ()
 
 

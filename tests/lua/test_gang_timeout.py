@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core import WaitTimeout
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.core.rules.bodies import asked, indexed, job
@@ -28,7 +28,7 @@ def test_a_gang_is_queued_while_one_of_its_jobs_is_suspended(annotations, end, s
 def test_the_timeout_rests_in_the_queue_and_starts_anew(bench, spec, key, has_waiter):
     def report(*, is_queued):
         keys = ObjectKeys(bench.k.namespace, Kind.BARRIER, "b", key)
-        bench.k.driver.run(upkeep.report(keys, [], is_gang_queued=is_queued))
+        bench.k.driver.run(pod_arrivals.report(keys, [], is_gang_queued=is_queued))
 
     def look():
         with pytest.raises(WaitTimeout):
@@ -56,6 +56,6 @@ def test_the_timeout_rests_in_the_queue_and_starts_anew(bench, spec, key, has_wa
 
 def test_a_failed_barrier_still_lists_who_is_missing(bench):
     barrier = bench.barrier(2)
-    bench.k.driver.run(upkeep.expect(bench.keys("b", Kind.BARRIER), {"late/0": "late-0"}))
+    bench.k.driver.run(pod_arrivals.expect(bench.keys("b", Kind.BARRIER), {"late/0": "late-0"}))
     barrier.fail("too late")
     assert [worker.shown for worker in barrier.status().missing] == ["late-0"]

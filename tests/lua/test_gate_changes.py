@@ -5,9 +5,9 @@ import json
 import pytest
 
 from konductor_core.errors import GateFailed
+from konductor_core.flows.maintenance.gated_waiters import count_waiter
 from konductor_core.flows.maintenance.installation import inherit_objects
-from konductor_core.flows.maintenance.upkeep import count_waiter
-from konductor_core.flows.reading.scenes import read_failed_waits
+from konductor_core.flows.reading.namespace_snapshots import read_failed_waits
 from konductor_core.values.identity import Kind
 from tests.lua.latches import JOB, gate
 from tests.support.looking import look

@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core.errors import Denied
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import gated_waiters
 from konductor_core.flows.reading import snapshots
 from konductor_core.storage.keys import keys_limit
 from konductor_core.storage.reply_codes import Code
@@ -179,7 +179,7 @@ def test_a_key_knows_whether_one_that_began_later_has_opened(bench, kind):
     define(bench, kind)
     runs = [getattr(bench.k, kind)("x", key=key) for key in "abcd"]
     for run in runs:
-        bench.k.driver.run(upkeep.count_waiter(run._keys, "pod", "uid"))
+        bench.k.driver.run(gated_waiters.count_waiter(run._keys, "pod", "uid"))
         bench.clock.advance(SECOND)
     for run in (runs[2], runs[0]):
         if kind == "barrier":

@@ -18,7 +18,8 @@ from konductor_core.errors import (
     WouldBlock,
 )
 from konductor_core.flows.acquisition.permits import AcquireRequest
-from konductor_core.flows.maintenance.upkeep import changed, keep_key
+from konductor_core.flows.maintenance.dirty_set import changed
+from konductor_core.flows.maintenance.object_metadata import keep_key
 from konductor_core.flows.reading import snapshots
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code

@@ -10,7 +10,7 @@ import pytest
 from konductor_core import Konductor
 from konductor_core.errors import NotFound, WaitTimeout
 from konductor_core.flows.opening.latches import waiter_name
-from konductor_core.flows.reading.scenes import Awaited, read_awaited
+from konductor_core.flows.reading.namespace_snapshots import WaitNotes, read_wait_notes
 from konductor_core.values.durations import WAITER_TTL
 from konductor_core.values.identity import Kind
 from tests.lua.audit import assert_only_passing_keys
@@ -40,8 +40,8 @@ def make(bench: Bench, kind: Kind) -> Any:
     return handle
 
 
-def awaited(bench: Bench) -> Awaited:
-    return bench.k.driver.run(read_awaited(NAMESPACE))
+def awaited(bench: Bench) -> WaitNotes:
+    return bench.k.driver.run(read_wait_notes(NAMESPACE))
 
 
 def listed(handle: Any) -> list[tuple[str, str]]:

@@ -8,7 +8,7 @@ import pytest
 from konductor_core import Konductor, LeaseLost
 from konductor_core.controller.objects.restore import recover
 from konductor_core.flows.acquisition.permits import AcquireRequest
-from konductor_core.flows.maintenance import restore, upkeep
+from konductor_core.flows.maintenance import reclaiming, restore
 from konductor_core.settings.sharing import SharingPolicy
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import CLAIM_WINDOW, HEARTBEAT
@@ -66,7 +66,7 @@ def test_a_member_with_a_short_ttl_does_not_shorten_the_lease_of_another(bench, 
 def test_each_pod_is_reclaimed_by_itself(bench, mutex):
     token, *_ = shared(bench, "a", "b")
     for uid, left in (("uid-a", {"both": ["b"]}), ("uid-a", {"both": ["b"]}), ("", {"both": ["b"]}), ("uid-b", {})):
-        bench.k.driver.run(upkeep.reclaim(bench.keys(), "both", token, uid))
+        bench.k.driver.run(reclaiming.reclaim(bench.keys(), "both", token, uid))
         assert pods(mutex) == left
 
 
@@ -260,7 +260,7 @@ def test_among_many_clients_the_lease_still_follows_the_longest(real, how):
         if how == "leave":
             requests[number].leave(token)
         else:
-            real.k.driver.run(upkeep.reclaim(real.keys(kind=Kind.MUTEX), "both", token, f"uid-p{number}"))
+            real.k.driver.run(reclaiming.reclaim(real.keys(kind=Kind.MUTEX), "both", token, f"uid-p{number}"))
     assert len(pods(mutex)["both"]) == 57
     assert ends_in(real, mutex) == pytest.approx(58 * 60_000, abs=20_000)
 

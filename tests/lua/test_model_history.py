@@ -10,7 +10,7 @@ from hypothesis.stateful import rule
 
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.past.load import load
-from konductor_core.flows.reading.scenes import read_scene
+from konductor_core.flows.reading.namespace_snapshots import read_namespace_snapshot
 from tests.lua.bench import NAMESPACE
 from tests.lua.machine import profile, try_out
 from tests.lua.machine_semaphore import SemaphoreMachine
@@ -38,7 +38,7 @@ class HistoryMachine(SemaphoreMachine):
         if self.model.permits is None:
             return
         status, events = self.sem.status(), self.sem.events(1000)
-        graph = WaitGraph(self.bench.k.driver.run(read_scene(NAMESPACE)))
+        graph = WaitGraph(self.bench.k.driver.run(read_namespace_snapshot(NAMESPACE)))
         ref = status.ref
         steps = load(ref, events, graph)
         for at_ms, seen in self._seen.items():

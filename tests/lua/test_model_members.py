@@ -5,7 +5,7 @@ import random
 import pytest
 
 from konductor_core.flows import holds
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import reclaiming
 from konductor_core.values.identity import Kind
 from konductor_core.values.members import JobStamp
 from tests.lua.bench import NAMESPACE
@@ -39,7 +39,7 @@ class Run:
             if self.random.random() < 0.5:
                 request.leave(token)
             else:
-                self.bench.k.driver.run(upkeep.reclaim(self.bench.keys(), request.holder, token, f"uid-{name}"))
+                self.bench.k.driver.run(reclaiming.reclaim(self.bench.keys(), request.holder, token, f"uid-{name}"))
             self.model.leave(name)
 
     def gives_up(self):

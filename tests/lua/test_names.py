@@ -7,7 +7,7 @@ import threading
 from typing import TYPE_CHECKING
 
 from konductor_core import Konductor
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def expect(bench: Bench, kind: Kind, name: str, **pods: str) -> bool:
-    return bench.k.driver.run(upkeep.expect(bench.keys(name, kind), pods))
+    return bench.k.driver.run(pod_arrivals.expect(bench.keys(name, kind), pods))
 
 
 def test_an_arrival_is_counted_by_its_id_and_shown_by_its_name(bench: Bench) -> None:
@@ -88,7 +88,7 @@ def test_a_wait_names_the_last_that_are_missing_if_all_are_known(any_server: Ser
         barrier = k.barrier("b")
         barrier.define(expected=3)
         pods = {"one": "extract-1", "two": "extract-2"}
-        assert k.driver.run(upkeep.expect(ObjectKeys("etl", Kind.BARRIER, "b"), pods))
+        assert k.driver.run(pod_arrivals.expect(ObjectKeys("etl", Kind.BARRIER, "b"), pods))
         waiter = threading.Thread(target=lambda: barrier.wait("30s", on_progress=lambda step: said.put(step.text)))
         waiter.start()
         assert said.get(timeout=10) == "0/3 arrived, waiting for 3 more"

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from konductor_core import AsyncKonductor, Denied, Konductor, Unavailable, WaitTimeout
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.flows.opening import barriers
 from konductor_core.values.identity import Kind
 from konductor_core.values.participants import COPY, VARIABLES
@@ -62,7 +62,7 @@ def test_the_repeated_arrival_of_a_pod_waits_for_replicas_too(real):
     with Konductor(settings=real.k.settings._replace(socket_timeout_ms=1_000, min_replicas=1)) as k:
         for request in ("first", "second"):
             with pytest.raises(Unavailable, match="0 of 1 replicas"):
-                k.driver.run(upkeep.arrive_once(real.keys("x", Kind.BARRIER), pod(FIRST), request))
+                k.driver.run(pod_arrivals.arrive_once(real.keys("x", Kind.BARRIER), pod(FIRST), request))
 
 
 def test_a_new_attempt_counts_in_the_next_cycle_and_an_old_one_does_not(bench):

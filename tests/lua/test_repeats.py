@@ -2,8 +2,8 @@
 
 import pytest
 
-from konductor_core.flows.maintenance import upkeep
-from konductor_core.flows.maintenance.upkeep import Expected, Repeat
+from konductor_core.flows.maintenance import pod_arrivals
+from konductor_core.flows.maintenance.pod_arrivals import Expected, Repeat
 from konductor_core.models.failures import Failure
 from konductor_core.values.identity import Kind
 from tests.lua.participants import BOTH, FIRST, SECOND, count, latch, pod
@@ -13,7 +13,7 @@ LATER = 2**50
 
 def repeat(bench, kind, participant, created_ms=LATER):
     work = Repeat(participant.pool or participant.id, participant.attempt, created_ms)
-    bench.k.driver.run(upkeep.withdraw_repeated(bench.keys("x", kind), [work]))
+    bench.k.driver.run(pod_arrivals.withdraw_repeated(bench.keys("x", kind), [work]))
 
 
 def done(bench, kind):
@@ -88,7 +88,9 @@ def test_a_failure_that_may_be_repaired_is_reported_and_fails_nothing(bench, is_
     bench.k.barrier("x").define(1, on_failure="Fail")
     failure = Failure(id="j", reason="why", at_ms=LATER, lost=1, job="j")
     assert (
-        bench.k.driver.run(upkeep.report(bench.keys("x", Kind.BARRIER), [Expected("j", "j", failure, 1, is_final)]))
+        bench.k.driver.run(
+            pod_arrivals.report(bench.keys("x", Kind.BARRIER), [Expected("j", "j", failure, 1, is_final)])
+        )
         == 1
     )
     assert bench.k.barrier("x").status().phase == phase

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from konductor_core.controller.objects.projection import project
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.models import Failure
 from konductor_core.rule_flows.superseded import with_followers
 from konductor_core.storage.keys import ObjectKeys
@@ -30,7 +30,7 @@ def test_a_success_is_later_if_its_jobs_are_newer_or_else_its_key(real, keys, re
         k.barrier("b", key=key).arrive("deploy")
     k.barrier("b", key="green").arrive("test")
     for key, began_ms in (("green", 2_000), ("red", red_ms), ("green", 9_000)):  # the last Job of a run may come late
-        k.driver.run(upkeep.report(ObjectKeys(k.namespace, Kind.BARRIER, "b", key), [], began_ms=began_ms))
+        k.driver.run(pod_arrivals.report(ObjectKeys(k.namespace, Kind.BARRIER, "b", key), [], began_ms=began_ms))
     assert k.barrier("b", key="red").status().has_later_success == is_past
     assert not k.barrier("b", key="green").status().has_later_success
     k.barrier("b", key="red").reset()
@@ -48,9 +48,9 @@ def supersede(k):
     """Let v2 succeed, and then let the older v1 fail because of superseded work."""
     k.barrier("b").define(1, keyed=True, on_failure="Fail")
     k.barrier("b", key="v2").arrive("test")
-    row = upkeep.Expected("test", "test", replace(DELETED, follows_superseded=True), 1)
+    row = pod_arrivals.Expected("test", "test", replace(DELETED, follows_superseded=True), 1)
     for key, rows, began_ms in (("v2", [], 2_000), ("v1", [row], 1_000)):
-        k.driver.run(upkeep.report(ObjectKeys(k.namespace, Kind.BARRIER, "b", key), rows, began_ms=began_ms))
+        k.driver.run(pod_arrivals.report(ObjectKeys(k.namespace, Kind.BARRIER, "b", key), rows, began_ms=began_ms))
     return k.barrier("b", key="v1").status().ref
 
 
@@ -62,6 +62,6 @@ def test_kubectl_shows_the_green_run_and_not_an_older_superseded_one(real):
 
 @pytest.mark.parametrize("job_time_ms, needs_action", [(1_000, False), (3_000, True)])
 def test_a_deleted_job_stays_excused_when_the_next_leader_dates_it_by_its_tombstone(real, job_time_ms, needs_action):
-    row = upkeep.Expected("test", "test", replace(DELETED, at_ms=5_000, job_time_ms=job_time_ms), 1)
+    row = pod_arrivals.Expected("test", "test", replace(DELETED, at_ms=5_000, job_time_ms=job_time_ms), 1)
     (reported,) = real.k.driver.run(with_followers(supersede(real.k), [row]))
     assert reported.failure.needs_action == needs_action

@@ -6,7 +6,7 @@ import fakeredis
 import pytest
 import redis
 
-from konductor_core.flows.protocol.records import to_record, to_words
+from konductor_core.flows.protocol.named_fields import to_record, to_words
 from tests.support.clocks import FakeClock
 from tools.lua_library import FILES, build
 

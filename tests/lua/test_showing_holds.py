@@ -5,7 +5,7 @@ import pytest
 from koncli.output.formats import Output
 from koncli.output.tables import holder_tables
 from konductor_core.flows import holds
-from konductor_core.flows.maintenance import guests, upkeep
+from konductor_core.flows.maintenance import guests, pod_arrivals
 from konductor_core.models.failures import Failure
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
@@ -33,7 +33,9 @@ def test_explain_reads_the_idle_key_at_which_a_rerun_would_lose(bench, namespace
     bench.k.driver.run(guests.note_hosts(NAMESPACE, ["ops"]))
     bench.k.barrier("x").define(1)
     failure = Failure(id="test", reason="it has exited", at_ms=2_000, job="test", job_time_ms=1_000, locks=lock)
-    bench.k.driver.run(upkeep.report(bench.keys("x", Kind.BARRIER), [upkeep.Expected("test", "test", failure, 1)]))
+    bench.k.driver.run(
+        pod_arrivals.report(bench.keys("x", Kind.BARRIER), [pod_arrivals.Expected("test", "test", failure, 1)])
+    )
     (cause,) = bench.k.explain("barrier/x").causes
     assert [remedy.text for remedy in cause.remedies if remedy.type != "logs"] == [
         "check the next run for the same fault: a newer run has taken over"

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import dirty_set, reclaiming
 from konductor_core.storage.reply_codes import Code
 from tests.lua.bench import NAMESPACE, UID
 
@@ -17,7 +17,7 @@ OTHER = "3f1c2f9e-0000-4000-8000-000000000002"
 
 
 def reclaim(bench: Bench, holder: str, token: int, uid: str) -> bool:
-    return bench.k.driver.run(upkeep.reclaim(bench.keys(), holder, token, uid))
+    return bench.k.driver.run(reclaiming.reclaim(bench.keys(), holder, token, uid))
 
 
 def test_the_lease_of_a_pod_that_is_gone_ends_and_the_next_gets_it(bench: Bench) -> None:
@@ -93,13 +93,13 @@ def test_what_changed_before_the_look_is_taken_out_and_the_rest_stays(bench: Ben
     key = f"konductor:{{{NAMESPACE}}}:dirty"
     at = {name: int(bench.client.zscore(key, f"semaphore/{name}") or 0) for name in ("x", "y", "z")}
     bench.k.driver.run(
-        upkeep.clean(NAMESPACE, {"semaphore/x": at["x"] + 1, "semaphore/y": at["y"], "semaphore/none": 10**15})
+        dirty_set.clean(NAMESPACE, {"semaphore/x": at["x"] + 1, "semaphore/y": at["y"], "semaphore/none": 10**15})
     )
-    assert bench.k.driver.run(upkeep.changed(NAMESPACE)) == ["semaphore/y", "semaphore/z"]
+    assert bench.k.driver.run(dirty_set.changed(NAMESPACE)) == ["semaphore/y", "semaphore/z"]
 
 
 def test_the_servers_time_is_that_of_its_scripts(bench: Bench) -> None:
     bench.semaphore(1)
     before = bench.k.semaphore("x").status().now_ms
-    assert before <= bench.k.driver.run(upkeep.now_ms(NAMESPACE)) <= bench.k.semaphore("x").status().now_ms
+    assert before <= bench.k.driver.run(dirty_set.now_ms(NAMESPACE)) <= bench.k.semaphore("x").status().now_ms
     assert bench.fcall("dirty_clean", f"konductor:{{{NAMESPACE}}}:dirty")[0] == Code.CLEANED

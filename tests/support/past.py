@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from koncli.ui.views import timeline
-from konductor_core.flows.reading.scenes import read_scene
+from konductor_core.flows.reading.namespace_snapshots import read_namespace_snapshot
 
 if TYPE_CHECKING:
     from konductor_core import Konductor
@@ -19,9 +19,9 @@ __all__ = ["decided", "remember"]
 
 def remember(k: Konductor) -> State:
     """Return the present state, with the histories of all objects that were used."""
-    scene = k.driver.run(read_scene(k.namespace))
-    histories = Histories(k, lambda: False).recent(scene.statuses)
-    return replace(State(scene, scene.awaited.now_ms), histories=histories)
+    snapshot = k.driver.run(read_namespace_snapshot(k.namespace))
+    histories = Histories(k, lambda: False).recent(snapshot.statuses)
+    return replace(State(snapshot, snapshot.notes.now_ms), histories=histories)
 
 
 def decided(k: Konductor, run: str = "") -> list[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.support.failed_jobs import failed, report
@@ -37,7 +37,7 @@ def build(k: Konductor) -> None:
     for pod in ("customers-x7k2p", "orders-qn4vd", "products-b9w5t", "inventory-j2m8r"):
         k.barrier("extract-complete").arrive(f"extract-{pod}")
     keys = ObjectKeys(k.namespace, Kind.BARRIER, "extract-complete")
-    k.driver.run(upkeep.expect(keys, {"3f1c2f9e-0d6b-4c55-9a51-7e2f6b1d8c40": LATE}))
+    k.driver.run(pod_arrivals.expect(keys, {"3f1c2f9e-0d6b-4c55-9a51-7e2f6b1d8c40": LATE}))
     listen(k, "extract-complete", "transform-customers-8fj2k", "transform-products-l4n7r", "transform-activity-c9b3x")
     k.barrier("transform-complete").define(3, timeout="1h", labels={"stage": "transform"})
     k.semaphore("load-concurrency").define(2, ttl="30m", labels={"stage": "load"})
@@ -64,7 +64,7 @@ def fail_shard(k: Konductor, run: str = "2026-12-26") -> None:
         k.barrier(stage).define(len(expected), keyed=True, timeout="6h")
         listen(k, f"{stage}/{run}", *(f"{name}-x7k2p" for name in waiting))
         keys = ObjectKeys(k.namespace, Kind.BARRIER, stage, run)
-        k.driver.run(upkeep.expect(keys, {name: name for name in expected}))
+        k.driver.run(pod_arrivals.expect(keys, {name: name for name in expected}))
     for index in (0, 1, 3):
         k.barrier("extracted", key=run).arrive(f"{extract}-{index}")
     shard = {"id": f"{extract}-2", "name": f"{extract}-2", "pod": f"{extract}-2-jjjm5"}

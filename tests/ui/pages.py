@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from koncli.ui.state import State
-from konductor_core.flows.reading.scenes import NamespaceSnapshot
-from tests.support.scenes import NOW
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
+from tests.support.snapshots import NOW
 
 if TYPE_CHECKING:
     import redis

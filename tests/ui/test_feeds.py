@@ -41,7 +41,7 @@ def feed(server: Server, monkeypatch: pytest.MonkeyPatch) -> Iterator[Feed]:
 
 
 def shown(feed: Feed) -> list[str]:
-    return [status.ref.id for status in feed.state().scene.statuses]
+    return [status.ref.id for status in feed.state().snapshot.statuses]
 
 
 def test_objects_are_gone_when_redis_was_emptied(k: Konductor, server: Server, feed: Feed) -> None:
@@ -76,7 +76,7 @@ def test_an_object_beyond_the_limit_is_read_when_it_is_named_or_changes(
     assert last in feed.state(last).graph.statuses
     k.mutex("b").lock(holder="worker")
     until(lambda: shown(feed) == ["mutex/a", "mutex/b"], "the changed one is known")
-    assert feed.state().scene.unread == 1
+    assert feed.state().snapshot.unread == 1
 
 
 def test_the_page_and_top_follow_an_idle_hold_to_its_barrier(k: Konductor, feed: Feed) -> None:

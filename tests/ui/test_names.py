@@ -49,7 +49,7 @@ FOREIGN: Final = "main :is(img, script, iframe, object, embed, style, b), [onerr
 """Elements that only a name could bring."""
 
 
-def scene(k: Konductor, client: redis.Redis) -> None:
+def snapshot(k: Konductor, client: redis.Redis) -> None:
     """Put the names everywhere where users can."""
     deadlock(k, "mutex/orders", IMAGE)
     k.semaphore("held").define(len(NAMES), ttl="1h")
@@ -74,7 +74,7 @@ def scene(k: Konductor, client: redis.Redis) -> None:
 
 def test_names_are_text_and_each_link_leads_to_its_page(cli: Cli, page: Page, valkey_server: Server) -> None:
     with valkey_server.client() as client:
-        scene(cli.k, client)
+        snapshot(cli.k, client)
     served = serve(cli)
     objects = (
         "semaphore/held",

@@ -11,7 +11,7 @@ from koncli.ui.pages import Pages
 from konductor_core import Konductor
 from konductor_core.errors import NotFound
 from konductor_core.flows.protocol.steps import Command
-from konductor_core.flows.reading import scenes
+from konductor_core.flows.reading import namespace_snapshots
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.storage import keys as layout
 from tests.core.explain.live.incidents import INCIDENTS
@@ -57,9 +57,9 @@ def timeless(cause):
     return cause.type, cause.object, cause.needs_action, cause.blocks, cause.remedies
 
 
-def store(monkeypatch, scene):
+def store(monkeypatch, snapshot):
     """Let the flows that read one thing from Redis answer from a snapshot. The code that collects stays real."""
-    places = {place.namespace: place for place in (scene, *scene.hosts)}
+    places = {place.namespace: place for place in (snapshot, *snapshot.hosts)}
 
     def names(namespace, _kind=None):
         return sorted({(status.kind, status.name) for status in places[namespace].statuses})
@@ -72,20 +72,20 @@ def store(monkeypatch, scene):
             yield from ()
             return result(*arguments)
 
-        monkeypatch.setattr(scenes, name, flow)
+        monkeypatch.setattr(namespace_snapshots, name, flow)
 
     monkeypatch.setattr(Konductor, "objects", lambda client: names(client.namespace))
     answer("list_objects", names)
     answer("read_object", statuses)
-    answer("hosts", lambda _: [host.namespace for host in scene.hosts])
-    answer("read_awaited", lambda namespace: places[namespace].awaited)
-    answer("read_failed_waits", lambda _: scene.failed_waits)
+    answer("hosts", lambda _: [host.namespace for host in snapshot.hosts])
+    answer("read_wait_notes", lambda namespace: places[namespace].notes)
+    answer("read_failed_waits", lambda _: snapshot.failed_waits)
 
 
 @pytest.mark.parametrize("incident", INCIDENTS)
 def test_all_three_diagnose_each_incident(k, monkeypatch, incident):
-    scene, _, cause, repair = INCIDENTS[incident]
-    store(monkeypatch, scene)
+    snapshot, _, cause, repair = INCIDENTS[incident]
+    store(monkeypatch, snapshot)
     first = agreed(k)[0]
     assert first.text == cause
     assert repair in [remedy.command or remedy.text for remedy in first.remedies]

@@ -17,12 +17,12 @@ from koncli.ui.state import State
 from koncli.ui.views import holder, pipeline, timeline
 from koncli.ui.views.load import chart
 from konductor_core import Konductor
-from konductor_core.flows.reading.scenes import NamespaceSnapshot, read_scene
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, read_namespace_snapshot
 from konductor_core.values.identity import ObjectRef
 from tests.core.explain.past.events import EVENTS, OBJECTS
 from tests.support.past import remember
-from tests.support.scenes import MINUTE, NOW, barrier, mutex
 from tests.support.servers import PATIENCE
+from tests.support.snapshots import MINUTE, NOW, barrier, mutex
 from tests.ui.serving import expect, queue, serve
 
 if TYPE_CHECKING:
@@ -73,7 +73,7 @@ def test_a_run_is_over_when_its_jobs_are_or_nothing_has_happened_for_minutes(k: 
     k.barrier("extracted").define(1)
     k.barrier("extracted").arrive("orders")
     state = remember(k)
-    late = State.at(state.read_ms + 6 * MINUTE, NamespaceSnapshot("etl", state.scene.statuses))
+    late = State.at(state.read_ms + 6 * MINUTE, NamespaceSnapshot("etl", state.snapshot.statuses))
     assert not pipeline.view(state, {})["is_over"]
     assert pipeline.view(state, {}, (), {"orders": "Complete"})["is_over"]
     assert pipeline.view(replace(late, histories=state.histories), {})["is_over"]
@@ -100,7 +100,7 @@ def test_the_history_of_an_object_is_read_only_after_a_change(k: Konductor, valk
         k.mutex(name).define()
     for name in ("a", "b"):
         k.mutex(name).lock(holder="worker")
-    histories, statuses = Histories(k, lambda: False), k.driver.run(read_scene("etl")).statuses
+    histories, statuses = Histories(k, lambda: False), k.driver.run(read_namespace_snapshot("etl")).statuses
     with valkey_server.client() as client:
         before = reads(client)
         first = histories.recent(statuses)
@@ -152,7 +152,7 @@ def test_the_load_of_a_semaphore_is_drawn_and_told(k: Konductor) -> None:
     k.semaphore("slots").acquire(2, holder="a")
     queue(k, "semaphore/slots", "b", "c")
     state = remember(k)
-    status: Any = state.scene.statuses[0]
+    status: Any = state.snapshot.statuses[0]
     found = chart(status, state.histories[status.ref], state.graph)
     assert found
     assert found.text == "At most 2 permits were in use, and at most 2 requests waited."

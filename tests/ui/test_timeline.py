@@ -4,11 +4,11 @@ from dataclasses import replace
 
 from koncli.ui.state import State
 from koncli.ui.views import timeline
-from konductor_core.flows.reading.scenes import NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
 from konductor_core.values.origins import Origin
 from konductor_core.values.results import Result
 from tests.core.explain.past.events import SECOND, START, on, since
-from tests.support.scenes import NOW
+from tests.support.snapshots import NOW
 
 
 def ran(job, start, end, code=0, run=""):

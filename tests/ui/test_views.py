@@ -20,10 +20,10 @@ from koncli.ui.views import objects, overview
 from koncli.ui.views.graph import draw
 from koncli.ui.views.pipeline import view as pipeline_view
 from koncli.ui.views.shares import share_of
-from konductor_core.flows.reading.scenes import NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
 from konductor_core.models import BarrierSpec, SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
-from tests.support.scenes import NOW, barrier, lease, mutex, permits, waiter
+from tests.support.snapshots import NOW, barrier, lease, mutex, permits, waiter
 from tests.ui.pages import state
 
 if TYPE_CHECKING:

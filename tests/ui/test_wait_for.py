@@ -8,12 +8,12 @@ from koncli.ui.state import State
 from koncli.ui.views import pipeline
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.flows.reading.gated_pods import GatedPod
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import Result
 from tests.core.explain.live.given import check
 from tests.core.explain.past.events import SECOND, on
-from tests.support.scenes import NOW
+from tests.support.snapshots import NOW
 
 START = NOW - 20 * SECOND
 
@@ -28,8 +28,8 @@ def pod(job, start, end=None, awaits="", until=None, **more):
 
 
 def shown(pods, *objects, gated=(), run=""):
-    scene = NamespaceSnapshot("etl", (), Awaited(gated=gated), origins=pods)
-    return pipeline.view(replace(State.at(NOW, scene), histories=dict(objects)), {"run": run})
+    snapshot = NamespaceSnapshot("etl", (), WaitNotes(gated=gated), origins=pods)
+    return pipeline.view(replace(State.at(NOW, snapshot), histories=dict(objects)), {"run": run})
 
 
 def path(view):

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from koncli.local.control.bodies import job_body, pod_body
 from konductor_core.errors import BelowZero, KonductorError
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import gated_waiters, pod_arrivals
 from konductor_core.flows.opening import barriers
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.rule_flows.superseded import are_superseded, with_followers
@@ -75,12 +75,12 @@ class LocalArrivals:
             for pod, own, participant in found.left if keys.kind is Kind.BARRIER else ():
                 await self._k.driver.run(barriers.withdraw(keys, participant, pod.uid if own.on == "gang" else ""))
             expected = await self._k.driver.run(with_followers(target, found.expected.values()))
-            lost = await self._k.driver.run(upkeep.report(keys, expected, found.unlisted))
+            lost = await self._k.driver.run(pod_arrivals.report(keys, expected, found.unlisted))
         failures = [row.failure for row in expected if row.failure]
         is_superseded = bool(failures) and await self._k.driver.run(are_superseded(keys.namespace, [target.id]))
         if is_superseded:
             self._say(f"{self._prefix(keys.namespace)}{keys.id} does not open, because its work was superseded")
-        elif lost and (latch := await self._k.driver.run(upkeep.latch(keys))):
+        elif lost and (latch := await self._k.driver.run(gated_waiters.latch(keys))):
             cause = next((failure.summary for failure in failures if failure.needs_action), "a Job has failed")
             what = "has failed" if latch.phase == "Failed" else "cannot open"
             self._say(f"{self._prefix(keys.namespace)}{keys.id} {what}, because {cause}")
@@ -89,7 +89,9 @@ class LocalArrivals:
         pod, prefix = entry.pod, self._prefix(keys.namespace)
         try:
             done = await self._k.driver.run(
-                upkeep.arrive_once(keys, entry.participant, f"pod/{entry.participant.uid}", exist_ms=EXIST_TIMEOUT)
+                pod_arrivals.arrive_once(
+                    keys, entry.participant, f"pod/{entry.participant.uid}", exist_ms=EXIST_TIMEOUT
+                )
             )
         except BelowZero as error:
             self._say(f"pod {prefix}{pod.name} arrives in vain: {error}")

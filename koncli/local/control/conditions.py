@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.conditions.wait_for import ended_waits, has_changed, unmet_conditions
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import dirty_set
 from konductor_core.flows.reading import gated_pods
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.models.wait_conditions import JobSelector, StatusField
@@ -45,7 +45,7 @@ class LocalWaitForTracker:
                 continue
             namespace, before, unmet = pod.identity.namespace, pod.unmet, await self._unmet(pod, state_reader)
             if has_changed(before, unmet):
-                now_ms = await self._k.driver.run(upkeep.now_ms(namespace))
+                now_ms = await self._k.driver.run(dirty_set.now_ms(namespace))
                 pod.waited += ended_waits(before, unmet, namespace, now_ms)
                 self._since_ms.setdefault(pod, now_ms)
             pod.unmet = unmet

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from koncli.follow import Follower
 from konductor_core.errors import Denied, NotFound, Unavailable
-from konductor_core.flows.maintenance.upkeep import reclaim
+from konductor_core.flows.maintenance.reclaiming import reclaim
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 

@@ -55,11 +55,11 @@ class Lanes(NamedTuple):
 
 def draw(state: State, ref: ObjectRef, events: Sequence[Event], span_ms: int | None) -> Lanes | None:
     """Return the timeline of an object or key; None if it has had no leases."""
-    family = [status for status in state.scene.statuses if status.ref.parent == ref.parent]
+    family = [status for status in state.snapshot.statuses if status.ref.parent == ref.parent]
     statuses = sorted((status for status in family if isinstance(status, PermitStatus)), key=lambda status: status.key)
     if not statuses:
         return None
-    history = lease_history(ref, statuses, events, state.scene.origins, state.read_ms, span_ms=span_ms)
+    history = lease_history(ref, statuses, events, state.snapshot.origins, state.read_ms, span_ms=span_ms)
     if not history.leases and span_ms is None:
         return None
     scale, lanes = _scale(history, span_ms), lanes_of(history)

@@ -53,7 +53,7 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
         "past_failures": describe_past_failures(past) if past else "",
         "found": len(found),
         "every": f"?{urlencode({**wanted, 'all': 1})}",
-        "total": len(state.scene.statuses),
+        "total": len(state.snapshot.statuses),
         "wanted": wanted,
         "problem": problem,
         "kinds": [kind.key for kind in Kind],
@@ -63,7 +63,7 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
 def _chosen(state: State, text: str, label: str, kind: str, waiting: str) -> Iterable[Status]:
     """Return the objects that a filter lets through. Raises `InvalidInput` for a selector that is none."""
     matches, text = parse_selector(label or None), text.lower()
-    for status in state.scene.statuses:
+    for status in state.snapshot.statuses:
         if waiting and not state.graph.waiting(status.ref):
             continue
         if (not kind or status.kind.key == kind) and matches(status.labels) and (not text or _mentions(status, text)):

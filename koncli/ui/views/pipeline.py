@@ -133,7 +133,7 @@ def _present(state: State, job_of: JobOf) -> Iterator[Use]:
         yield Use(job_of(wait.actor), wait.ref.id, "waits", now=True)
     for held in state.graph.leases():
         yield Use(job_of(held.actor), held.ref.id, "holds", now=True)
-    for status in state.scene.statuses:
+    for status in state.snapshot.statuses:
         for name in _participants(status):
             yield Use(job_of(name), status.ref.id, "arrives")
         for failure in failures(status):
@@ -151,7 +151,7 @@ def _participants(status: object) -> Iterable[str]:
 
 def _conditions(state: State) -> Iterator[Use]:
     """Return the conditions of gates."""
-    for status in state.scene.statuses:
+    for status in state.snapshot.statuses:
         if isinstance(status, GateStatus):
             for check in status.latest_checks or unmet(status):
                 yield Use(check.ref.relative_to(state.namespace), status.ref.id, "opens")
@@ -161,21 +161,21 @@ def _states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
     """Return the states of the present. A wait says more about a job than a lease or an arrival."""
     found = {
         each.ref.relative_to(state.namespace): _condition_state(each, status)
-        for status in state.scene.statuses
+        for status in state.snapshot.statuses
         if isinstance(status, GateStatus)
         for each in status.latest_checks
     }
-    found |= {each.ref.id: (share_of(each).text, phase_of(each)) for each in state.scene.statuses}
-    missing = {job_of(each.shown) for status in state.scene.statuses for each in getattr(status, "missing", ())}
+    found |= {each.ref.id: (share_of(each).text, phase_of(each)) for each in state.snapshot.statuses}
+    missing = {job_of(each.shown) for status in state.snapshot.statuses for each in getattr(status, "missing", ())}
     for use in sorted(present, key=lambda use: list(_DOING).index(use.how), reverse=True):
         word = "expected" if use.how == "arrives" and use.actor in missing else _DOING[use.how]
         found[use.actor] = word, word
     upstream, failed = ("upstream failed", "upstream"), ("failed", "failed")
     for pod, ref in state.graph.failed_waits.items():
         found[job_of(pod)] = _SUPERSEDED if is_superseded(state.graph.statuses.get(ref)) else upstream
-    for status in state.scene.statuses:
+    for status in state.snapshot.statuses:
         found |= {job_of(failure.shown): _SUPERSEDED for failure in failures(status) if not failure.needs_action}
-    for status in state.scene.statuses:
+    for status in state.snapshot.statuses:
         real = [failure for failure in failures(status) if failure.needs_action]
         found |= {job_of(failure.shown): upstream if failure.waited_for else failed for failure in real}
         if real and all(failure.waited_for for failure in real):

@@ -24,7 +24,7 @@ _STATES: Final = {"pending": ("not met", "waiting"), "absent": ("missing", "wait
 def recorded_uses(state: State, job_of: Callable[[str], str], run: str | None = None) -> Iterator[Use]:
     """Yield what the newest pod of each workload waits for, or has waited for. With a `run`, only its pods count."""
     shown: set[str] = set()
-    for pod, origin in sorted(state.scene.origins.items(), key=lambda item: -item[1].created_ms):
+    for pod, origin in sorted(state.snapshot.origins.items(), key=lambda item: -item[1].created_ms):
         if origin.awaits and origin.group not in shown and run in {None, origin.run} and len(shown) < WORKLOADS_SHOWN:
             shown.add(origin.group)
             for name in origin.awaits:
@@ -47,7 +47,7 @@ def unmet_states(state: State) -> dict[str, tuple[str, str]]:
 def running_jobs(state: State, job_of: Callable[[str], str]) -> set[str]:
     """Return the Jobs with a pod whose app works. Of a Job without annotations, only its waiters know that."""
     waiting = {wait.actor for wait in state.graph.waits()}
-    pods = ((pod, origin) for pod, origin in state.scene.origins.items() if pod not in waiting)
+    pods = ((pod, origin) for pod, origin in state.snapshot.origins.items() if pod not in waiting)
     jobs = {job_of(pod) for pod, origin in pods if origin.kind == "Job" and origin.started_ms and origin.is_live}
     unmet = ((wait.ref, wait.condition) for wait in state.graph.waits() if wait.condition)
     unmet = ((ref, each) for ref, each in unmet if not is_selector(ref.name))  # the box of a selector is no Job

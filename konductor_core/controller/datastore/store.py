@@ -17,7 +17,7 @@ from konductor_core.drivers.failures import is_unsupported
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL
 from konductor_core.errors import InvalidInput, NotFound, Unreadable
 from konductor_core.flows.acquisition import parked
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import dirty_set, namespace_markers
 from konductor_core.flows.protocol import objects
 from konductor_core.flows.protocol.steps import Command
 from konductor_core.flows.reading import snapshots
@@ -125,7 +125,7 @@ class RedisStore:
 
     async def objects(self, namespace: str) -> list[ObjectRef]:
         """Return every object of a namespace, except kinds that this version does not know. Raises `Unreadable`."""
-        count = await self.run(upkeep.listed(namespace))
+        count = await self.run(dirty_set.listed(namespace))
         if count > MOST_OBJECTS:
             raise Unreadable(f"it lists {count:,} objects in Redis, and {MOST_OBJECTS:,} is the limit")
         found = await self.run(objects.list_objects(namespace, None))
@@ -148,28 +148,28 @@ class RedisStore:
 
     async def now_ms(self, namespace: str = "") -> int:
         """Return the time of the server that has this namespace, by default the controller's own."""
-        return await self.run(upkeep.now_ms(namespace or self.system))
+        return await self.run(dirty_set.now_ms(namespace or self.system))
 
     async def are_marked(self, namespaces: Collection[str]) -> bool:
         """Tell if Redis still has the data of all these namespaces. A cluster is asked for each of them."""
         if self._is_cluster:
-            return all([await self.run(upkeep.is_marked(each)) for each in namespaces])
-        return not namespaces or await self.run(upkeep.are_marked(namespaces))
+            return all([await self.run(namespace_markers.is_marked(each)) for each in namespaces])
+        return not namespaces or await self.run(namespace_markers.are_marked(namespaces))
 
     async def has_awaited(self, namespaces: Collection[str]) -> bool:
         """Tell if a request waits for an absent object in any of these namespaces. A cluster is asked for each."""
         if self._is_cluster:
-            return any([await self.run(upkeep.has_awaited([each])) for each in namespaces])
-        return bool(namespaces) and await self.run(upkeep.has_awaited(namespaces))
+            return any([await self.run(namespace_markers.has_awaited([each])) for each in namespaces])
+        return bool(namespaces) and await self.run(namespace_markers.has_awaited(namespaces))
 
     async def changed(self, namespace: str) -> list[ObjectRef]:
         """Return the objects that have changed since a controller last reconciled them."""
-        found = await self.run(upkeep.changed(namespace))
+        found = await self.run(dirty_set.changed(namespace))
         return [key for each in found if (key := _parsed(each, namespace)) and key.kind in SPECS]
 
     async def reconciled(self, namespace: str, moments: Mapping[ObjectRef, int]) -> None:
         """Record that objects of a namespace were reconciled, each with the `now_ms` of its snapshot."""
-        await self.run(upkeep.clean(namespace, {keys_of(key).id: moment for key, moment in moments.items()}))
+        await self.run(dirty_set.clean(namespace, {keys_of(key).id: moment for key, moment in moments.items()}))
 
     async def nudges(self) -> AsyncIterator[ObjectRef | None]:
         """Yield each object of any namespace as it changes, and None after each gap in the messages.

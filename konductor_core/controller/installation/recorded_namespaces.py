@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers, object_metadata
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE
 from konductor_core.storage import keys as layout
 
@@ -32,7 +32,10 @@ class RecordedNamespaces(NamedTuple):
         found = map(layout.namespace_of, await store.scan(layout.namespaces("*")))
         records = cls(set(), set(), {})
         for system in {store.system, SYSTEM_NAMESPACE, *found}:
-            marked, users = await store.run(upkeep.marked(system)), await store.run(upkeep.users(system))
+            marked, users = (
+                await store.run(namespace_markers.marked(system)),
+                await store.run(namespace_markers.users(system)),
+            )
             if marked or users:
                 records.systems.add(system)
                 records.namespaces.update(marked, users)
@@ -45,9 +48,9 @@ class RecordedNamespaces(NamedTuple):
             return True
         for key, resource in tuple(cache.resources.items.items()):
             if resource.is_mirror:
-                is_recorded = await store.run(upkeep.mirror_of(keys_of(key))) == resource.uid
+                is_recorded = await store.run(object_metadata.mirror_of(keys_of(key))) == resource.uid
             else:
-                epoch = await store.run(upkeep.epoch_of(keys_of(key)))
+                epoch = await store.run(object_metadata.epoch_of(keys_of(key)))
                 is_recorded = epoch is not None and epoch.owner == resource.owner
             if is_recorded:
                 return True

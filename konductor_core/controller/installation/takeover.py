@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.controller.installation.recorded_namespaces import RecordedNamespaces
 from konductor_core.errors import Denied, NotFound, WaitTimeout
-from konductor_core.flows.maintenance import installation, upkeep
+from konductor_core.flows.maintenance import installation, namespace_markers
 from konductor_core.handles._async.permits import AsyncSemaphore
 from konductor_core.handles.caller import Caller
 from konductor_core.pods.annotations import CONTROLLER
@@ -71,7 +71,7 @@ async def _inherit(records: RecordedNamespaces, store: RedisStore) -> int:
         count += await store.run(installation.inherit_objects(namespace))
     for system in {store.system, *records.systems}:  # no record of the former cluster may stay as it is
         for namespace in records.namespaces:
-            await store.run(upkeep.list_namespace(system, namespace))
+            await store.run(namespace_markers.list_namespace(system, namespace))
         for namespace in records.users:
-            await store.run(upkeep.note_user(system, namespace, INHERITED))
+            await store.run(namespace_markers.note_user(system, namespace, INHERITED))
     return count

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.errors import Owned
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.models import PermitStatus
 from konductor_core.values.installation import INHERITED, INHERITED_OWNER
 
@@ -38,9 +38,9 @@ class Leftover(NamedTuple):
 
 async def find_unadopted(store: RedisStore, users: RedisUserManager, existing: Collection[str]) -> list[Leftover]:
     """Return the inherited objects and users, and all objects of namespaces that are not among the `existing` ones."""
-    uids = await store.run(upkeep.users(store.system))
+    uids = await store.run(namespace_markers.users(store.system))
     leftovers = []
-    for namespace in sorted({*uids, *await store.run(upkeep.marked(store.system))}):
+    for namespace in sorted({*uids, *await store.run(namespace_markers.marked(store.system))}):
         objects = []
         for key in await store.objects(namespace):
             status = await store.read_summary(key)
@@ -71,8 +71,8 @@ async def delete_unused(leftover: Leftover, store: RedisStore, users: RedisUserM
         with suppress(Owned):
             return await store.delete(leftover.key, leftover.owner)
         return False
-    if (await store.run(upkeep.users(store.system))).get(leftover.namespace) != INHERITED:
+    if (await store.run(namespace_markers.users(store.system))).get(leftover.namespace) != INHERITED:
         return False
     await users.delete(leftover.namespace)
-    await store.run(upkeep.note_user(store.system, leftover.namespace, ""))
+    await store.run(namespace_markers.note_user(store.system, leftover.namespace, ""))
     return True

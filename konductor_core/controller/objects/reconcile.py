@@ -21,7 +21,7 @@ from konductor_core.controller.objects.projection import DEGRADED, Problem, proj
 from konductor_core.controller.watches.cluster_cache import Resource
 from konductor_core.errors import InvalidInput, Owned, Unreadable
 from konductor_core.explain.live.past_failures import is_past_failure
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import object_metadata
 from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.kube_client import Conflict, Forbidden, ObjectMissing
 from konductor_core.models import BarrierStatus, GateStatus
@@ -272,7 +272,7 @@ class Reconciler:
             return None  # it awaits a resource, or a user's deletion; a mirror would be in the way of Helm
         if status.owner != CLI:
             return await self._remove_orphan(key, status.owner)
-        recorded = await self._store.run(upkeep.mirror_of(keys_of(key)))
+        recorded = await self._store.run(object_metadata.mirror_of(keys_of(key)))
         if mirror is None:
             mirror = await self._missing_mirror(key, status, recorded)
         elif recorded != mirror.uid:
@@ -290,7 +290,7 @@ class Reconciler:
 
     async def _record_mirror(self, key: ObjectRef, uid: str) -> None:
         """Record the uid of an object's mirror in Redis; empty for none."""
-        await self._store.run(upkeep.note_mirror(keys_of(key), uid))
+        await self._store.run(object_metadata.note_mirror(keys_of(key), uid))
 
     async def _remove_mirror(self, key: ObjectRef, mirror: Resource | None) -> None:
         """Delete the mirror of an object that was deleted."""

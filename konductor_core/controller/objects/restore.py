@@ -18,8 +18,8 @@ from konductor_core.controller.objects.gate_verdicts import restorable_status
 from konductor_core.controller.watches.cluster_cache import moment_ms
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.flows.acquisition.conflicts import Newest
+from konductor_core.flows.maintenance import namespace_markers, pod_arrivals
 from konductor_core.flows.maintenance import restore as recovery
-from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.maintenance.restore import RecoveredState
 from konductor_core.models import STATUSES, BarrierSpec, Failure, GateSpec, Hold, LockSpec, Pause, SemaphoreSpec, Status
 from konductor_core.models.base import fields_of, json_name, shape_of
@@ -103,16 +103,16 @@ class NamespaceRestorer:
         The marker comes last, so that it proves that the namespace is complete. If the controller dies before that, the
         next one restores again.
         """
-        if await self._store.run(upkeep.is_marked(namespace)):
+        if await self._store.run(namespace_markers.is_marked(namespace)):
             return
         async with self._locks[namespace]:
-            if await self._store.run(upkeep.is_marked(namespace)):
+            if await self._store.run(namespace_markers.is_marked(namespace)):
                 return
             resources = [each for key, each in self._cache.resources.items.items() if key.namespace == namespace]
             count = 0
             for resource in resources:
                 count += await self._restore_object(resource)
-            await self._store.run(upkeep.mark(self._store.system, namespace))
+            await self._store.run(namespace_markers.mark(self._store.system, namespace))
         if count:
             log.warning("%s: Redis had lost this namespace; restored %d of its objects", namespace, count)
             self._restored(namespace)
@@ -144,7 +144,7 @@ class NamespaceRestorer:
         for status in resource.status.get("keys") or [] if spec.keyed else [resource.status]:
             if superseded := _superseded_participants(status):
                 keys = keys_of(resource.key._replace(key=status.get("key", "")))
-                await self._store.run(upkeep.report(keys, superseded, epoch=status["epoch"]))
+                await self._store.run(pod_arrivals.report(keys, superseded, epoch=status["epoch"]))
         if losses:
             log.warning("%s: restored, but %s", resource.key, losses)
             self._degraded(resource.key, f"Redis had lost it, and {losses}")
@@ -183,12 +183,12 @@ class NamespaceRestorer:
     async def _clean_up(self) -> None:
         """Remove the markers of deleted namespaces once they have no objects."""
         system = self._store.system
-        for namespace in await self._store.run(upkeep.marked(system)):
+        for namespace in await self._store.run(namespace_markers.marked(system)):
             if namespace in self._cache.namespaces.items:
                 continue
             async with self._error_reporter.contained(namespace, "cannot remove the marker"):
                 if not await self._store.objects(namespace):
-                    await self._store.run(upkeep.unmark(system, namespace))
+                    await self._store.run(namespace_markers.unmark(system, namespace))
                     self._locks.pop(namespace, None)
 
 
@@ -296,7 +296,7 @@ def _losses_of_latch(status: Mapping[str, Any]) -> list[str]:
     return [loss for loss in losses if loss]
 
 
-def _superseded_participants(status: Mapping[str, Any]) -> list[upkeep.Expected]:
+def _superseded_participants(status: Mapping[str, Any]) -> list[pod_arrivals.Expected]:
     """Return the failures of a latch that only superseded work keeps closed. Without them, its timeout would alert."""
     if not status.get("isSuperseded"):
         return []
@@ -305,5 +305,5 @@ def _superseded_participants(status: Mapping[str, Any]) -> list[upkeep.Expected]
         values = {field.name: row[json_name(field)] for field in fields_of(Failure) if json_name(field) in row}
         values["at_ms"] = moment_ms(row["at"])
         failure = Failure(**values)
-        participants.append(upkeep.Expected(failure.id, failure.name, failure, failure.lost, is_final=False))
+        participants.append(pod_arrivals.Expected(failure.id, failure.name, failure, failure.lost, is_final=False))
     return participants

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from konductor_core.controller.watches.cluster_cache import Resource
 from konductor_core.errors import Unavailable
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.kube_client import ApiError
 from konductor_core.models import SPECS
 from konductor_core.values.identity import GROUP
@@ -131,7 +131,7 @@ class Sweeper:
             log.debug("the lists had %d changes that the watches had not reported", changed)
         for key in tuple(self._cache.resources.items):
             self._add(key)
-        marked = await self._store.run(upkeep.marked(self._store.system))
+        marked = await self._store.run(namespace_markers.marked(self._store.system))
         for namespace in {*self._cache.namespaces.items, *marked}:
             async with self._error_reporter.contained(namespace, "cannot list the objects"):
                 for key in await self._store.objects(namespace):

@@ -15,7 +15,7 @@ from redis.exceptions import RedisError, ResponseError
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.errors import Unavailable
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.flows.protocol.steps import Command
 from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import CONTROLLER
@@ -75,7 +75,7 @@ class RedisCheck:
         """Check until cancelled."""
         while True:
             try:
-                await self._store.run(upkeep.is_marked(self._store.system))  # a plain read
+                await self._store.run(namespace_markers.is_marked(self._store.system))  # a plain read
             except Unavailable as error:
                 self._metrics.redis_errors.inc()
                 self._metrics.redis_servers.set(0)
@@ -91,7 +91,7 @@ class RedisCheck:
     async def _refusal(self) -> str:
         """Return why Redis refuses a write that needs memory, or nothing."""
         try:
-            await self._store.run(upkeep.write(self._store.system))
+            await self._store.run(namespace_markers.write(self._store.system))
         except Unavailable as error:
             return "; ".join(filter(None, [error.message, error.hint]))
         return ""

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.controller.datastore.store import BUSY_KEYS
 from konductor_core.errors import Unavailable, quoted
-from konductor_core.flows.maintenance import guests, upkeep
+from konductor_core.flows.maintenance import guests, namespace_markers
 from konductor_core.kube_client import ApiUnavailable, Conflict, ObjectMissing
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import CONNECTION_SECRET, GUESTS
@@ -249,7 +249,7 @@ class GuestAccessManager:
             if isinstance(status, PermitStatus) and status.holders_total:
                 found |= {each.namespace for each in status.namespaces if each.in_use}
                 found |= {each.namespace or homes.get(each.uid, "") for each in status.holders}
-        return among & found if await self._store.run(upkeep.is_marked(host)) else among
+        return among & found if await self._store.run(namespace_markers.is_marked(host)) else among
 
     async def _statuses(self, host: str) -> AsyncIterator[Status]:
         """Yield the status of each object of a namespace, and of each key in use."""

@@ -27,7 +27,7 @@ from konductor_core.controller.watches.cluster_cache import Table, moment_ms
 from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Owned, Unavailable
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers, object_metadata
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, Forbidden, ObjectMissing, Scope
 from konductor_core.pods.annotations import (
     CA_KEY,
@@ -174,7 +174,7 @@ class ConnectionSecretManager:
                 tasks.create_task(watch.run())
                 await watch.synced.wait()  # the Secrets list the guests whose users must keep their access
                 self._guests.adopt()
-                self._uids = await self._store.run(upkeep.users(self._store.system))
+                self._uids = await self._store.run(namespace_markers.users(self._store.system))
                 await self._guests.inherit({namespace for namespace, uid in self._uids.items() if uid == INHERITED})
                 tasks.create_task(self._guests.run())
                 await self._keep_up()
@@ -275,13 +275,13 @@ class ConnectionSecretManager:
         if self._isolated:
             await self._users.delete(namespace)
         self._logins.pop(namespace, None)
-        await self._store.run(upkeep.note_user(self._store.system, namespace, ""))
+        await self._store.run(namespace_markers.note_user(self._store.system, namespace, ""))
         uid = self._uids.pop(namespace)
         await self._policy.admit(self._uids)
         if uid == UNRECORDED or namespace == self._store.system:  # a reinstall keeps the records and the election
             return
         for key in await self._store.objects(namespace):
-            epoch = await self._store.run(upkeep.epoch_of(keys_of(key)))
+            epoch = await self._store.run(object_metadata.epoch_of(keys_of(key)))
             with suppress(Owned):  # by a new resource
                 await self._store.delete(key, epoch.owner if epoch else "")
         with suppress(NoRights):
@@ -325,7 +325,7 @@ class ConnectionSecretManager:
 
     async def _record(self, namespace: str, uid: str) -> None:
         """Record the uid of a namespace, whose later absence proves that this cluster has deleted it."""
-        await self._store.run(upkeep.note_user(self._store.system, namespace, uid))
+        await self._store.run(namespace_markers.note_user(self._store.system, namespace, uid))
         if self._uids.get(namespace) == INHERITED:
             self._adopted()
         self._uids[namespace] = uid

@@ -16,7 +16,7 @@ from typing import Final
 
 __all__ = ["prepare_for_forks"]
 
-_PACKAGES: Final = ("flows", "handles", "models", "explain", "gates", "settings", "values")
+_PACKAGES: Final = ("flows", "handles", "models", "explain", "conditions", "settings", "values")
 _MODULES: Final = (
     *("konductor_core.aio", "konductor_core.client"),
     *("_strptime", "calendar", "difflib", "encodings.idna", "encodings.utf_8_sig"),

@@ -12,7 +12,7 @@ from konductor_core.values.awaited_pods import AwaitedPod, PodProblem
 if TYPE_CHECKING:
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.waits import Wait
-    from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["WITH_PODS", "own_waits", "pod_in_the_way", "targets_with_pods"]
@@ -22,7 +22,7 @@ WITH_PODS: Final = WORKLOADS | {"Service"}
 
 def targets_with_pods(snapshot: NamespaceSnapshot) -> list[ObjectRef]:
     """Return the objects whose pods may explain a wait, of `wait-for` or for a gate."""
-    conditions = [condition for pod in snapshot.awaited.gated for condition in pod.unmet]
+    conditions = [condition for pod in snapshot.notes.gated for condition in pod.unmet]
     for gate in snapshot.statuses:
         if isinstance(gate, GateStatus) and gate.phase == "Waiting" and gate.waiting:
             conditions += [Unmet(check, "pending") for check in unmet(gate)]

@@ -201,7 +201,11 @@ class Chain:
         missing = counted_as(status.ref, outstanding(status))
         names = {who for who in graph.obstacles if missing & graph.origins.aliases(who, graph.origins.of(who).work)}
         if isinstance(status, BarrierStatus) and status.phase == "Waiting" and status.remaining > len(status.missing):
-            names |= {each.who for each in graph.obstacles.values() if each.who.startswith("job/") and not each.owes}
+            names |= {
+                each.who
+                for each in graph.obstacles.values()
+                if each.who.startswith("job/") and not each.pending_arrivals
+            }
         return names | {each.who for each in graph.refused_for(status.ref)}
 
     def _holders(self, ref: ObjectRef, depth: int, held: list[Held], total: int) -> None:

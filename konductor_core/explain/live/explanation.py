@@ -31,7 +31,7 @@ from konductor_core.explain.live.sentences import (
     taking_part,
 )
 from konductor_core.explain.live.statuses import failures, has_failed, is_paused, is_superseded, needs_repair
-from konductor_core.flows.reading.scenes import named_object
+from konductor_core.flows.reading.namespace_snapshots import named_object
 from konductor_core.models import OnceStatus
 from konductor_core.models.failures import command_line
 from konductor_core.values.durations import rfc3339
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.blockers import Node
     from konductor_core.explain.live.remedies import Remedy
     from konductor_core.explain.live.waits import Wait
-    from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.models import PermitStatus
 
 __all__ = ["Explanation", "bare_name", "explain", "explain_idle", "explain_in", "explainable", "ref_of"]
@@ -168,20 +168,20 @@ def ref_of(what: str, namespace: str) -> ObjectRef | None:
     return ref if ref and ref.namespace == namespace else None
 
 
-def explainable(scene: NamespaceSnapshot) -> list[str]:
+def explainable(snapshot: NamespaceSnapshot) -> list[str]:
     """Return all names that can be explained: objects, then pods and holders."""
-    graph = WaitGraph(scene)
-    jobs = {f"job/{each.job}" for status in scene.statuses for each in failures(status) if each.job}
+    graph = WaitGraph(snapshot)
+    jobs = {f"job/{each.job}" for status in snapshot.statuses for each in failures(status) if each.job}
     return [*(ref.id for ref in graph.refs()), *sorted({*graph.names(), *jobs})]
 
 
-def explain(scene: NamespaceSnapshot, what: str) -> Explanation:
+def explain(snapshot: NamespaceSnapshot, what: str) -> Explanation:
     """Explain an object, a pod or a holder. Raises `NotFound` for an unknown name.
 
     A pod or its owner may be named as kubectl prints it: `pod/load-1`, `job/load`. One of a guest is
     `@team-a/load-1` or `team-a/load-1`; or `load-1`, unless the namespace has such a pod itself.
     """
-    graph = WaitGraph(scene)
+    graph = WaitGraph(snapshot)
     owners = {owner for pod in graph.origins.pods for owner in graph.origins.owners(pod)}
     if what in graph.names() and what not in owners:
         return explain_in(graph, what)

@@ -41,8 +41,8 @@ if TYPE_CHECKING:
     from konductor_core.conditions.wait_for import Unmet
     from konductor_core.flows.reading.gated_pods import GatedPod
     from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
     from konductor_core.flows.reading.obstacles import Obstacle
-    from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Listener, Status, Waiter
     from konductor_core.models.holds import Hold
@@ -55,20 +55,20 @@ __all__ = ["WaitGraph"]
 class WaitGraph:
     """Leases and waits of a namespace. Objects that are waited for but do not exist have no status."""
 
-    def __init__(self, scene: NamespaceSnapshot) -> None:
-        self.namespace = scene.namespace
-        self.unread = scene.unread
-        self.missing_controller = scene.missing_controller
-        self.failed_waits = scene.failed_waits
-        self.awaited_pods = scene.awaited_pods
-        self.cluster_names = scene.cluster_names
-        self.hosts = [WaitGraph(host) for host in scene.hosts]
-        self._unknown_pods = scene.unknown_pods
-        self.obstacles = {each.who: each for each in scene.awaited.obstacles}
-        self.suspended = {job.name: job for job in scene.awaited.idle.jobs}
-        self._finished = {pod.name: pod for pod in scene.awaited.idle.pods}
-        self.statuses: dict[ObjectRef, Status] = {each.ref: each for each in scene.statuses}
-        self.now_ms = max([scene.awaited.now_ms, *(each.now_ms for each in scene.statuses)])
+    def __init__(self, snapshot: NamespaceSnapshot) -> None:
+        self.namespace = snapshot.namespace
+        self.unread = snapshot.unread
+        self.missing_controller = snapshot.missing_controller
+        self.failed_waits = snapshot.failed_waits
+        self.awaited_pods = snapshot.awaited_pods
+        self.cluster_names = snapshot.cluster_names
+        self.hosts = [WaitGraph(host) for host in snapshot.hosts]
+        self._unknown_pods = snapshot.unknown_pods
+        self.obstacles = {each.who: each for each in snapshot.notes.obstacles}
+        self.suspended = {job.name: job for job in snapshot.notes.idle.jobs}
+        self._finished = {pod.name: pod for pod in snapshot.notes.idle.pods}
+        self.statuses: dict[ObjectRef, Status] = {each.ref: each for each in snapshot.statuses}
+        self.now_ms = max([snapshot.notes.now_ms, *(each.now_ms for each in snapshot.statuses)])
         self.held: dict[ObjectRef, list[Held]] = {}
         self.queues: dict[ObjectRef, list[Wait]] = {}
         self.listeners: dict[ObjectRef, list[Wait]] = {}
@@ -76,7 +76,7 @@ class WaitGraph:
         self.holds: list[Hold] = []
         for ref, status in self.statuses.items():
             self._add(ref, status)
-        self._add_awaited(scene.awaited)
+        self._add_awaited(snapshot.notes)
         self._by_name: dict[str, list[Wait]] = defaultdict(list)
         self._by_request: dict[str, list[Wait]] = defaultdict(list)
         self._by_pod: dict[str, list[Wait]] = defaultdict(list)
@@ -89,17 +89,17 @@ class WaitGraph:
         for each in self.leases():
             for name in {each.holder, each.root}:
                 self._held_by[name].append(each)
-        self.origins = self._origins(scene)
-        self.jobs = {pod: origin.name for pod, origin in scene.origins.items() if origin.kind == "Job"}
+        self.origins = self._origins(snapshot)
+        self.jobs = {pod: origin.name for pod, origin in snapshot.origins.items() if origin.kind == "Job"}
         """The Jobs that the controller has recorded for pods. Unlike `origins`, it has no guesses."""
-        self.awaits = {pod: origin.awaits for pod, origin in scene.origins.items() if origin.awaits}
+        self.awaits = {pod: origin.awaits for pod, origin in snapshot.origins.items() if origin.awaits}
         """What the `wait-for` of each pod names, also after its wait."""
-        newest = max(scene.origins.values(), key=lambda origin: origin.created_ms, default=None)
+        newest = max(snapshot.origins.values(), key=lambda origin: origin.created_ms, default=None)
         self.is_local = bool(newest and newest.is_local)
         """True for the namespace of a local run. No remedy may send its user to a cluster."""
         self.member_of = self._members()
         """The holder of each pod that shares a lease, or that waits while its Job has one."""
-        self.shortages = self._standing_still(scene.awaited.shortages)
+        self.shortages = self._standing_still(snapshot.notes.shortages)
         """What keeps each hold from going on that has a lease, lacks room, and has no pod at work."""
         self.crashed_runners = self._crashed_runners()
         """By Once that is neither running nor done: the pod whose run failed last, while that pod cannot start."""
@@ -137,7 +137,7 @@ class WaitGraph:
                     is_blocked |= is_short and not lets_pass(status, wait.since_ms)
         return waits
 
-    def _origins(self, scene: NamespaceSnapshot) -> Origins:
+    def _origins(self, snapshot: NamespaceSnapshot) -> Origins:
         """Join the stored origins with what participants say of themselves, and with the names of pods in hosts."""
         known = {}
         for part in self.parts():
@@ -146,11 +146,11 @@ class WaitGraph:
                 known[who.shown] = Origin("Job", who.shown.removesuffix(f"-{index}"), index)
             elif isinstance(who, Failure) and who.job == who.shown:
                 known[who.job] = Origin("Job", who.job)
-        for host in scene.hosts:
+        for host in snapshot.hosts:
             for pod, origin in host.origins.items():
                 home = guest_of(pod, host.namespace) or host.namespace
                 known[qualified(home, pod)] = origin._replace(name=qualified(home, origin.name), arrivals=(), owners=())
-        return Origins(known | scene.origins)
+        return Origins(known | snapshot.origins)
 
     def _names_of(self, ref: ObjectRef, who: Named) -> set[str]:
         """Return the names of a participant, and that of its Job."""
@@ -230,7 +230,7 @@ class WaitGraph:
             wait = Wait(ref, each.holder, each.pod, each.since_ms, each.request, None, each.within, guest)
             self.listeners.setdefault(ref, []).append(wait)
 
-    def _add_awaited(self, awaited: Awaited) -> None:
+    def _add_awaited(self, awaited: WaitNotes) -> None:
         for ref, queue in awaited.waiters.items():
             if ref not in self.statuses:  # else it was created or deleted between two reads
                 self._queue(ref, queue)
@@ -390,7 +390,7 @@ class WaitGraph:
             return []
         elif isinstance(status, GateStatus):
             named.update(check.ref.id for check in unmet(status) if check.namespace == self.namespace)
-        return [each for each in self.obstacles.values() if each.who in named or ref.parent.id in each.owes]
+        return [each for each in self.obstacles.values() if each.who in named or ref.parent.id in each.pending_arrivals]
 
     def vanished(self, held: Held) -> Vanished | None:
         """Return since when the pods of a lease are gone, if all of them are. A hold outlasts its pods."""
@@ -419,7 +419,7 @@ class WaitGraph:
         if status and status.phase not in {"Waiting", "Idle"}:
             return []
         arrived = {arrival.shown for arrival in status.arrivals} if isinstance(status, BarrierStatus) else set()
-        return [job for job in self.suspended.values() if ref.id in job.owes and job.name not in arrived]
+        return [job for job in self.suspended.values() if ref.id in job.pending_arrivals and job.name not in arrived]
 
     def finished_in(self, held: Held) -> list[FinishedPod]:
         """Return the pods of a lease if the main containers of all of them have ended."""

@@ -14,7 +14,7 @@ from konductor_core.values.similar import is_other_version
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.graph import WaitGraph
-    from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.origins import Origin
 
@@ -24,7 +24,7 @@ __all__ = ["absent_targets", "suggestion_for"]
 def absent_targets(snapshot: NamespaceSnapshot) -> list[ObjectRef]:
     """Return the workloads and Services that do not exist, and that a pod or a gate waits for by name."""
     targets = []
-    for pod in snapshot.awaited.gated:
+    for pod in snapshot.notes.gated:
         targets += [condition.check.ref for condition in pod.unmet if condition.outlook == "absent"]
     for gate in snapshot.statuses:
         if isinstance(gate, GateStatus):

@@ -19,7 +19,7 @@ from konductor_core.values.durations import about, rfc3339
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Overview", "Stuck", "overview", "overview_of"]
@@ -81,9 +81,9 @@ class Overview:
         }
 
 
-def overview(scene: NamespaceSnapshot) -> Overview:
+def overview(snapshot: NamespaceSnapshot) -> Overview:
     """Return everything that waits in a namespace."""
-    return overview_of(WaitGraph(scene))
+    return overview_of(WaitGraph(snapshot))
 
 
 def overview_of(graph: WaitGraph) -> Overview:

@@ -16,7 +16,7 @@ from konductor_core.explain.past.activities import SPECIFIES, WAIT_ENDS
 from konductor_core.explain.past.leases import LeaseLog, PastLease
 from konductor_core.flows.reading import origins
 from konductor_core.flows.reading.lease_events import lease_events
-from konductor_core.flows.reading.scenes import KEYS_READ
+from konductor_core.flows.reading.namespace_snapshots import KEYS_READ
 from konductor_core.flows.reading.snapshots import read_keys, read_permits
 from konductor_core.models import SemaphoreStatus
 from konductor_core.storage.keys import ObjectKeys

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from konductor_core.explain.past.activities import Activity, Trigger
-from konductor_core.flows.reading.scenes import named_object
+from konductor_core.flows.reading.namespace_snapshots import named_object
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.selectors import is_selector
 

@@ -42,7 +42,7 @@ def await_winner(lease: LeaseState) -> Flow[str]:
         try:
             on_conflict, latest = yield Command(("HMGET", lease.keys.meta, "conflict", "latest"))
         except KonductorError as error:
-            if not (isinstance(error, Unavailable) and error.passing):
+            if not (isinstance(error, Unavailable) and error.is_transient):
                 break
             pause = LOOK
             continue

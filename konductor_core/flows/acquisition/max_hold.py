@@ -26,7 +26,7 @@ def await_overdue(lease: LeaseState) -> Flow[int]:
         try:
             _, left_ms, limit_ms = (yield Call(TIME_LEFT, lease.keys.meta, (lease.holder, lease.token))).reply
         except KonductorError as error:
-            if not (isinstance(error, Unavailable) and error.passing):
+            if not (isinstance(error, Unavailable) and error.is_transient):
                 break
             pause = RETRY
             continue

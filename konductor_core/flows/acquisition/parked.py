@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from konductor_core.flows.acquisition.permits import AcquireRequest, Reply, refusal
+from konductor_core.flows.acquisition.permits import AcquireReply, AcquireRequest, refusal
 from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
@@ -19,7 +19,7 @@ from konductor_core.values.process import Owner
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-__all__ = ["Standing", "ask", "cancel", "heartbeat", "pod_of", "request_for"]
+__all__ = ["ParkedState", "ask", "cancel", "heartbeat", "pod_of", "request_for"]
 
 PREFIX: Final = "pod/"
 """The beginning of the IDs of these requests. The UID of the pod follows, so that each controller finds them."""
@@ -28,7 +28,7 @@ PATIENT: Final = frozenset({Code.QUEUED, Code.ABSENT, Code.PROBING, Code.DUPLICA
 """Replies after which the request waits, or is sent again later: another pod with the same holder may be first."""
 
 
-class Standing(NamedTuple):
+class ParkedState(NamedTuple):
     """The state of a parked request, and for how many ms it has had it.
 
     `state` is `queued`, `granted`, `lost` if it must be asked again to return to its place, or `absent` if Redis does
@@ -61,7 +61,7 @@ def ask(request: AcquireRequest) -> Flow[str]:
     answer = yield request.call("wait")
     code = str(answer.reply[0])
     if code != Code.GRANTED and code not in PATIENT:
-        raise refusal(request, Reply.parse(answer.reply))
+        raise refusal(request, AcquireReply.parse(answer.reply))
     return code
 
 
@@ -70,8 +70,8 @@ def cancel(request: AcquireRequest, reason: str) -> Flow[None]:
     yield request.cancel(reason)
 
 
-def heartbeat(namespace: str, requests: Sequence[str]) -> Flow[list[Standing]]:
+def heartbeat(namespace: str, requests: Sequence[str]) -> Flow[list[ParkedState]]:
     """Keep the places and grants of requests, and return the standing of each. Raises `Unavailable`."""
     answer = yield Call(FUNCTIONS["permit_heartbeat"], layout.dirty(namespace), tuple(requests))
     rows = answer.reply[2:]
-    return [Standing(str(rows[i]), int(rows[i + 1]), int(rows[i + 2])) for i in range(0, len(rows), 3)]
+    return [ParkedState(str(rows[i]), int(rows[i + 1]), int(rows[i + 2])) for i in range(0, len(rows), 3)]

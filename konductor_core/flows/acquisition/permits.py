@@ -21,9 +21,9 @@ from konductor_core.errors import (
     Unavailable,
 )
 from konductor_core.flows.acquisition.refusals import exceeded, refusal
-from konductor_core.flows.acquisition.requests import AcquireRequest, Reply
+from konductor_core.flows.acquisition.requests import AcquireReply, AcquireRequest
+from konductor_core.flows.protocol.named_fields import to_record
 from konductor_core.flows.protocol.objects import absent
-from konductor_core.flows.protocol.records import to_record
 from konductor_core.flows.protocol.steps import (
     BEHIND_SENTINELS,
     CONFIGURED,
@@ -56,10 +56,10 @@ if TYPE_CHECKING:
     from konductor_core.values.results import Result
 
 __all__ = [
+    "AcquireReply",
     "AcquireRequest",
     "LeaseState",
     "Released",
-    "Reply",
     "acquire",
     "leave_call",
     "refusal",
@@ -184,7 +184,7 @@ def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool
     yield Undo(request.undo)
     began = request.began or (yield Clock())
     seconds = max(MIN_CALL_TIMEOUT, timeout_ms / 1000) if timeout_ms else NO_FAILOVER if timeout_ms == 0 else math.inf
-    result: list[LeaseState] | Reply | Unavailable
+    result: list[LeaseState] | AcquireReply | Unavailable
     try:
         answer = yield request.call(mode, seconds)
         if answer.reply[0] == Code.HELD:
@@ -200,7 +200,7 @@ def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool
 
 def _send(
     request: AcquireRequest, mode: str, seconds: float, lane: Lane
-) -> Flow[list[LeaseState] | Reply | Unavailable]:
+) -> Flow[list[LeaseState] | AcquireReply | Unavailable]:
     """Send the request once. Return the leases if it was granted, else the reply or the error."""
     try:
         answer = yield request.call(mode, seconds, lane)
@@ -213,11 +213,11 @@ def _send(
 
 def _resume(request: AcquireRequest, mode: str, seconds: float, answer: Answer) -> Flow[Answer]:
     """Send the request again, with the other clients of its holder that have ended."""
-    request.succeed(Reply.parse(answer.reply).clients)
+    request.succeed(AcquireReply.parse(answer.reply).clients)
     return cast("Answer", (yield request.call(mode, seconds, Lane.ORDINARY)))
 
 
-def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState] | Reply:
+def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState] | AcquireReply:
     """Return the leases if the request was granted, else the reply."""
     if answer.reply[0] == Code.GRANTED:
         leases = _leases(request, answer)
@@ -232,8 +232,8 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState
                     f"{lease.keys.id} has a ttl of {lease.ttl_ms}ms, which passes before a waiter knows of its grant",
                     hint=f"give it a ttl of at least {durations.MIN_TTL}ms",
                 )
-        return Reply(Code.GRANTED, -1)
-    return Reply.parse(answer.reply, answer.sent)
+        return AcquireReply(Code.GRANTED, -1)
+    return AcquireReply.parse(answer.reply, answer.sent)
 
 
 def _leases(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
@@ -260,7 +260,7 @@ def _leases(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
 
 
 def _wait(
-    request: AcquireRequest, mode: str, result: Reply | Unavailable, deadline: WaitDeadline
+    request: AcquireRequest, mode: str, result: AcquireReply | Unavailable, deadline: WaitDeadline
 ) -> Flow[list[LeaseState]]:
     """Wait until the request is granted. `result` is that of sending it the first time."""
     while True:
@@ -285,7 +285,7 @@ def _wait(
         result = held
 
 
-def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> Flow[LeaseState | None]:
+def _claim(request: AcquireRequest, asked: AcquireReply, message: str, now: float) -> Flow[LeaseState | None]:
     """Confirm a grant to a waiter by renewing it. Return its lease, or None if the request must be sent again.
 
     With `request.claims`, the lease is returned as soon as the renewal was sent. Until the reply has come it lasts for
@@ -321,7 +321,7 @@ def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> F
     return None
 
 
-def _queue(request: AcquireRequest, mode: str, reply: Reply, deadline: WaitDeadline) -> Flow[str]:
+def _queue(request: AcquireRequest, mode: str, reply: AcquireReply, deadline: WaitDeadline) -> Flow[str]:
     """Wait until the request should be sent again; return the message that says so. Raises the error for a refusal."""
     if reply.code == Code.GRANTED:
         return NO_MESSAGE  # it expired before this process noticed
@@ -347,7 +347,7 @@ def _queue(request: AcquireRequest, mode: str, reply: Reply, deadline: WaitDeadl
     return (yield from _block(request, reply, deadline))
 
 
-def _block(request: AcquireRequest, reply: Reply, deadline: WaitDeadline) -> Flow[str]:
+def _block(request: AcquireRequest, reply: AcquireReply, deadline: WaitDeadline) -> Flow[str]:
     """Block until a function sends a message, which is returned, or the next check or a heartbeat is due."""
     now = yield Clock()
     check_at = _moment(now, reply.next_change_ms)
@@ -389,7 +389,7 @@ def _block(request: AcquireRequest, reply: Reply, deadline: WaitDeadline) -> Flo
             yield from deadline.report(reply.describe())
 
 
-def _at_head(reply: Reply) -> Reply:
+def _at_head(reply: AcquireReply) -> AcquireReply:
     if reply.position > 1:  # a waiter ahead may have replaced the holder
         return reply._replace(position=1, held_by="")
     return reply

@@ -24,12 +24,12 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.members import MEMBERS_LIMIT
 
 if TYPE_CHECKING:
-    from konductor_core.flows.acquisition.requests import AcquireRequest, Reply
+    from konductor_core.flows.acquisition.requests import AcquireReply, AcquireRequest
 
 __all__ = ["exceeded", "refusal", "superseded"]
 
 
-def refusal(request: AcquireRequest, reply: Reply) -> KonductorError:
+def refusal(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
     """Return the error for a reply that is neither a grant nor a place in the queue."""
     name = reply.object
     if reply.code == Code.ABSENT:
@@ -50,7 +50,7 @@ def refusal(request: AcquireRequest, reply: Reply) -> KonductorError:
     return _denial(request, reply)
 
 
-def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
+def _denial(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
     """Return the error for a valid request that gets no permits now."""
     name, held = reply.object, f"{reply.usage}, {reply.waiting} waiting"
     if reply.code == Code.UNINVITED:
@@ -73,7 +73,7 @@ def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
     return error
 
 
-def _resume_command(request: AcquireRequest, reply: Reply) -> str:
+def _resume_command(request: AcquireRequest, reply: AcquireReply) -> str:
     """Return the command that ends the pause in a reply: that of the object or key, of all keys, or of a slot."""
     import shlex
 
@@ -98,7 +98,7 @@ def _fixed(request: AcquireRequest, name: str) -> Denied:
     return Denied(f"holder {request.holder} already holds {name} in another way", hint="release it first")
 
 
-def _impossible(request: AcquireRequest, reply: Reply) -> Impossible:
+def _impossible(request: AcquireRequest, reply: AcquireReply) -> Impossible:
     """Return the error for a request that exceeds the permits of an object, or those of each namespace."""
     asked = max(n for o, n in zip(request.objects, request.permits, strict=True) if o.id == reply.object)
     most, each = (reply.cap, " for each namespace") if 0 < reply.cap < reply.permits else (reply.permits, "")
@@ -114,7 +114,7 @@ def superseded(what: str, holder: str, winner: str) -> Superseded:
     )
 
 
-def _lost_conflict(request: AcquireRequest, reply: Reply) -> Superseded:
+def _lost_conflict(request: AcquireRequest, reply: AcquireReply) -> Superseded:
     """Return the error for a superseded request. If its work stays superseded, the hint names the way back."""
     import shlex
 
@@ -128,7 +128,7 @@ def _lost_conflict(request: AcquireRequest, reply: Reply) -> Superseded:
     return error
 
 
-def _of_members(request: AcquireRequest, reply: Reply) -> KonductorError:
+def _of_members(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
     """Return the error for a request that cannot join the other members of its holder."""
     name, holder = reply.object, request.holder
     if reply.code == Code.DUPLICATE:

@@ -33,7 +33,7 @@ __all__ = ["ReleaseRetry", "is_worth_retrying"]
 def is_worth_retrying(error: KonductorError) -> bool:
     """Return whether a call that has failed may succeed later. That is not so once the client is closed."""
     # Just after its restart, Redis may not know the client's user yet.
-    return isinstance(error, Unavailable) and (error.passing or error.forgotten)
+    return isinstance(error, Unavailable) and (error.is_transient or error.forgotten)
 
 
 class ReleaseRetry:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.errors import Denied, InvalidInput, NotFound, WaitTimeout
-from konductor_core.flows.protocol.records import to_record, to_words
+from konductor_core.flows.protocol.named_fields import to_record, to_words
 from konductor_core.flows.protocol.steps import REPORTED, Call, Lane
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage import keys
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from konductor_core.models.pauses import SlotPause
     from konductor_core.storage.keys import ObjectKeys
 
-__all__ = ["AcquireRequest", "Reply"]
+__all__ = ["AcquireReply", "AcquireRequest"]
 
 ACQUIRE: Final = FUNCTIONS["permit_acquire"]
 CANCEL: Final = FUNCTIONS["permit_cancel"]
@@ -144,7 +144,7 @@ class AcquireRequest:
         return self.cancel("timeout" if isinstance(error, WaitTimeout) else "cancelled")
 
 
-class Reply(NamedTuple):
+class AcquireReply(NamedTuple):
     """The reply to an acquire, without the leases of a grant. The function sends each field under its name here."""
 
     code: str
@@ -188,7 +188,7 @@ class Reply(NamedTuple):
     """The moment of the boot clock just before the request was sent."""
 
     @classmethod
-    def parse(cls, words: list[Any], sent: float = 0.0) -> Reply:
+    def parse(cls, words: list[Any], sent: float = 0.0) -> AcquireReply:
         """Return a reply that is no grant."""
         return cls(words[0], words[1], sent=sent, **to_record(words, 2))
 

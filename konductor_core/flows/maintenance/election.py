@@ -32,7 +32,7 @@ def read_vacancy(now_ms: int) -> Flow[str]:
     except (InvalidInput, Unreadable):  # no controller has written that
         pass
     except Unavailable as error:
-        if error.passing or not error.answered:
+        if error.is_transient or not error.answered:
             raise
     return ""
 

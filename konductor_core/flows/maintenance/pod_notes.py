@@ -34,7 +34,7 @@ def unknown_among(namespace: str, uids: Collection[str]) -> Flow[frozenset[str]]
     try:
         mark = (yield from read_mark()) if uids else None
     except Unavailable as error:
-        if error.passing or not error.answered:
+        if error.is_transient or not error.answered:
             raise
         mark = None
     if mark is None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from konductor_core.flows.protocol.named_fields import to_words
 from konductor_core.flows.protocol.objects import call
-from konductor_core.flows.protocol.records import to_words
 from konductor_core.models.storing import Record, compact, encode_spec
 from konductor_core.storage.reply_codes import Code
 

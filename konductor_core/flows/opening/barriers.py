@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
 
 from konductor_core.errors import BarrierFailed, WaitTimeout
 from konductor_core.flows.opening.latches import (
-    Wait,
+    LatchWait,
     about_participant,
     call_when_created,
     check_replicas,
@@ -82,7 +82,7 @@ class Opened(NamedTuple):
         return f"open{since(self.open_ms)}: {self.arrived}/{self.needed} arrived"
 
 
-class _Wait(Wait[Opened]):
+class _BarrierWait(LatchWait[Opened]):
     """A wait at a barrier: for `cycle`, or the last one in which `holder` arrived."""
 
     function: ClassVar[str] = FUNCTIONS["barrier_wait"]
@@ -168,7 +168,7 @@ def arrive_and_wait(
         yield Undo(withdrawal)
     arrived = yield from arrive(keys, participant, exist_ms, request=request)
     try:
-        return (yield from _Wait(keys, participant.id, arrived.cycle, arrived.epoch, who=who).run(timeout_ms))
+        return (yield from _BarrierWait(keys, participant.id, arrived.cycle, arrived.epoch, who=who).run(timeout_ms))
     except WaitTimeout as error:
         if not arrived.counted:
             error.hint = f"{participant.id} had arrived before, and an id counts once: name another one for each caller"
@@ -203,4 +203,4 @@ def wait(
     Waits without end for a timeout of None, asks once for 0. Raises `WaitTimeout`, `BarrierFailed`, `NotFound` (with
     `must_exist`), `Unavailable`.
     """
-    return (yield from _Wait(keys, holder, cycle or 0, who=who).run(timeout_ms, must_exist=must_exist))
+    return (yield from _BarrierWait(keys, holder, cycle or 0, who=who).run(timeout_ms, must_exist=must_exist))

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
 
 from konductor_core import flows
 from konductor_core.errors import GateFailed, InvalidInput, KonductorError, Unavailable
-from konductor_core.flows.opening.latches import Wait, check_replicas, failure_hint, since
+from konductor_core.flows.opening.latches import LatchWait, check_replicas, failure_hint, since
 from konductor_core.flows.protocol import objects
 from konductor_core.flows.protocol.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
@@ -65,7 +65,7 @@ class Passed(NamedTuple):
         return "open: opened manually" if by_hand else f"open{since(self.open_ms)}: {self.met}/{self.total} met"
 
 
-class _Wait(Wait[Passed]):
+class _GateWait(LatchWait[Passed]):
     """A wait until a gate is open."""
 
     function: ClassVar[str] = FUNCTIONS["gate_wait"]
@@ -125,7 +125,7 @@ def _targets_of(gate: ObjectRef, home: str) -> Flow[list[ObjectRef]]:
     try:
         status = yield from flows.snapshots.read_gate(ObjectKeys(gate.namespace, Kind.GATE, gate.name))
     except Unavailable as error:
-        if gate.namespace == home or error.passing:
+        if gate.namespace == home or error.is_transient:
             raise
         return []
     except KonductorError:
@@ -196,4 +196,4 @@ def wait(keys: ObjectKeys, timeout_ms: int | None, *, must_exist: bool = False, 
 
     Raises `WaitTimeout`, `GateFailed`, `NotFound` (with `must_exist`), `Unavailable`.
     """
-    return (yield from _Wait(keys, who=who).run(timeout_ms, must_exist=must_exist))
+    return (yield from _GateWait(keys, who=who).run(timeout_ms, must_exist=must_exist))

@@ -12,8 +12,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, NamedTuple, TypeVar
 
 from konductor_core.errors import Failed, KeyNeeded, Replaced, Unavailable
+from konductor_core.flows.protocol.named_fields import to_words
 from konductor_core.flows.protocol.objects import absent
-from konductor_core.flows.protocol.records import to_words
 from konductor_core.flows.protocol.steps import (
     RESUBSCRIBED,
     Answer,
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 __all__ = [
     "NO_POD",
     "LatchState",
-    "Wait",
+    "LatchWait",
     "about_participant",
     "call_when_created",
     "check_replicas",
@@ -91,7 +91,7 @@ def since(open_ms: int) -> str:
     return f" since {about(open_ms)}" if open_ms >= MINUTE else ""
 
 
-class Reply(NamedTuple):
+class LatchReply(NamedTuple):
     """The reply of a function that asks if a latch is open."""
 
     code: str
@@ -99,7 +99,7 @@ class Reply(NamedTuple):
     state: LatchState
 
     @classmethod
-    def parse(cls, reply: list[Any]) -> Reply:
+    def parse(cls, reply: list[Any]) -> LatchReply:
         """Read `code next_change_ms epoch cycle count target deadline_ms|open_for_ms note …`."""
         code, next_change_ms, epoch, cycle, count, target, ms, note, *details = reply
         open_ms = max(0, ms) if code == Code.OPEN else 0
@@ -111,7 +111,7 @@ class Reply(NamedTuple):
 class Message(NamedTuple):
     """A message on a latch's channel. `progress` names the `waiter` that should ask again after a second."""
 
-    word: str
+    type: str
     state: LatchState
     waiter: str = ""
 
@@ -123,17 +123,17 @@ class Message(NamedTuple):
         open|failed <epoch> <cycle> <count> <target> [<note>]
         progress <epoch> <cycle> <count> <target> [<waiter> [<note>]]
         """
-        word, epoch, *rest = text.split(" ", 5)
+        message_type, epoch, *rest = text.split(" ", 5)
         if not rest:
-            return cls(word, LatchState(epoch))
+            return cls(message_type, LatchState(epoch))
         cycle, count, target = map(int, rest[:3])
         waiter, note = "", "".join(rest[3:])
-        if word == "progress":
+        if message_type == "progress":
             waiter, _, note = note.partition(" ")
-        return cls(word, LatchState(epoch, cycle, count, target, note), waiter)
+        return cls(message_type, LatchState(epoch, cycle, count, target, note), waiter)
 
 
-class Wait(ABC, Generic[Result]):
+class LatchWait(ABC, Generic[Result]):
     """One wait until a latch opens. Each kind of latch has a subclass.
 
     It waits for `cycle` (0: the function chooses) of `epoch` (empty: of any). `who` is stored with the waiter: see
@@ -207,13 +207,13 @@ class Wait(ABC, Generic[Result]):
         """Return the call that removes the waiter. A latch that has failed has none."""
         return None if isinstance(error, Failed) else Call(LEAVE, self.keys.meta, (self.request,), 0, CLEANUP_TIMEOUT)
 
-    def _ask(self, seconds: float) -> Flow[Reply]:
+    def _ask(self, seconds: float) -> Flow[LatchReply]:
         """Ask for the latch's state, which also is the waiter's heartbeat. Raises `failure`, `Replaced`."""
         while True:
             cycle = self._awaited if self._awaited_epoch else self._cycle
             args = (*self.arguments(cycle), self._who)
             answer = yield Call(self.function, self.keys.meta, args, seconds=seconds)
-            reply = Reply.parse(answer.reply)
+            reply = LatchReply.parse(answer.reply)
             if self.epoch or self._awaited_epoch in {"", reply.state.epoch}:
                 break
             self._awaited_epoch = ""  # in a new epoch, the function chooses the cycle again
@@ -249,7 +249,7 @@ class Wait(ABC, Generic[Result]):
             except ValueError as error:  # users may publish anything in their namespace
                 reraise_interruption(error)
                 return None
-            if message.word in {"reset", "deleted", "defined", "look"}:
+            if message.type in {"reset", "deleted", "defined", "look"}:
                 yield from self._object_changed(message, deadline)
                 return None
             if (yield from self._opens(message, deadline)):
@@ -260,21 +260,21 @@ class Wait(ABC, Generic[Result]):
 
     def _object_changed(self, message: Message, deadline: WaitDeadline) -> Flow[None]:
         """Report that the object was reset or deleted. Raises `Replaced` if the wait is for the epoch that ended."""
-        self._check_epoch(message.state.epoch if message.word != "deleted" else "")
-        if message.word in {"reset", "deleted"}:
-            yield from deadline.report(f"{self.keys.id} was {message.word}, waiting for the new one")
+        self._check_epoch(message.state.epoch if message.type != "deleted" else "")
+        if message.type in {"reset", "deleted"}:
+            yield from deadline.report(f"{self.keys.id} was {message.type}, waiting for the new one")
 
     def _opens(self, message: Message, deadline: WaitDeadline) -> Flow[bool]:
         """Return whether the awaited cycle is open, and report progress. Raises `failure`, `Replaced`."""
-        word, state, _ = message
+        message_type, state, _ = message
         if state.epoch < self._awaited_epoch:
             return False  # it was sent before that epoch ended
         self._check_epoch(state.epoch)
-        if word == "failed":
+        if message_type == "failed":
             raise (yield from self._failed(state))
-        if word == "progress" and state.cycle == self._awaited:
+        if message_type == "progress" and state.cycle == self._awaited:
             yield from deadline.report(self.describe(state))
-        return word == "open" and state.cycle >= self._awaited
+        return message_type == "open" and state.cycle >= self._awaited
 
     def _check_epoch(self, epoch: str) -> None:
         """Raise `Replaced` if the wait is for another epoch."""

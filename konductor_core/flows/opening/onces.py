@@ -6,7 +6,7 @@ import math
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 
 from konductor_core.errors import AlreadyDone, LeaseLost, NotHolder
-from konductor_core.flows.opening.latches import Wait, check_replicas
+from konductor_core.flows.opening.latches import LatchWait, check_replicas
 from konductor_core.flows.protocol.objects import absent
 from konductor_core.flows.protocol.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
@@ -44,7 +44,7 @@ class Done(NamedTuple):
         return f"done by {self.executor}" if self.executor else "done"
 
 
-class _Wait(Wait[Done]):
+class _OnceWait(LatchWait[Done]):
     """A wait until a Once is done."""
 
     function: ClassVar[str] = FUNCTIONS["once_wait"]
@@ -105,4 +105,4 @@ def wait(keys: ObjectKeys, timeout_ms: int | None, *, must_exist: bool = False, 
 
     Raises `WaitTimeout`, `NotFound` (with `must_exist`), `Unavailable`.
     """
-    return (yield from _Wait(keys, who).run(timeout_ms, must_exist=must_exist))
+    return (yield from _OnceWait(keys, who).run(timeout_ms, must_exist=must_exist))

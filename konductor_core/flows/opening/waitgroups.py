@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
 
 from konductor_core.errors import BelowZero, WaitGroupFailed
-from konductor_core.flows.opening.latches import Wait, about_participant, call_when_created, check_replicas, since
+from konductor_core.flows.opening.latches import LatchWait, about_participant, call_when_created, check_replicas, since
 from konductor_core.flows.protocol.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
@@ -66,7 +66,7 @@ class Finished(NamedTuple):
         return f"done{since(self.open_ms)}: {self.added} added, none left" if self.added else "idle"
 
 
-class _Wait(Wait[Finished]):
+class _WaitGroupWait(LatchWait[Finished]):
     """A wait for the end of the current round, or of the one that the first member begins."""
 
     function: ClassVar[str] = FUNCTIONS["waitgroup_wait"]
@@ -150,4 +150,4 @@ def wait(
     If no member was added yet, it waits for the first one, unless `allow_idle`. Raises `WaitTimeout`, `NotFound`
     (with `must_exist`), `WaitGroupFailed`, `Unavailable`.
     """
-    return (yield from _Wait(keys, allow_idle=allow_idle, who=who).run(timeout_ms, must_exist=must_exist))
+    return (yield from _WaitGroupWait(keys, allow_idle=allow_idle, who=who).run(timeout_ms, must_exist=must_exist))

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, cast
 
 from konductor_core import models
 from konductor_core.errors import InvalidInput, NotFound, Owned
-from konductor_core.flows.protocol.records import to_record, to_words
+from konductor_core.flows.protocol.named_fields import to_record, to_words
 from konductor_core.flows.protocol.steps import Answer, Call, Command, Flow
 from konductor_core.flows.protocol.unreadable import MISREAD, reads
 from konductor_core.storage import keys as layout

@@ -86,7 +86,7 @@ class WaitDeadline:
     def back_off(self, error: Unavailable) -> Flow[None]:
         """Pause before the next try, longer after each failure. Raises a permanent `error`, and any at the deadline."""
         now = yield Clock()
-        temporary = error.passing or (error.forgotten and self._connected)
+        temporary = error.is_transient or (error.forgotten and self._connected)
         if not temporary or now >= self.at:
             raise error
         yield from self.report(f"{error.message}, trying again")

@@ -16,10 +16,10 @@ __all__ = ["FinishedPod", "IdleWork", "SuspendedJob", "publish", "read"]
 
 
 class SuspendedJob(NamedTuple):
-    """A suspended Job that `owes` arrivals to these objects. It may name each with and without its run."""
+    """A suspended Job. `pending_arrivals` are the objects at which it has yet to arrive, with or without its run."""
 
     name: str
-    owes: tuple[str, ...] = ()
+    pending_arrivals: tuple[str, ...] = ()
 
 
 class FinishedPod(NamedTuple):
@@ -39,7 +39,8 @@ class IdleWork(NamedTuple):
 def publish(namespace: str, idle: IdleWork) -> Flow[None]:
     """Replace the note of a namespace. It vanishes after a minute, unless it is published again."""
     key = layout.idle(namespace)
-    note = {"jobs": [job._asdict() for job in idle.jobs[:MOST]], "pods": [pod._asdict() for pod in idle.pods[:MOST]]}
+    jobs = [{"name": job.name, "owes": job.pending_arrivals} for job in idle.jobs[:MOST]]
+    note = {"jobs": jobs, "pods": [pod._asdict() for pod in idle.pods[:MOST]]}
     yield Command(("SET", key, json.dumps(note), "PX", WAITER_TTL) if any(idle) else ("UNLINK", key))
 
 

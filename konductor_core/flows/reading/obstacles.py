@@ -27,13 +27,14 @@ LONGEST_TEXT: Final = 300
 class Obstacle(NamedTuple):
     """A pod that cannot start or whose node is not ready or, as `KIND/NAME`, a workload whose pods are refused.
 
-    Such a workload `owes` arrivals or endpoints to these objects. `others` are the pods that free some of a
-    ResourceQuota when they end. If no quota refuses the pods, `webhook` says what Konductor's webhook does.
+    `pending_arrivals` are the objects that lack the arrivals or endpoints of such a workload. `others` are the pods
+    that free some of a ResourceQuota when they end. If no quota refuses the pods, `webhook` says what Konductor's
+    webhook does.
     """
 
     who: str
     text: str
-    owes: tuple[str, ...] = ()
+    pending_arrivals: tuple[str, ...] = ()
     others: tuple[str, ...] = ()
     webhook: Literal["", "refuses", "is-down"] = ""
 
@@ -63,10 +64,21 @@ def publish(namespace: str, found: Sequence[Obstacle]) -> Flow[None]:
     """Replace the obstacles of a namespace. They vanish after a minute, unless they are published again."""
     found = [each._replace(text=shortened(each.text, LONGEST_TEXT)) for each in found[:MOST]]
     # Earlier releases blame a quota for each Job among the obstacles, so the webhook's refusals have their own key.
-    rows = [(each.who, each.text, each.owes, each.others) for each in found if not each.webhook]
-    refused = [each._asdict() for each in found if each.webhook]
+    rows = [(each.who, each.text, each.pending_arrivals, each.others) for each in found if not each.webhook]
+    refused = [_stored_refusal(each) for each in found if each.webhook]
     for key, note in ((layout.obstacles(namespace), rows), (layout.refused(namespace), refused)):
         yield Command(("SET", key, json.dumps(note), "PX", WAITER_TTL) if note else ("UNLINK", key))
+
+
+def _stored_refusal(refusal: Obstacle) -> dict[str, object]:
+    """Return an obstacle as the note of the webhook's refusals stores it."""
+    return {
+        "who": refusal.who,
+        "text": refusal.text,
+        "owes": refusal.pending_arrivals,
+        "others": refusal.others,
+        "webhook": refusal.webhook,
+    }
 
 
 def read_refused(namespace: str) -> Flow[tuple[Obstacle, ...]]:
@@ -93,8 +105,10 @@ def parse(stored: str) -> tuple[Obstacle, ...]:
     """Return the obstacles in a stored text; none if the controller has not written it."""
     try:
         return tuple(
-            Obstacle(printable(who), printable(text), tuple(map(printable, owes)), tuple(map(printable, others)))
-            for who, text, owes, others in json.loads(stored)[:MOST]
+            Obstacle(
+                printable(who), printable(text), tuple(map(printable, pending_arrivals)), tuple(map(printable, others))
+            )
+            for who, text, pending_arrivals, others in json.loads(stored)[:MOST]
         )
     except (KeyError, RecursionError, TypeError, ValueError):
         return ()

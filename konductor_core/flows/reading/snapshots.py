@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from konductor_core.flows.acquisition.conflicts import Newest
 from konductor_core.flows.opening.latches import NO_POD
+from konductor_core.flows.protocol.named_fields import rows_of, to_record
 from konductor_core.flows.protocol.objects import absent
-from konductor_core.flows.protocol.records import rows_of, to_record
 from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.flows.protocol.unreadable import reads
 from konductor_core.models import (

@@ -227,7 +227,7 @@ class Konductor:
         """
         from konductor_core.explain.live.explanation import explain
 
-        return explain(self.driver.run(flows.scenes.read_with_hosts(self.namespace, what)), what)
+        return explain(self.driver.run(flows.namespace_snapshots.read_with_hosts(self.namespace, what)), what)
 
     def stuck(self) -> Overview:
         """Return everything in the namespace that waits, the worst first, with deadlocks on top.
@@ -236,7 +236,7 @@ class Konductor:
         """
         from konductor_core.explain.live.overview import overview
 
-        return overview(self.driver.run(flows.scenes.read_with_hosts(self.namespace)))
+        return overview(self.driver.run(flows.namespace_snapshots.read_with_hosts(self.namespace)))
 
     def close(self) -> None:
         """Close all connections. Leases are not renewed any more, and failed releases are not retried."""

@@ -12,7 +12,7 @@ from functools import cached_property
 from itertools import chain, islice
 from typing import TYPE_CHECKING, NamedTuple
 
-from konductor_core.flows.maintenance.upkeep import EXPECTED, Expected, Repeat
+from konductor_core.flows.maintenance.pod_arrivals import EXPECTED, Expected, Repeat
 from konductor_core.rules.arrivals.attempts import UNKNOWN
 from konductor_core.rules.arrivals.outcomes import (
     ParticipantOutcome,
@@ -283,18 +283,18 @@ class _Count:
                 self._list_failure(entry.pod, entry.participant, 1 + further, 1 + further)
                 further = 0
 
-    def _list_failure(self, pod: Attempt, participant: Participant, lost: int, owes: int) -> None:
+    def _list_failure(self, pod: Attempt, participant: Participant, lost: int, pending_arrivals: int) -> None:
         """List a failure. What a complete Job has left undone is none if the object has opened without it."""
         job = self._job
         if job is None or job.outcome != "Complete" or self._began_in_cycle or pod.is_false_success:
             failure = self._group.failure(self._cause_of(pod), participant, lost)
             if self._is_superseded:
                 failure = replace(failure, is_superseded=True)
-            owes, is_final = (owes, not job.is_controlled) if job else (0, True)
+            pending_arrivals, is_final = (pending_arrivals, not job.is_controlled) if job else (0, True)
             if failure.has_tries_left:  # the next try may still bring its arrivals
-                owes, is_final = 0, False
+                pending_arrivals, is_final = 0, False
             self.roster.expected[participant.id] = Expected(
-                participant.id, participant.name, failure, owes, is_final, fatal_waits=self._fatal_waits
+                participant.id, participant.name, failure, pending_arrivals, is_final, fatal_waits=self._fatal_waits
             )
 
     def _cause_of(self, last: Attempt) -> Attempt:
@@ -304,12 +304,12 @@ class _Count:
             return last  # something other than its failures has ended it
         return first_failure(self._pods_by_index[last.index]) or last
 
-    def _list_unconfirmed(self, participant: Participant, lost: int, owes: int) -> None:
+    def _list_unconfirmed(self, participant: Participant, lost: int, pending_arrivals: int) -> None:
         """List work that the Job counts as done, and whose pods nobody has seen. It fails no object."""
         failure = self._group.failure(self._group.stand_in(), participant, lost)
         reason = f"job/{failure.job} counts it as done, but its pod is gone and no controller saw how it ended"
         self.roster.expected[participant.id] = Expected(
-            participant.id, participant.name, replace(failure, reason=reason), owes, is_final=False
+            participant.id, participant.name, replace(failure, reason=reason), pending_arrivals, is_final=False
         )
 
 

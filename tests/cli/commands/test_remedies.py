@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.errors import Failed
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.models import Failure, SemaphoreSpec
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -79,7 +79,7 @@ def test_a_deadlock_at_a_barrier_ends_without_an_arrival(cli: Cli) -> None:
     cli.k.mutex("table").lock(holder="loader")
     waiter(cli, "barrier", "wait", f"extracted/{WRITTEN}")
     extract = waiter(cli, "mutex", "lock", "table", name="extract-x7k2p")
-    cli.k.driver.run(upkeep.expect(ObjectKeys("etl", Kind.BARRIER, "extracted", KEY), {"uid": "extract"}))
+    cli.k.driver.run(pod_arrivals.expect(ObjectKeys("etl", Kind.BARRIER, "extracted", KEY), {"uid": "extract"}))
     assert cli.k.explain("loader").deadlock
     remedy(cli, "force-release")
     assert extract.end().code == 0
@@ -162,7 +162,7 @@ def test_a_waiter_behind_superseded_work_is_not_told_to_reopen(cli, kind, is_sup
     waiting = waiter(cli, kind.key, "wait", "tested/v1")
     failure = Failure(id="test", job="test", reason="why", at_ms=1, lost=1, is_superseded=is_superseded)
     keys = ObjectKeys(cli.k.namespace, kind, "tested", "v1")
-    cli.k.driver.run(upkeep.report(keys, [upkeep.Expected("test", "test", failure, 1)], 0))
+    cli.k.driver.run(pod_arrivals.report(keys, [pod_arrivals.Expected("test", "test", failure, 1)], 0))
     with pytest.raises(Failed) as later:
         getattr(cli.k, kind.key)("tested", key="v1").wait()
     for advice in (waiting.end().err, later.value.hint):

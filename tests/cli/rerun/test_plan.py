@@ -27,7 +27,7 @@ from tests.cli.rerun.given import (
     waitgroup,
 )
 from tests.cli.rerun.namespaces import Namespace, job, started
-from tests.support.scenes import permits
+from tests.support.snapshots import permits
 
 EXTRACT, A, B = job("extract", arrive_barrier="a"), barrier("a"), barrier("b")
 REPORT = job("report", wait_barrier="b")

@@ -20,14 +20,14 @@ from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading import gated_pods
 from konductor_core.flows.reading.gated_pods import GatedPod
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.models import Event, SemaphoreSpec, SemaphoreStatus
 from konductor_core.models.permits import Holder, Waiter
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.cli.reports import modules
 from tests.core.explain.live.given import check
-from tests.support.scenes import barrier, group, listener, mutex, permits
 from tests.support.servers import PATIENCE
+from tests.support.snapshots import barrier, group, listener, mutex, permits
 
 if TYPE_CHECKING:
     from tests.cli.running import Cli
@@ -301,7 +301,7 @@ def test_a_lease_that_is_bound_to_a_pod_does_not_last_for_ever() -> None:
 def test_no_command_is_cut_off(room, height):
     job = "migrate-the-orders-of-all-regions-1-4-0"
     pod = GatedPod("web", 1, (Unmet(check("Job", job, "Complete", "Failed"), "failed", "Failed"),))
-    shown = Picture("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), Awaited(2, gated=(pod,)))).causes)
+    shown = Picture("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), WaitNotes(2, gated=(pod,)))).causes)
     text = plain(page(head(shown, 0), sections(shown, 0), room, height))
     assert f"kubectl -n etl describe job/{job}" in re.sub(r" \\\n +", " ", text)
     assert f"koncli rerun job/{job} -n etl" in " ".join(text.split())
@@ -310,6 +310,6 @@ def test_no_command_is_cut_off(room, height):
 
 def test_a_name_in_a_command_is_never_split_into_two_arguments():
     pod = GatedPod("web", 1, (Unmet(check("Job", "x" * 60, "Complete", "Failed"), "failed", "Failed"),))
-    shown = Picture("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), Awaited(2, gated=(pod,)))).causes)
+    shown = Picture("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), WaitNotes(2, gated=(pod,)))).causes)
     text = plain(page(head(shown, 0), sections(shown, 0), 60, 24))
     assert ("x \\" in text, "koncli explain" in text) == (False, True)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from konductor_core import Konductor
 from konductor_core.controller.datastore.store import RedisStore
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.models import SemaphoreSpec
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import Kind, ObjectRef
@@ -86,15 +86,15 @@ async def test_a_change_in_the_millisecond_of_the_snapshot_stays_listed(server: 
 
 async def test_a_marker_lasts_as_long_as_the_data(server: Server) -> None:
     async with store_on(server) as store:
-        is_marked = partial(upkeep.is_marked, "team-a")
+        is_marked = partial(namespace_markers.is_marked, "team-a")
         assert not await store.run(is_marked())
-        await store.run(upkeep.mark(store.system, "team-a"))
+        await store.run(namespace_markers.mark(store.system, "team-a"))
         assert await store.run(is_marked())
-        assert await store.run(upkeep.marked(store.system)) == ["team-a"]
+        assert await store.run(namespace_markers.marked(store.system)) == ["team-a"]
         with server.client() as admin:
             admin.flushall()
         assert not await store.run(is_marked())
-        await store.run(upkeep.mark(store.system, "team-a"))
-        await store.run(upkeep.unmark(store.system, "team-a"))
+        await store.run(namespace_markers.mark(store.system, "team-a"))
+        await store.run(namespace_markers.unmark(store.system, "team-a"))
         assert not await store.run(is_marked())
-        assert await store.run(upkeep.marked(store.system)) == []
+        assert await store.run(namespace_markers.marked(store.system)) == []

@@ -11,7 +11,7 @@ from konductor_core import AsyncKonductor, Denied
 from konductor_core.controller.datastore.redis_users import RedisUserManager
 from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.installation import claim, commands, takeover
-from konductor_core.flows.maintenance import installation, upkeep
+from konductor_core.flows.maintenance import installation, namespace_markers
 from konductor_core.models import MutexSpec
 from konductor_core.storage import keys
 from konductor_core.values.identity import Kind, ObjectRef
@@ -231,7 +231,7 @@ async def test_a_reinstall_deletes_nothing_that_is_not_adopted_yet(fresh_server,
             await green.api._send("DELETE", "/api/v1/namespaces/konductor-system/secrets/konductor-connection", None)
             await green.api._send("DELETE", "/api/v1/namespaces/konductor-system", None)
             if record == "lost":
-                await green.konductor.driver.run(upkeep.note_user("konductor-system", "etl", ""))
+                await green.konductor.driver.run(namespace_markers.note_user("konductor-system", "etl", ""))
         await lease.renew()
         assert usable(url) == (record == "kept")
 
@@ -245,8 +245,8 @@ async def test_every_namespace_is_inherited_and_only_unused_leftovers_are_delete
             await store.run(installation.write_mark(InstallationMarker("blue")))
             for namespace in namespaces:
                 await users.create(namespace, "password")
-                await store.run(upkeep.note_user(store.system, namespace, f"uid-{namespace}"))
-                await store.run(upkeep.mark(store.system, namespace))
+                await store.run(namespace_markers.note_user(store.system, namespace, f"uid-{namespace}"))
+                await store.run(namespace_markers.mark(store.system, namespace))
                 for name in "ab":
                     await store.define(ObjectRef(Kind.MUTEX, namespace, name), MutexSpec(keyed=True), {}, "cr/of-blue")
             await green.konductor.mutex("b", key="orders").lock(ttl="1h")

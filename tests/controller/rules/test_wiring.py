@@ -9,7 +9,7 @@ from konductor_core.controller.objects import reconcile
 from konductor_core.controller.pods.arrivals import counting
 from konductor_core.flows import holds
 from konductor_core.flows.acquisition import permits
-from konductor_core.flows.maintenance import installation, pod_notes, upkeep
+from konductor_core.flows.maintenance import installation, namespace_markers, pod_notes, reclaiming
 from konductor_core.models import MutexSpec
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.values.installation import InstallationMarker
@@ -196,9 +196,9 @@ async def test_after_a_restore_redis_knows_again_which_holders_are_pods_of_this_
 
 async def test_the_marker_of_each_deleted_namespace_is_removed(world):
     for namespace in ("gone-1", "gone-2"):
-        world.k.driver.run(upkeep.mark(world.store.system, namespace))
+        world.k.driver.run(namespace_markers.mark(world.store.system, namespace))
     await Replica(world).lead()
-    assert world.k.driver.run(upkeep.marked(world.store.system)) == ["etl", "warehouse"]
+    assert world.k.driver.run(namespace_markers.marked(world.store.system)) == ["etl", "warehouse"]
 
 
 async def test_every_paused_slot_is_restored(world):
@@ -212,7 +212,7 @@ async def test_every_paused_slot_is_restored(world):
 
 async def test_the_lease_of_a_hold_is_never_back_at_a_key_without_its_record(world):
     def look(_flow):
-        if world.k.driver.run(upkeep.lease_of(keys, "barrier/b")):
+        if world.k.driver.run(reclaiming.lease_of(keys, "barrier/b")):
             record = world.k.driver.run(holds.read_hold(keys, "barrier/b"))
             seen.add(tuple(step.name for step in record.steps))
 

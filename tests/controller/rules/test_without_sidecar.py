@@ -5,7 +5,7 @@ import pytest
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.stopping.start_timeout import INTERVAL
 from konductor_core.controller.pods.waiting.parked_requests import SAME_HOLDER
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import reclaiming
 from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import JOB_STAMP, JobStamp
@@ -180,7 +180,7 @@ async def test_neither_time_nor_a_deletion_nor_a_cancellation_ends_the_lease_but
     await world.wait(7 * 86_400)
     await replica.lead()
     world.change_pod("p", DELETING)
-    await world.store.run(upkeep.abandon(keys_of(ref(M)), "p", "pod/uid-p"))
+    await world.store.run(reclaiming.abandon(keys_of(ref(M)), "p", "pod/uid-p"))
     await world.wait(40)
     assert world.holders(M) == ["p"]
     world.change_pod("p", EXITED)

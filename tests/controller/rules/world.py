@@ -32,7 +32,7 @@ from konductor_core.controller.watches.cluster_cache import ClusterCache, Namesp
 from konductor_core.controller.watches.nodes import UnreadyNodes
 from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition import permits
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.kube_client import ApiUnavailable, Conflict, KubernetesClient, ObjectMissing
 from konductor_core.pods.annotations import COORDINATED_LABEL, ENABLED_LABEL, KEEPER
 from konductor_core.values.durations import HOUR, rfc3339
@@ -254,7 +254,7 @@ class World:
     def add_namespace(self, name, guests="", *, enabled="true"):
         metadata = {"name": name, "labels": {ENABLED_LABEL: enabled}, "annotations": {SHARED_WITH: guests}}
         self.cache.namespaces.put(name, Namespace.of({"metadata": metadata}))
-        self.k.driver.run(upkeep.mark(self.store.system, name))
+        self.k.driver.run(namespace_markers.mark(self.store.system, name))
 
     def add_resource(self, name, spec, status=None):
         key = ref(name)

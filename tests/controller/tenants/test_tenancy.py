@@ -13,7 +13,7 @@ from konductor_core import AsyncKonductor, Konductor
 from konductor_core.controller.datastore.redis_users import RedisUserManager
 from konductor_core.controller.datastore.usage import KEYS_AT_ONCE
 from konductor_core.controller.script_rights import ScriptRights
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import NAMESPACES, SECRETS
@@ -256,7 +256,7 @@ async def test_a_new_leader_removes_all_that_each_deleted_namespace_has_left(gua
         async with RedisUserManager(stage.settings().redis, lambda: stage.installation) as users:
             for namespace in ("gone", "unrecorded-1", "unrecorded-2"):
                 await users.create(namespace, "password")
-        await k.driver.run(upkeep.note_user("konductor-system", "gone", "uid-gone"))
+        await k.driver.run(namespace_markers.note_user("konductor-system", "gone", "uid-gone"))
         with guarded.client(decode_responses=True) as admin, admin.pubsub() as listener:
             for name in "ab":
                 await k.mutex(name).define(keyed=True)

@@ -17,7 +17,7 @@ from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading import gated_pods, origins
 from konductor_core.flows.reading.gated_pods import GatedPod
-from konductor_core.flows.reading.scenes import read_scene
+from konductor_core.flows.reading.namespace_snapshots import read_namespace_snapshot
 from konductor_core.models import Condition, GateSpec
 from konductor_core.models.wait_conditions import parse_condition
 from konductor_core.rules.schedules import SCHEDULED
@@ -110,11 +110,11 @@ def k(redis):
         yield client
 
 
-def snapshot(k, **jobs):
+def read_snapshot(k, **jobs):
     """Publish one pod for each Job, as the controller does, and read the namespace."""
     k.driver.run(gated_pods.publish("etl", [GatedPod(f"{name}-x", 1, tuple(waits)) for name, waits in jobs.items()]))
     k.driver.run(origins.publish("etl", {f"{name}-x": Origin("Job", name) for name in jobs}))
-    return k.driver.run(read_scene("etl"))
+    return k.driver.run(read_namespace_snapshot("etl"))
 
 
 @pytest.mark.parametrize(
@@ -145,10 +145,10 @@ def snapshot(k, **jobs):
     ],
 )
 def test_every_view_names_the_unmet_condition(k, name, observed_state, cause, command):
-    scene = snapshot(k, app=unmet(name, observed_state, "v2"))
+    snapshot = read_snapshot(k, app=unmet(name, observed_state, "v2"))
     name = name.removesuffix("=Finished")
-    page = holder.view(State(scene, 0), name)["explanation"]
-    for view in (explain(scene, "job/app"), explain(scene, name), overview(scene), page):
+    page = holder.view(State(snapshot, 0), name)["explanation"]
+    for view in (explain(snapshot, "job/app"), explain(snapshot, name), overview(snapshot), page):
         (shown,) = view.causes
         assert (shown.text, shown.stages) == (cause, "app")
         assert command in shown.remedies[0].command
@@ -156,14 +156,14 @@ def test_every_view_names_the_unmet_condition(k, name, observed_state, cause, co
 
 
 def test_the_first_lines_say_how_to_repeat_a_failed_job(k):
-    (cause,) = explain(snapshot(k, app=unmet("job/migrate", job("Failed"))), "job/app").causes
+    (cause,) = explain(read_snapshot(k, app=unmet("job/migrate", job("Failed"))), "job/app").causes
     assert dict(cause.rows(0))["Repair"].endswith("to run it again unchanged: koncli rerun job/migrate -n etl")
 
 
 def test_the_cause_is_found_behind_a_job_that_waits_itself(k):
     k.barrier("b").define(2)
-    scene = snapshot(k, app=unmet("job/migrate", job()), migrate=unmet("barrier/b", ObservedState("Waiting")))
-    explanation = explain(scene, "job/app")
+    snapshot = read_snapshot(k, app=unmet("job/migrate", job()), migrate=unmet("barrier/b", ObservedState("Waiting")))
+    explanation = explain(snapshot, "job/app")
     assert [link.object for link in explanation.chain[:2]] == ["job/migrate", "barrier/b"]
     assert explanation.causes[0].text.startswith("barrier/b: 0 of 2")
     assert explanation.causes[0].stages == "migrate → app"
@@ -172,21 +172,21 @@ def test_the_cause_is_found_behind_a_job_that_waits_itself(k):
 def test_the_cause_is_found_behind_a_selected_job_and_the_graph_shows_the_selector(k):
     k.barrier("b").define(2)
     selected = unmet("job[a=b]", selection_state({"migrate": job()}, ""))
-    scene = snapshot(k, app=selected, migrate=unmet("barrier/b", ObservedState("Waiting")))
-    assert explain(scene, "job/app").causes[0].stages == "migrate → app"
+    snapshot = read_snapshot(k, app=selected, migrate=unmet("barrier/b", ObservedState("Waiting")))
+    assert explain(snapshot, "job/app").causes[0].stages == "migrate → app"
     assert ("job[a=b]", "not met") in [
-        (box.name, box.state) for box in pipeline.view(State(scene, 0), {})["drawing"].boxes
+        (box.name, box.state) for box in pipeline.view(State(snapshot, 0), {})["drawing"].boxes
     ]
 
 
 def test_jobs_that_wait_for_each_other_are_a_deadlock(k):
-    explanation = explain(snapshot(k, a=unmet("job/b", job()), b=unmet("job/a", job())), "job/a")
+    explanation = explain(read_snapshot(k, a=unmet("job/b", job()), b=unmet("job/a", job())), "job/a")
     assert "a-x waits for job/b, which needs b-x to start" in explanation.deadlock_text
 
 
 def test_the_graph_has_one_box_for_each_job_also_after_the_wait(k):
     k.driver.run(origins.publish("etl", {"migrate-x": Origin("Job", "migrate", awaits=("service/db",))}))
-    drawing = pipeline.view(State(snapshot(k, app=unmet("job/migrate", job("Failed"))), 0), {})["drawing"]
+    drawing = pipeline.view(State(read_snapshot(k, app=unmet("job/migrate", job("Failed"))), 0), {})["drawing"]
     boxes = [(box.name, box.state, box.is_object) for box in sorted(drawing.boxes, key=lambda box: box.x)]
     assert boxes == [("service/db", "", True), ("migrate", "failed", False), ("app", "waits", False)]
 
@@ -198,8 +198,8 @@ def test_a_malformed_note_counts_as_none(k, redis, note):
 
 
 def test_two_conditions_on_one_object_have_a_cause_each(k):
-    scene = snapshot(k, some=unmet("team-b/job/x:3", FORBIDDEN), all=unmet("team-b/job/x", FORBIDDEN))
-    (cause,) = explain(scene, "job/all").causes
+    snapshot = read_snapshot(k, some=unmet("team-b/job/x:3", FORBIDDEN), all=unmet("team-b/job/x", FORBIDDEN))
+    (cause,) = explain(snapshot, "job/all").causes
     assert cause.text.startswith("team-b/job/x is not Complete")
     assert cause.remedies[0].text == "add etl to the annotation konductor.io/gates-from of namespace team-b"
     assert unmet("job/x:3", job())[0].describe("etl") == "3 completions of job/x: Running, 0 completions"
@@ -207,7 +207,7 @@ def test_two_conditions_on_one_object_have_a_cause_each(k):
 
 def test_a_job_whose_wait_has_ended_is_known(k):
     k.driver.run(origins.publish("etl", {"app-x": Origin("Job", "app", awaits=("job/migrate",))}))
-    assert explain(snapshot(k), "job/app").summary.startswith("app is not known to wait for job/migrate now")
+    assert explain(read_snapshot(k), "job/app").summary.startswith("app is not known to wait for job/migrate now")
 
 
 @pytest.mark.parametrize(
@@ -221,7 +221,7 @@ def test_a_job_that_gave_up_waiting_names_the_failure_before_it(k, last_try, sta
     k.driver.run(origins.publish("etl", pods))
     line = "the last known pod of job/migrate: failed (exit code 3); to see why: kubectl -n etl logs pod/migrate-b"
     repair = "if job/migrate has no retries left, fix the cause, and then: koncli rerun job/migrate -n etl"
-    assert [link.text for link in explain(snapshot(k), "job/app").chain[1:]] == [line, repair] * is_named
+    assert [link.text for link in explain(read_snapshot(k), "job/app").chain[1:]] == [line, repair] * is_named
 
 
 @pytest.mark.parametrize(
@@ -229,7 +229,7 @@ def test_a_job_that_gave_up_waiting_names_the_failure_before_it(k, last_try, sta
 )
 def test_a_failed_job_is_known_although_nothing_waits_for_it(k, result, has_repair):
     k.driver.run(origins.publish("etl", {"migrate-a": Origin("Job", "migrate", result=result)}))
-    explanation = explain(snapshot(k), "job/migrate")
+    explanation = explain(read_snapshot(k), "job/migrate")
     assert explanation.summary.startswith(f"the last known pod of job/migrate: {result}")
     assert ("koncli rerun" in explanation.chain[-1].text) == has_repair
 
@@ -244,7 +244,7 @@ def test_a_job_whose_pod_has_just_ended_is_not_reported_as_pending():
 
 
 def test_no_command_deletes_the_job_of_another_run_which_may_be_the_newer_one(k):
-    remedies = explain(snapshot(k, app=unmet("job/migrate", job(run="v3"), "v2")), "job/app").remedies
+    remedies = explain(read_snapshot(k, app=unmet("job/migrate", job(run="v3"), "v2")), "job/app").remedies
     assert not any("delete" in remedy.command for remedy in remedies)
     assert "delete job/migrate" in remedies[-1].text
     assert remedies[-1].risk
@@ -253,5 +253,5 @@ def test_no_command_deletes_the_job_of_another_run_which_may_be_the_newer_one(k)
 def test_a_workload_is_not_taken_for_one_of_another_kind(k):
     k.driver.run(origins.publish("etl", {"app-x": Origin("Job", "app", awaits=("job/migrate",))}))
     with pytest.raises(NotFound, match="deploy/app is not known") as raised:
-        explain(snapshot(k), "deploy/app")
+        explain(read_snapshot(k), "deploy/app")
     assert raised.value.hint == "did you mean job/app?"

@@ -7,7 +7,7 @@ from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.rules.arrivals.roster import Times, roster
 from konductor_core.rules.arrivals.tombstones import Tombstone
 from tests.core.rules.bodies import JOB_ENDED, NOW, asked, at, pod, pod_body
-from tests.support.scenes import barrier, told
+from tests.support.snapshots import barrier, told
 
 
 def buried(data):
@@ -32,7 +32,7 @@ def summary(*objects, **options):
     found = counted(*objects, **options)
     arriving = [*found.done, *(entry for entries in found.by_status.values() for entry in entries)]
     at_work = [each.id for each in found.expected.values() if each.is_at_work] + ["?"] * found.unlisted
-    failed = [f"{each.id}:{each.owes}" for each in found.expected.values() if each.failure]
+    failed = [f"{each.id}:{each.pending_arrivals}" for each in found.expected.values() if each.failure]
     return " | ".join(map(" ".join, ([entry.participant.id for entry in arriving], at_work, failed)))
 
 

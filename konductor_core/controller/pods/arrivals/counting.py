@@ -16,7 +16,7 @@ from konductor_core.controller.pods.arrivals.epochs import EpochCache
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import BelowZero, InvalidInput, NotFound, Unavailable
 from konductor_core.explain.live.statuses import failures
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import gated_waiters, object_metadata, pod_arrivals
 from konductor_core.flows.opening import barriers
 from konductor_core.kube_client import ApiError
 from konductor_core.models import BarrierStatus, Failure, WaitGroupStatus
@@ -79,7 +79,7 @@ class ArrivalReporter:
         """The objects that have the outcome of each pod, and what it was told about missing ones."""
         self._withdrawn: defaultdict[str, set[str]] = defaultdict(set)
         """The objects at which a stopped pod has lost its own arrival. It gets that back if its Job counts it."""
-        self._repeats: dict[ObjectRef, set[upkeep.Repeat]] = {}
+        self._repeats: dict[ObjectRef, set[pod_arrivals.Repeat]] = {}
         self._failures: dict[ObjectRef, list[Failure]] = {}
         self._arrived_work: defaultdict[ObjectRef, dict[str, int]] = defaultdict(dict)
         """When the work ended for which this replica has arrived at each object, in ms since 1970."""
@@ -171,7 +171,7 @@ class ArrivalReporter:
 
     async def _work(self, place: ObjectRef) -> float | None:
         """Report to one object or key; return the seconds until the next report, or None."""
-        parent = await self._store.run(upkeep.epoch_of(keys_of(place.parent)))
+        parent = await self._store.run(object_metadata.epoch_of(keys_of(place.parent)))
         pods = self._pods_at(place, is_keyed=parent is None or parent.key_ttl_ms > 0)
         for pod, _ in pods:
             await self._attempt_cache.fetch_job(pod)
@@ -207,7 +207,9 @@ class ArrivalReporter:
         pods, targets = self._attempt_cache.pods.items, (item for each in chosen for item in each.items())
         return [(pods[uid], target) for uid, target in targets if is_keyed or target.object == place.id]
 
-    async def _report(self, place: ObjectRef, parent: upkeep.Epoch, pods: list[tuple[Attempt, ArrivalTarget]]) -> float:
+    async def _report(
+        self, place: ObjectRef, parent: object_metadata.Epoch, pods: list[tuple[Attempt, ArrivalTarget]]
+    ) -> float:
         """Return the seconds until the rest may be reported, or 0. Raises `NotFound`, `InvalidInput`."""
         # Before any call: a Job that is newer than its pods would hide that Konductor has stopped one of them.
         jobs = {
@@ -215,7 +217,7 @@ class ArrivalReporter:
             for uid in {pod.job_uid for pod, _ in pods} & self._attempt_cache.jobs.keys()
         }
         keys = keys_of(place)
-        own = await self._store.run(upkeep.epoch_of(keys)) if place.key else parent
+        own = await self._store.run(object_metadata.epoch_of(keys)) if place.key else parent
         start = await self._epochs.start(place, own, parent)
         times = await self._times(place, start, jobs)
         jobs = {uid: self._attempt_cache.date_deletion(job, times.now_ms) for uid, job in jobs.items()}
@@ -238,7 +240,7 @@ class ArrivalReporter:
         expected = await self._store.run(with_followers(place, found.expected.values(), before, find_jobs))
         self._failures[place] = [row.failure for row in expected if row.failure]
         epoch = own.id if own else ""
-        report = upkeep.report(
+        report = pod_arrivals.report(
             keys, expected, found.unlisted, epoch, is_gang_queued=found.is_gang_queued, began_ms=found.began_ms
         )
         lost = await self._store.run(report)
@@ -250,7 +252,7 @@ class ArrivalReporter:
         """Return the times of an object. Only Jobs that have ended depend on more than its epoch."""
         if all(job.is_active for job in jobs.values()):
             return Times(epoch_ms=start.at_ms)
-        latch = await self._store.run(upkeep.latch(keys_of(place)))
+        latch = await self._store.run(gated_waiters.latch(keys_of(place)))
         now_ms = await self._store.now_ms(place.namespace)
         return Times(now_ms, start.at_ms, max(latch.opened_ms if latch else 0, start.at_ms if start.is_reset else 0))
 
@@ -269,7 +271,7 @@ class ArrivalReporter:
             if pod.is_over:  # else its container may still arrive
                 self._settled[pod.uid].add(mark)
 
-    async def _withdraw_repeated(self, place: ObjectRef, repeats: list[upkeep.Repeat]) -> None:
+    async def _withdraw_repeated(self, place: ObjectRef, repeats: list[pod_arrivals.Repeat]) -> None:
         """Take back the arrivals of earlier attempts.
 
         Redis keeps arrivals that are later than the new attempt's creation. This replica's own arrival can be later
@@ -280,7 +282,7 @@ class ArrivalReporter:
         if own:
             now_ms = await self._store.now_ms(place.namespace)
             repeats = [repeat._replace(created_ms=now_ms) if repeat in own else repeat for repeat in repeats]
-        await self._store.run(upkeep.withdraw_repeated(keys_of(place), repeats))
+        await self._store.run(pod_arrivals.withdraw_repeated(keys_of(place), repeats))
         for repeat in own:
             ended_ms.pop(repeat.work, None)
 
@@ -294,11 +296,15 @@ class ArrivalReporter:
         keys = keys_of(place)
         is_due = entry.is_by_controller and (pod.uid in self._seen_running or start.includes(pod))
         if not entry.is_by_controller and start.includes(pod):
-            trace = await self._store.run(upkeep.trace_of(keys, participant.id, participant.uid))
+            trace = await self._store.run(pod_arrivals.attempt_record_of(keys, participant.id, participant.uid))
             is_due = trace.is_withdrawn or target.object in self._withdrawn.get(pod.uid, ())
-        if not is_due and not await self._store.run(upkeep.has_arrived(keys, participant.uid)):
+        if not is_due and not await self._store.run(pod_arrivals.has_arrived(keys, participant.uid)):
             return
-        if not pod.work and participant.uid != pod.uid and await self._store.run(upkeep.has_arrived(keys, pod.uid)):
+        if (
+            not pod.work
+            and participant.uid != pod.uid
+            and await self._store.run(pod_arrivals.has_arrived(keys, pod.uid))
+        ):
             return  # an earlier release has counted it, and its Job is no longer there to say how
         await self._arrive(place, entry, f"ended/{pod.uid}", renames=not is_due)
 
@@ -307,7 +313,7 @@ class ArrivalReporter:
         if not stand_ins or not start.includes(stand_ins[0].pod):
             return
         pod, _, first = stand_ins[0]
-        trace = await self._store.run(upkeep.trace_of(keys_of(place), first.id, pod.job_uid))
+        trace = await self._store.run(pod_arrivals.attempt_record_of(keys_of(place), first.id, pod.job_uid))
         if trace.has_counted or (trace.pods >= len(stand_ins) and not pod.index):
             return
         for entry in stand_ins:
@@ -323,14 +329,18 @@ class ArrivalReporter:
         ended_ms[work] = max(ended_ms.get(work, 0), pod.ended_ms)
         try:
             # A retry within a minute gets the first answer. That of an earlier release, under pod/<uid>, noted no work.
-            arrived = await self._store.run(upkeep.arrive_once(keys, participant, request, renames=renames))
+            arrived = await self._store.run(pod_arrivals.arrive_once(keys, participant, request, renames=renames))
         except (BelowZero, InvalidInput) as error:  # the last one for a wrong or a missing key
             text = f"{error}: {error.hint}" if error.hint else str(error)
             await self._recorder.emit(*subject, "NotCounted", text)
             return
         if arrived.counted:
             log.info("%s: arrived for pod %s, %s", place, pod.name, arrived.summary)
-        if arrived.counted and arrived.phase == "Failed" and (latch := await self._store.run(upkeep.latch(keys))):
+        if (
+            arrived.counted
+            and arrived.phase == "Failed"
+            and (latch := await self._store.run(gated_waiters.latch(keys)))
+        ):
             text = f"{place.id} has failed: {latch.reason}"
             is_normal = await self._store.run(are_superseded(place.namespace, [place.id]))
             if not is_normal:

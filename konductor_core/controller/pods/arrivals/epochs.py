@@ -11,7 +11,7 @@ from konductor_core.values.kube_objects import KubeObject
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import RedisStore
-    from konductor_core.flows.maintenance.upkeep import Epoch
+    from konductor_core.flows.maintenance.object_metadata import Epoch
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.rules.arrivals.attempts import Attempt
     from konductor_core.values.identity import ObjectRef

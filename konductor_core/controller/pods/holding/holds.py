@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import KonductorError, Unavailable
 from konductor_core.flows import holds
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import ENABLED_LABEL, Annotation
@@ -105,7 +105,7 @@ class HoldManager:
         if not self._cache.is_in_use(namespace, ENABLED_LABEL):
             for hold in known.values():
                 hold.seen.clear()
-        elif not await self._store.run(upkeep.is_marked(namespace)):
+        elif not await self._store.run(namespace_markers.is_marked(namespace)):
             return RETRY  # a lease that is about to be restored is not lost
         else:
             for holder in await self._store.run(holds.list_holds(namespace, known)):
@@ -146,7 +146,7 @@ class HoldManager:
             return "Unknown" if end is None else "give-up"
         self._ended_by[end.ref.parent].add((hold.namespace, hold.holder))
         if not end.uid:
-            is_whole = await self._store.run(upkeep.is_marked(end.ref.namespace))
+            is_whole = await self._store.run(namespace_markers.is_marked(end.ref.namespace))
             is_restoring = not is_whole and self._cache.is_in_use(end.ref.namespace, ENABLED_LABEL)
             return "keep" if is_restoring else await self._store.run(judge_hold(hold, end.ref))
         self._attempt_cache.watch(end.ref.namespace)

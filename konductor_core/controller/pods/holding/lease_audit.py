@@ -17,7 +17,7 @@ from konductor_core.controller.pods.holding.lost_leases import cause_of
 from konductor_core.controller.pods.releasing.reclaim import ALL_HOLDERS
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.acquisition.leases import pod_of_loss
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers, reclaiming
 from konductor_core.flows.protocol import objects
 from konductor_core.models import PermitStatus, SemaphoreSpec
 from konductor_core.pods.annotations import ENABLED_LABEL
@@ -93,7 +93,7 @@ class LeaseAuditor:
             return None
         requested, untraced = pod.requested, []
         for ref in pod.acquires:
-            if not await self._store.run(upkeep.is_marked(ref.namespace)):
+            if not await self._store.run(namespace_markers.is_marked(ref.namespace)):
                 return RESTORING if self._cache.is_in_use(ref.namespace, ENABLED_LABEL) else None
             if not await self._account_for(pod, ref):
                 untraced.append(ref)
@@ -115,7 +115,7 @@ class LeaseAuditor:
         """Pass on a pod's lease or its loss. Return False if the lease is missing, and the history does not say why."""
         holders = _holders_of(pod, ref.namespace)
         for holder in holders:
-            if lease := await self._store.run(upkeep.lease_of(keys_of(ref), holder)):
+            if lease := await self._store.run(reclaiming.lease_of(keys_of(ref), holder)):
                 self._lost_leases.hold(pod.uid, ref, holder, *lease)
                 return True
         status = await self._store.read(ref, holders=ALL_HOLDERS)  # this ends an expired lease, or gives it its grace

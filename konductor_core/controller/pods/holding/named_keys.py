@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.conditions.evaluate import may_look, reference_of
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.work_queue import object_queue
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import object_metadata
 from konductor_core.flows.opening.gates import OPENING
 from konductor_core.values.holds import HoldEnd
 
@@ -83,12 +83,12 @@ class KeyRenewer:
 
     async def _renew(self, key: ObjectRef) -> float | None:
         """Renew a key; return the seconds until its next renewal, or None."""
-        parent = await self._store.run(upkeep.epoch_of(keys_of(key.parent)))
+        parent = await self._store.run(object_metadata.epoch_of(keys_of(key.parent)))
         ttl_ms = parent.key_ttl_ms if parent else 0
         if not ttl_ms:
             self._ttls.pop(key.parent, None)  # so that `note` resumes after a restore
         elif any(self._may_name(key, home) for home in self._pods.get(key, ())):
-            await self._store.run(upkeep.keep_key(keys_of(key)))
+            await self._store.run(object_metadata.keep_key(keys_of(key)))
         if remaining := +self._pods.pop(key, Counter()):
             self._pods[key] = remaining
             return ttl_ms / 1000 / RENEWALS if ttl_ms else None

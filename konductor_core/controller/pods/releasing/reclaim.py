@@ -24,7 +24,7 @@ from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition.binding import SHORTEST_GRACE, release_when_ready
-from konductor_core.flows.maintenance import presence, upkeep
+from konductor_core.flows.maintenance import presence, reclaiming
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import PermitStatus
 from konductor_core.values.process import Owner
@@ -275,7 +275,7 @@ class LeaseReclaimer:
             if left:
                 await self._store.run(presence.note_gone(lease.key.namespace, lease.uid))
                 return min(left, presence.LINGER / 1000)
-        if await self._store.run(upkeep.reclaim(keys_of(lease.key), lease.holder, lease.token, lease.uid)):
+        if await self._store.run(reclaiming.reclaim(keys_of(lease.key), lease.holder, lease.token, lease.uid)):
             log.info("%s: released the lease of %s, because its pod has ended", lease.key, lease.holder)
         return 0.0
 
@@ -290,9 +290,9 @@ class LeaseReclaimer:
         return max(0.0, self._vanished.setdefault(lease.uid, now) + lease.grace_ms / 1000 - now)
 
     async def _end_wait(self, wait: LeaseOrRequest, pod: Pod | None) -> None:
-        uid = await self._store.run(upkeep.waiter_uid(wait.key.namespace, wait.request))
+        uid = await self._store.run(reclaiming.waiter_uid(wait.key.namespace, wait.request))
         if self._is_over(replace(wait, uid=uid), pod):
-            await self._store.run(upkeep.abandon(keys_of(wait.key), wait.holder, wait.request))
+            await self._store.run(reclaiming.abandon(keys_of(wait.key), wait.holder, wait.request))
 
 
 def _is_released(holding: LeaseOrRequest, pod: Pod | None) -> bool:

@@ -15,7 +15,12 @@ from konductor_core.errors import Unavailable
 from konductor_core.explain.live import sentences
 from konductor_core.explain.live.causes import Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
-from konductor_core.flows.reading.scenes import NamespaceSnapshot, read_awaited, read_scene, read_with_hosts
+from konductor_core.flows.reading.namespace_snapshots import (
+    NamespaceSnapshot,
+    read_namespace_snapshot,
+    read_wait_notes,
+    read_with_hosts,
+)
 from konductor_core.pods.annotations import ACQUIRES, ENABLED_LABEL, WAITS
 from konductor_core.values.durations import HOUR, SECOND
 from konductor_core.values.identity import ObjectRef
@@ -96,7 +101,7 @@ class LongWaitReporter:
         return used & (gated | self._stalls.namespaces(LONG))
 
     async def _check(self, namespace: str) -> None:
-        awaited = await self._store.run(read_awaited(namespace))
+        awaited = await self._store.run(read_wait_notes(namespace))
         statuses = []
         for key in self._stalls.waited_for(namespace, LONG):
             status = await self._store.read(key)
@@ -127,7 +132,9 @@ class LongWaitReporter:
                 continue
             if mark not in told:
                 room -= 1
-                read = read_scene if wait.namespace else read_with_hosts  # a guest may not see its host's own hosts
+                read = (
+                    read_namespace_snapshot if wait.namespace else read_with_hosts
+                )  # a guest may not see its host's own hosts
                 if read not in diagnoses:
                     diagnoses[read] = Diagnosis(WaitGraph(await self._store.run(read(graph.namespace))))
                 text = _with_cause(graph, wait, diagnoses[read].causes([wait]))

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import gated_waiters
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import BarrierStatus
 from konductor_core.rules.arrivals.attempts import Attempt
@@ -86,7 +86,7 @@ class OpenBarrierReporter:
 
     async def _work(self, due: _JobUse) -> None:
         ref = await self._store.resolve(due.use.ref.parent, due.use.ref.key)
-        latch = await self._store.run(upkeep.latch(keys_of(ref)))
+        latch = await self._store.run(gated_waiters.latch(keys_of(ref)))
         if latch and latch.phase == "Open":  # a first run costs neither a snapshot nor a call of the API
             await self._warn(due, ref)
         self._queue.forget(due)

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.controller.watches.nodes import UnreadyNodes
-    from konductor_core.flows.acquisition.parked import Standing
+    from konductor_core.flows.acquisition.parked import ParkedState
     from konductor_core.flows.acquisition.permits import AcquireRequest
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.pods.grants import BoundLease
@@ -319,33 +319,35 @@ class ParkedRequestManager:
             for parked_pod in parked_pods:
                 parked_pod.due = 0.0
             raise
-        for parked_pod, standing in zip(parked_pods, standings, strict=True):
+        for parked_pod, parked_state in zip(parked_pods, standings, strict=True):
             if parked_pod.state in {BOUND, Code.SUPERSEDED}:  # only its scheduling gate is left to deal with
                 parked_pod.due = inf
                 continue
-            look = standing.look_ms / SECOND if standing.look_ms >= 0 else HEARTBEAT
+            look = parked_state.look_ms / SECOND if parked_state.look_ms >= 0 else HEARTBEAT
             parked_pod.due = min(parked_pod.due, self._now() + min(HEARTBEAT, look))
-            await self._follow(parked_pod, standing)
+            await self._follow(parked_pod, parked_state)
 
-    async def _follow(self, parked_pod: _ParkedPod, standing: Standing) -> None:
+    async def _follow(self, parked_pod: _ParkedPod, parked_state: ParkedState) -> None:
         """React to the state of a request."""
         is_gated, before = SCHEDULING_GATE in parked_pod.pod.gates, parked_pod.state
-        parked_pod.state = standing.state
-        if standing.state == Code.GRANTED:
+        parked_pod.state = parked_state.state
+        if parked_state.state == Code.GRANTED:
             if before != Code.GRANTED:
                 self._on_news(parked_pod.pod.key)
             if parked_pod.pod.node or not is_gated or parked_pod.is_refused:
-                await self._limit_start(parked_pod, standing.age_ms)
-        elif standing.state == Code.LOST:
+                await self._limit_start(parked_pod, parked_state.age_ms)
+        elif parked_state.state == Code.LOST:
             parked_pod.state, parked_pod.is_ready, parked_pod.due = Code.ABSENT, True, 0.0
-        elif standing.state == Code.ABSENT and not is_gated:
+        elif parked_state.state == Code.ABSENT and not is_gated:
             parked_pod.state, parked_pod.due = TAKEN, inf
-        elif standing.state == Code.ABSENT and parked_pod.is_ready:
+        elif parked_state.state == Code.ABSENT and parked_pod.is_ready:
             parked_pod.due = 0.0
-        elif standing.state == Code.ABSENT:
+        elif parked_state.state == Code.ABSENT:
             parked_pod.due = inf
             self._on_news(parked_pod.pod.key)
-        elif (timeout_ms := parked_pod.pod.requested.acquire_timeout_ms) is not None and standing.age_ms >= timeout_ms:
+        elif (
+            timeout_ms := parked_pod.pod.requested.acquire_timeout_ms
+        ) is not None and parked_state.age_ms >= timeout_ms:
             message = f"has waited {about(timeout_ms)} for {parked_pod.request.what}, and waits on"
             await self._report(parked_pod, "AcquireTimedOut", message)
 

@@ -23,7 +23,7 @@ from konductor_core.controller.pods.waiting.parked_requests import BOUND, TAKEN,
 from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import InvalidInput
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import gated_waiters
 from konductor_core.kube_client import ApiError, Conflict, ObjectMissing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
@@ -240,7 +240,7 @@ class SchedulingGateController:
         """Try once. After an error, the rest drops out at the end of `WAITER_TTL`."""
         for pod in self._left.pop(key, ()):
             for target in pod.counted_at:
-                await self._store.run(upkeep.drop_waiter(keys_of(target), pod.uid))
+                await self._store.run(gated_waiters.drop_waiter(keys_of(target), pod.uid))
 
     async def _check_with_redis(self, key: ObjectRef) -> float | None:
         await self._drop_waiters(key)
@@ -298,7 +298,7 @@ class SchedulingGateController:
         return closed
 
     async def _is_open(self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef) -> bool:
-        latch = await self._store.run(upkeep.latch(keys_of(target)))
+        latch = await self._store.run(gated_waiters.latch(keys_of(target)))
         if latch is not None and latch.phase == "Failed":
             await self._report(key, pod, target, "WaitFailed", f"{target.id} has failed: {latch.reason}", fails=True)
         if latch and latch.is_open(pod.first_seen.created_ms, pod.cycles.setdefault(target, latch.last_cycle)):
@@ -306,7 +306,7 @@ class SchedulingGateController:
             return True
         if self._waiting.get(key) is pod:  # else it has ended during this check
             pod.counted_at.add(target)
-            await self._store.run(upkeep.count_waiter(keys_of(target), key.name, pod.uid))
+            await self._store.run(gated_waiters.count_waiter(keys_of(target), key.name, pod.uid))
         return False
 
     async def _report_other_gates(self, key: ObjectRef, pod: _WaitingPod) -> None:

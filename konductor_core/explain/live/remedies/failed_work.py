@@ -13,7 +13,7 @@ from konductor_core.explain.live.remedies.remedy import Remedy, describe, kubect
 from konductor_core.explain.live.reruns import Work, may_run_again
 from konductor_core.explain.live.statuses import is_superseded, unmet
 from konductor_core.explain.live.waits import Wait
-from konductor_core.flows.reading.scenes import NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
 from konductor_core.models import BarrierStatus, Failure, GateStatus, Status, WaitGroupStatus
 from konductor_core.models.failures import command_line
 from konductor_core.values.holds import HoldEnd, rerun_command

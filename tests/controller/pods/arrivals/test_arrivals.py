@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.controller.datastore.store import RedisStore
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.settings.config import Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -230,7 +230,7 @@ async def test_two_active_controllers_count_a_pod_once_even_if_it_opened_a_cycle
     async with RedisStore(settings) as one, RedisStore(settings) as two, Stage(any_server.url) as stage:
         await stage.konductor.barrier("rounds").define(1, cyclic=True)
         key = ObjectKeys("etl", B, "rounds")
-        await asyncio.gather(*(store.run(upkeep.arrive_once(key, "uid", "pod/uid")) for store in (one, two)))
+        await asyncio.gather(*(store.run(pod_arrivals.arrive_once(key, "uid", "pod/uid")) for store in (one, two)))
         status = await stage.konductor.barrier("rounds").status()
         assert (status.last_opened_cycle, status.arrived) == (1, 0)
 

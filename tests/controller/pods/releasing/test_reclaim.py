@@ -13,7 +13,7 @@ from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.flows.maintenance import pod_notes, presence
-from konductor_core.flows.reading.scenes import read_scene
+from konductor_core.flows.reading.namespace_snapshots import read_namespace_snapshot
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.process import Owner
@@ -158,7 +158,7 @@ async def test_a_pod_of_another_cluster_keeps_its_lease_and_one_that_a_former_re
             said = str(k.explain("semaphore/s").to_dict())
             assert "its pod is not known in this cluster: only a release ends it" in said
             assert ("force-release s runner" in said, "kubectl -n etl" in said) == (True, False)
-            (stuck,) = overview(k.driver.run(read_scene("etl"))).stuck
+            (stuck,) = overview(k.driver.run(read_namespace_snapshot("etl"))).stuck
             assert stuck.text.endswith("no TTL and no known pod of this cluster: runner")
 
 

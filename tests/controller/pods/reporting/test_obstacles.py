@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.controller.pods.reporting.obstacles import refused_workloads, reports
 from konductor_core.errors import WouldBlock
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import gated_waiters
 from konductor_core.flows.reading import obstacles
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -79,7 +79,7 @@ async def refused(stage, annotations, **status):
     await stage.konductor.barrier("b").define(1)
     metadata = {"annotations": {"konductor.io/wait-barrier": "b"}}
     uid = await pods.new(stage, "load", "Pending", metadata=metadata, spec={"restartPolicy": "Never"})
-    await stage.konductor.driver.run(upkeep.count_waiter(ObjectKeys("etl", Kind.BARRIER, "b"), "load", uid))
+    await stage.konductor.driver.run(gated_waiters.count_waiter(ObjectKeys("etl", Kind.BARRIER, "b"), "load", uid))
     containers = [{"name": "app", "command": ["true"]}]
     template = {"metadata": {"annotations": annotations}, "spec": {"restartPolicy": "Never", "containers": containers}}
     await stage.api.add(JOBS, "extract", "etl", spec={"template": template}, status=status)

@@ -8,7 +8,7 @@ from konductor_core.controller.pods.arrivals.attempt_cache import AttemptCache
 from konductor_core.controller.pods.holding.holds import API_TIMEOUT, RETRY, HoldManager
 from konductor_core.flows import holds
 from konductor_core.flows.acquisition import permits
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.rules.arrivals.jobs import Job
 from konductor_core.storage import keys
 from konductor_core.values.holds import job_holder
@@ -241,19 +241,19 @@ async def test_the_hold_of_a_guest_follows_the_guests_own_job_or_barrier(world, 
 @pytest.mark.parametrize("enabled,verdict", [("true", "held"), ("false", "ended")])
 async def test_a_barrier_that_is_about_to_be_restored_ends_no_hold(world, attempt_cache, enabled, verdict):
     world.add_namespace("etl", enabled=enabled)
-    world.k.driver.run(upkeep.unmark(world.store.system, "etl"))
+    world.k.driver.run(namespace_markers.unmark(world.store.system, "etl"))
     pod_runs(world, "@etl/barrier/b", SHARED)
     await started(world, attempt_cache)
     assert state(world, "@etl/barrier/b", SHARED) == verdict
 
 
 async def test_nothing_is_judged_in_a_namespace_until_it_is_restored(world, attempt_cache):
-    world.k.driver.run(upkeep.unmark(world.store.system, "etl"))
+    world.k.driver.run(namespace_markers.unmark(world.store.system, "etl"))
     pod_runs(world, OF_JOB)
     await started(world, attempt_cache)
     await world.wait(5.5)
     assert world.holders(M) == [OF_JOB]
-    world.k.driver.run(upkeep.mark(world.store.system, "etl"))
+    world.k.driver.run(namespace_markers.mark(world.store.system, "etl"))
     await world.wait(RETRY)
     assert world.holders(M) == []
 

@@ -6,7 +6,7 @@ from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.holding.lease_audit import RESTORING, STATUS_DELAY, LeaseAuditor
 from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
 from konductor_core.flows.acquisition.leases import lost_detail
-from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance import namespace_markers
 from tests.controller.rules.world import DELETING, containers, ref
 
 pytestmark = pytest.mark.skipping_loop
@@ -142,11 +142,11 @@ async def test_a_start_in_a_window_is_no_lease(world):
 async def test_nothing_is_judged_before_the_namespace_is_restored(world):
     holding(world)
     world.handle(M).force_release("p")
-    world.k.driver.run(upkeep.unmark(world.store.system, "etl"))
+    world.k.driver.run(namespace_markers.unmark(world.store.system, "etl"))
     await lead(world)
     await world.wait(LATER)
     assert world.recorder == []
-    world.k.driver.run(upkeep.mark(world.store.system, "etl"))
+    world.k.driver.run(namespace_markers.mark(world.store.system, "etl"))
     await world.wait(2 * RESTORING)
     assert world.deleted() == ["uid-p"]
 

@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.controller.pods.reporting.obstacles.idle_work import IdleWorkReporter
 from konductor_core.controller.pods.reporting.obstacles.stranded_pods import StrandedPodWatcher
-from konductor_core.flows.reading.scenes import read_awaited
+from konductor_core.flows.reading.namespace_snapshots import read_wait_notes
 from konductor_core.pods.annotations import ACQUIRER, RELEASER
 from konductor_core.pods.grants import BoundLease, grant_annotations
 from tests.controller.rules.world import RUNS
@@ -41,4 +41,4 @@ async def test_helpers_keep_no_lock_of_a_pod_that_has_released(world):
         body = {"spec": spec, "status": {"containerStatuses": states}}
         world.add_pod(name, body, acquire_mutex="m", acquire_for=covered, main_container="app")
     await world.wait(5)
-    assert [pod.name for pod in (await world.store.run(read_awaited("etl"))).idle.pods] == ["holds"]
+    assert [pod.name for pod in (await world.store.run(read_wait_notes("etl"))).idle.pods] == ["holds"]

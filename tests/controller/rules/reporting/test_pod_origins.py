@@ -7,7 +7,7 @@ from konductor_core.controller.pods.reporting.pod_origins import PodOriginPublis
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.protocol.steps import Command
 from konductor_core.flows.reading import origins
-from konductor_core.flows.reading.scenes import read_scene
+from konductor_core.flows.reading.namespace_snapshots import read_namespace_snapshot
 from konductor_core.pods.annotations import STOPPED
 from konductor_core.storage import keys
 from konductor_core.values.kube_objects import JOB_INDEX
@@ -54,7 +54,7 @@ async def test_a_waiting_pod_is_shown_under_its_workload(world, pod, owner, show
     world.handle("mutex/m").define()
     world.hold("mutex/m", "first")
     world.queue("mutex/m", pod)
-    [cause] = overview(await world.store.run(read_scene("etl"))).causes
+    [cause] = overview(await world.store.run(read_namespace_snapshot("etl"))).causes
     assert [victim.name for victim in cause.blocks] == [shown]
 
 

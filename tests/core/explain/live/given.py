@@ -1,4 +1,4 @@
-"""Gates, holds and failures for the scenes that `explain` reads."""
+"""Gates, holds and failures for the snapshots that `explain` reads."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 from konductor_core.models import Check, Condition, Failure, GateSpec, LeaseMember
 from konductor_core.models.holds import Hold, HoldStep
 from konductor_core.values.identity import Kind
-from tests.support.scenes import NOW, barrier, lease, listener, permits, status
+from tests.support.snapshots import NOW, barrier, lease, listener, permits, status
 
 
 def check(type_: str, name: str, state: str, message: str = "", *, met: bool = False, namespace: str = "etl") -> Check:

@@ -1,14 +1,14 @@
-"""Incidents as scenes, each with the cause that `explain` must name."""
+"""Incidents as snapshots, each with the cause that `explain` must name."""
 
 from dataclasses import replace
 
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.flows.reading.obstacles import UNREADY, Obstacle
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import BarrierSpec, Failure, SemaphoreSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.legacy import failure_facts
-from tests.support.scenes import MINUTE, NOW, barrier, lease, listener, permits, waiter
+from tests.support.snapshots import MINUTE, NOW, barrier, lease, listener, permits, waiter
 
 EXTRACT, TRANSFORM, REPORT = "extract-29971863-2-jjjm5", "transform-29971863-p9hzv", "report-29971863-8dcrp"
 LOADS = tuple(f"load-29971863-{index}-xf8mn" for index in range(3))
@@ -40,7 +40,7 @@ def night(*first, obstacles=(), **more):
     """Return a namespace in which all waits for `extract`."""
     later = stage("transformed", [TRANSFORM], LOADS), stage("loaded", LOADS, [REPORT])
     first = first or (stage("extracted", [EXTRACT], [TRANSFORM]),)
-    return NamespaceSnapshot("etl", (*first, *later), Awaited(NOW, obstacles=obstacles, **more))
+    return NamespaceSnapshot("etl", (*first, *later), WaitNotes(NOW, obstacles=obstacles, **more))
 
 
 def queued(name, holder, waiting, kind=Kind.MUTEX, **more):

@@ -1,7 +1,7 @@
-"""The failures of superseded work, for the scenes that `explain` reads."""
+"""The failures of superseded work, for the snapshots that `explain` reads."""
 
 from konductor_core.models import Failure
-from tests.support.scenes import NOW, barrier
+from tests.support.snapshots import NOW, barrier
 
 
 def failure(job, **facts):

@@ -10,11 +10,11 @@ from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading import obstacles
 from konductor_core.flows.reading.gated_pods import GatedPod
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.values.origins import Origin
 from tests.core.explain.live.given import check, gate
 from tests.support.awaited_pods import exited, pod, service, waiting
-from tests.support.scenes import NOW, commands
+from tests.support.snapshots import NOW, commands
 
 RUNS = {"state": {"running": {}}}
 NO_IMAGE = waiting("ImagePullBackOff", "app:9 not found")
@@ -33,7 +33,7 @@ def snapshot(waits, pods, *, events=(), statuses=(), origins=None):
     cluster = SimpleNamespace(has_redis=True, get=lambda _, kind, *__: {} if pods is None else {"items": lists[kind]})
     gated = tuple(GatedPod(name, NOW - 5_000, (unmet,)) for name, unmet in waits.items())
     return PodReader(cluster).add_pods(
-        NamespaceSnapshot("etl", statuses, Awaited(NOW, gated=gated), origins=origins or {})
+        NamespaceSnapshot("etl", statuses, WaitNotes(NOW, gated=gated), origins=origins or {})
     )
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from konductor_core.models import SemaphoreSpec
 from konductor_core.values.identity import Kind
-from tests.support.scenes import MINUTE, barrier, commands, group, lease, listener, mutex, permits, told, waiter
+from tests.support.snapshots import MINUTE, barrier, commands, group, lease, listener, mutex, permits, told, waiter
 
 A_AND_B = (mutex("a", "p", "q"), mutex("b", "q", "p"))
 

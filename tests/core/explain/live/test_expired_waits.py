@@ -4,10 +4,10 @@ import pytest
 
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import Result
-from tests.support.scenes import NOW, commands
+from tests.support.snapshots import NOW, commands
 
 EXTRACT = Origin("Job", "extract", created_ms=1, started_ms=1, run="monday", result=Result("failed", 4))
 
@@ -18,7 +18,7 @@ def timed_out(name, target="job/extract", job=""):
 
 
 def snapshot(*origins):
-    return NamespaceSnapshot("etl", (), Awaited(NOW), origins={f"p{n}": origin for n, origin in enumerate(origins)})
+    return NamespaceSnapshot("etl", (), WaitNotes(NOW), origins={f"p{n}": origin for n, origin in enumerate(origins)})
 
 
 @pytest.mark.parametrize("wait", [["job/extract"], ["job[a=b]", "extract"]])

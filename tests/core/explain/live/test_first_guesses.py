@@ -8,21 +8,21 @@ from koncli.cluster.awaited_pods import PodReader
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading.gated_pods import GatedPod
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.models import MutexSpec
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.legacy import ABSENT
 from konductor_core.values.origins import Origin
 from tests.core.explain.live.given import check, gate
-from tests.support.scenes import NOW, listener, permits, waiter
+from tests.support.snapshots import NOW, listener, permits, waiter
 
 
 def remedies_for(ref, *statuses):
     """Return the remedies for the pod `load`, which waits for a resource that does not exist."""
     if Kind(ref.kind).opens:
-        awaited = Awaited(NOW, listeners={ref: (listener("load", "load"),)})
+        awaited = WaitNotes(NOW, listeners={ref: (listener("load", "load"),)})
     else:
-        awaited = Awaited(NOW, waiters={ref: (waiter("load", pod="load"),)})
+        awaited = WaitNotes(NOW, waiters={ref: (waiter("load", pod="load"),)})
     (cause,) = overview(NamespaceSnapshot("etl", statuses, awaited)).causes
     return cause.remedies
 
@@ -51,7 +51,9 @@ def test_a_resource_may_be_named_like_its_kind(keyed):
 
 
 def waiting_for(condition, origins=None):
-    return NamespaceSnapshot("etl", (), Awaited(NOW, gated=(GatedPod("w", NOW, (condition,)),)), origins=origins or {})
+    return NamespaceSnapshot(
+        "etl", (), WaitNotes(NOW, gated=(GatedPod("w", NOW, (condition,)),)), origins=origins or {}
+    )
 
 
 def absent(kind, name, **more):
@@ -82,7 +84,7 @@ def test_a_name_of_another_namespace_is_suggested_with_that_namespace():
 
 
 def test_a_gate_gets_the_suggestion_too():
-    snapshot = NamespaceSnapshot("etl", (gate("g", absent("Job", "imprt").check),), Awaited(NOW))
+    snapshot = NamespaceSnapshot("etl", (gate("g", absent("Job", "imprt").check),), WaitNotes(NOW))
     assert first_remedy(snapshot, jobs=["import"]).startswith("did you mean job/import? Then correct")
 
 

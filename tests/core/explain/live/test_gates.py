@@ -9,7 +9,7 @@ import pytest
 
 from konductor_core.values.identity import Kind
 from tests.core.explain.live.given import check, gate
-from tests.support.scenes import NOW, barrier, commands, lease, lines, mutex, permits, told
+from tests.support.snapshots import NOW, barrier, commands, lease, lines, mutex, permits, told
 
 if TYPE_CHECKING:
     from konductor_core.models import Check

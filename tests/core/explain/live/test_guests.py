@@ -12,12 +12,12 @@ from konductor_core.errors import NotFound
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.live.overview import overview
 from konductor_core.explain.past.history import history
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.flows.reading.obstacles import Obstacle
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import NamespaceUse, SemaphoreSpec
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind
-from tests.support.scenes import barrier, commands, lease, lines, permits, told, waiter
+from tests.support.snapshots import barrier, commands, lease, lines, permits, told, waiter
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.explanation import Explanation
@@ -98,12 +98,12 @@ def test_a_bare_name_is_the_hosts_own_pod_or_else_that_of_all_guests() -> None:
 def test_hints_name_the_namespace_of_a_guests_pod() -> None:
     pod = "shop-7d9c5b8f64-x7k2p"
     held = permits(Kind.MUTEX, "m", (lease("@a/h", ends_in=None, pod=pod, uid="u", namespace="a"),), (waiter("w"),))
-    found = told("w", held, awaited=Awaited(obstacles=(Obstacle(pod, "of the host"),)))
+    found = told("w", held, notes=WaitNotes(obstacles=(Obstacle(pod, "of the host"),)))
     assert f"@a/h (pod {pod} of namespace a) has held" in lines(found)[1]
     assert "of the host" not in "".join(lines(found))
     assert found.remedies[1].command == f"kubectl -n a delete pod {pod}"
     assert "deployment/shop starts a pod" in found.remedies[1].risk
-    found = told("w", held, awaited=Awaited(obstacles=(Obstacle(f"@a/{pod}", "no image"),)))
+    found = told("w", held, notes=WaitNotes(obstacles=(Obstacle(f"@a/{pod}", "no image"),)))
     assert commands(found) == [f"kubectl -n a {verb} pod {pod}" for verb in ("describe", "delete")]
 
 
@@ -143,13 +143,13 @@ def test_a_waiter_at_the_cap_stands_before_its_own_namespace_only() -> None:
 
 
 def test_a_deadlock_at_the_cap_is_found_although_permits_are_free() -> None:
-    scene = db("@a/x @a/y @b/x", "@a/w @b/w*2"), lock("m", "@a/w", "@a/x @a/y")
-    found = told("@a/w", *scene)
+    snapshot = db("@a/x @a/y @b/x", "@a/w @b/w*2"), lock("m", "@a/w", "@a/x @a/y")
+    found = told("@a/w", *snapshot)
     assert found.deadlock is not None
     assert found.deadlock.certain
     assert "which @a/x holds (namespace a is at its cap)" in found.deadlock_text
     assert any(each.endswith("--max-per-namespace 3") for each in commands(found))
-    assert told("@b/w", *scene).deadlock is None
+    assert told("@b/w", *snapshot).deadlock is None
 
 
 def test_one_holder_that_proceeds_frees_the_cap() -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core.explain.live.explanation import explain
 from konductor_core.flows.reading.idle import FinishedPod, IdleWork
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.models import BarrierSpec, Competitor, Failure, MutexSpec
 from konductor_core.models.holds import HoldPod, HoldStep
 from konductor_core.models.objects import Missing
@@ -16,7 +16,7 @@ from konductor_core.rules.arrivals.roster import Times, roster
 from konductor_core.rules.arrivals.tombstones import Tombstone, data_of
 from konductor_core.values.origins import Origin
 from tests.core.explain.live.given import OVERTAKEN, STEPS, check, failed, gate, held, record
-from tests.support.scenes import NOW, barrier, commands, lines, listener, mutex, told, waiter
+from tests.support.snapshots import NOW, barrier, commands, lines, listener, mutex, told, waiter
 
 
 def repair(*statuses):
@@ -69,12 +69,12 @@ def test_no_step_of_an_outdated_hold_gets_a_rerun(failure):
 def test_a_lost_lock_is_the_cause_even_while_another_holds_it(is_guest):
     hold = record(holder="@etl/barrier/b" if is_guest else "barrier/b", state="lost", overtaken_by="rival")
     lock, tested = mutex("m", "rival", holds=(hold,)), failed(waited_for="mutex/m")
-    scene = NamespaceSnapshot("etl", (lock, tested))
+    snapshot = NamespaceSnapshot("etl", (lock, tested))
     if is_guest:
-        scene = NamespaceSnapshot(
+        snapshot = NamespaceSnapshot(
             "etl", (tested,), hosts=(NamespaceSnapshot("ops", (replace(lock, namespace="ops"),)),)
         )
-    (cause,) = explain(scene, "test").causes
+    (cause,) = explain(snapshot, "test").causes
     assert cause.text.endswith(f"the hold {hold.holder} of run v1 has lost mutex/m, and rival has had it since")
 
 
@@ -93,16 +93,16 @@ def test_a_hold_whose_barrier_leads_to_an_unused_key_is_a_cause_while_its_pod_wo
     lock = held("barrier/b", *pods, waiters=(waiter("next"),))
     tested = barrier("b", 1, missing=(Missing("test", "test"),))
     deployed = barrier("deployed", 1, spec=BarrierSpec(1, keyed=True))
-    awaited = Awaited(NOW, {}, {deployed.ref._replace(key="v1"): (listener("test"),)})
-    found = told("next", lock, tested, deployed, awaited=awaited)
+    notes = WaitNotes(NOW, {}, {deployed.ref._replace(key="v1"): (listener("test"),)})
+    found = told("next", lock, tested, deployed, notes=notes)
     assert {cause.type for cause in found.causes} == types
     assert any("deploy" in command.split() for command in commands(found)) == bool(pods)
 
 
 @pytest.mark.parametrize("holder, is_cause", [("barrier/b", False), ("job/deploy/1234", True)])
 def test_a_finished_pod_is_no_cause_while_its_hold_waits_for_a_barrier(holder, is_cause):
-    awaited = Awaited(NOW, idle=IdleWork(pods=(FinishedPod("deploy", ("xcom",)),)))
-    found = told("next", held(holder, "deploy", waiters=(waiter("next"),)), barrier("b", 1), awaited=awaited)
+    notes = WaitNotes(NOW, idle=IdleWork(pods=(FinishedPod("deploy", ("xcom",)),)))
+    found = told("next", held(holder, "deploy", waiters=(waiter("next"),)), barrier("b", 1), notes=notes)
     assert ("kubectl -n etl delete pod deploy" in commands(found)) == is_cause
 
 

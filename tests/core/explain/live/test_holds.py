@@ -8,7 +8,7 @@ from konductor_core.models.objects import Missing
 from konductor_core.rules.arrivals.attempts import Attempt
 from tests.core.check.manifests import example
 from tests.core.explain.live.given import held
-from tests.support.scenes import barrier, lines, listener, told, waiter
+from tests.support.snapshots import barrier, lines, listener, told, waiter
 
 STAGING, HOLD = "staging-releases", "        konductor.io/hold-until: barrier/tested\n"
 OF_TEST = f"konductor.io/acquire-mutex: staging\n{HOLD}        konductor.io/arrive-barrier: tested"
@@ -42,8 +42,8 @@ def test_check_finds_a_hold_that_does_not_end(file, old, new, text):
 
 
 def test_explain_follows_a_hold_to_its_barrier():
-    scene = held("barrier/b", waiters=(waiter("next"),)), barrier("b", 1, missing=(Missing("test", "test"),))
-    found = told("next", *scene)
+    snapshot = held("barrier/b", waiters=(waiter("next"),)), barrier("b", 1, missing=(Missing("test", "test"),))
+    found = told("next", *snapshot)
     assert [line.strip() for line in lines(found)[1:3]] == [
         (
             "barrier/b has held mutex/m for 1m; "
@@ -71,9 +71,9 @@ def test_a_job_that_waits_between_its_pods_for_a_waiter_of_its_hold_is_a_deadloc
 
 
 def test_a_member_is_explained_by_its_pod_or_job():
-    scene = held("job/load/0a1b2c3d", "load-0-x7k2p", "load-1-b2c4d", superseded_by="new")
+    snapshot = held("job/load/0a1b2c3d", "load-0-x7k2p", "load-1-b2c4d", superseded_by="new")
     for name in ("load", "load-1-b2c4d"):
-        assert lines(told(name, scene))[-1].strip() == (
+        assert lines(told(name, snapshot))[-1].strip() == (
             "job/load/0a1b2c3d (pods load-0-x7k2p and load-1-b2c4d) has held mutex/m for 1m; "
             "new has asked it to stop, and goes on when it has"
         )

@@ -10,8 +10,8 @@ import pytest
 from konductor_core.controller.objects.projection import project
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
 from konductor_core.flows.reading.obstacles import Obstacle
-from konductor_core.flows.reading.scenes import NamespaceSnapshot
 from konductor_core.models import BarrierSpec, MutexSpec, Pause
 from konductor_core.values.identity import Kind
 from konductor_core.values.legacy import failure_facts
@@ -32,14 +32,14 @@ from tests.core.explain.live.incidents import (
     stage,
     work,
 )
-from tests.support.scenes import NOW, lease, permits, waiter
+from tests.support.snapshots import NOW, lease, permits, waiter
 
 
-@pytest.mark.parametrize("scene, pods, cause, repair", INCIDENTS.values(), ids=INCIDENTS)
-def test_each_pod_learns_the_true_cause_and_a_safe_repair(scene, pods, cause, repair):
-    assert overview(scene).causes[0].text == cause
+@pytest.mark.parametrize("snapshot, pods, cause, repair", INCIDENTS.values(), ids=INCIDENTS)
+def test_each_pod_learns_the_true_cause_and_a_safe_repair(snapshot, pods, cause, repair):
+    assert overview(snapshot).causes[0].text == cause
     for pod in pods:
-        found = explain(scene, pod)
+        found = explain(snapshot, pod)
         assert [each.text for each in found.causes] == [cause], pod
         first = next(remedy for remedy in found.remedies if remedy.type in {"repair", "override"})
         assert (first.type, first.command or first.text) == ("repair", repair)
@@ -65,19 +65,19 @@ def test_jobs_that_failed_in_their_waits_are_victims():
 
 
 def test_a_job_is_its_own_cause_once_the_object_of_its_wait_has_opened():
-    scene = NamespaceSnapshot(
+    snapshot = NamespaceSnapshot(
         "etl", (stage("extracted", phase="Open"), stage("transformed", [TRANSFORM], LOADS, [GAVE_UP]))
     )
-    (cause,) = overview(scene).causes
+    (cause,) = overview(snapshot).causes
     assert cause.text.startswith("Job transform-29971863 failed in its wait for barrier/extracted/tonight")
 
 
 def test_a_failure_that_a_quorum_can_do_without_is_no_cause():
     spec = BarrierSpec(2, quorum=1, keyed=True)
-    scene = NamespaceSnapshot(
+    snapshot = NamespaceSnapshot(
         "etl", (stage("extracted", [EXTRACT, LOADS[0]], [REPORT], [failure(EXTRACT)], spec=spec),)
     )
-    assert [(cause.type, cause.needs_action) for cause in overview(scene).causes] == [("running", False)]
+    assert [(cause.type, cause.needs_action) for cause in overview(snapshot).causes] == [("running", False)]
 
 
 def test_a_chain_of_thousands_of_waits_is_followed_to_its_end():
@@ -125,22 +125,22 @@ def test_a_keyed_object_is_explained_by_its_keys_in_use():
 
 
 def test_numbered_jobs_of_unknown_origin_are_not_taken_for_indexes():
-    scene = NamespaceSnapshot("etl", (stage("a", [EXTRACT], ["stage-2-x7k2p", "stage-3-x7k2p"]),))
-    assert overview(scene).causes[0].stages == "stage-2 and stage-3"
+    snapshot = NamespaceSnapshot("etl", (stage("a", [EXTRACT], ["stage-2-x7k2p", "stage-3-x7k2p"]),))
+    assert overview(snapshot).causes[0].stages == "stage-2 and stage-3"
 
 
 @pytest.mark.parametrize("at, cause", [("a/tonight", "start"), ("a/tomorrow", "running"), ("b/tonight", "running")])
 def test_an_arrival_id_names_a_pod_only_at_its_own_object_and_run(at, cause):
-    scene = night(stage("a", ["build-x"], [TRANSFORM]), obstacles=(Obstacle("task", "ErrImagePull"),))
+    snapshot = night(stage("a", ["build-x"], [TRANSFORM]), obstacles=(Obstacle("task", "ErrImagePull"),))
     origins = {"task": Origin("Pod", "task", arrivals=(arrival_at(f"barrier/{at}", "build"),))}
-    assert overview(replace(scene, origins=origins)).causes[0].type == cause
+    assert overview(replace(snapshot, origins=origins)).causes[0].type == cause
 
 
 def test_a_pod_that_has_arrived_and_cannot_start_is_named_beside_its_missing_sibling():
-    scene = night(stage("a", [LOADS[1]], [EXTRACT]), obstacles=(Obstacle(LOADS[0], "ErrImagePull"),))
+    snapshot = night(stage("a", [LOADS[1]], [EXTRACT]), obstacles=(Obstacle(LOADS[0], "ErrImagePull"),))
     origins = {pod: Origin("Job", "load-29971863", str(index)) for index, pod in enumerate(LOADS)}
-    scene = replace(scene, statuses=scene.statuses[:1], origins=origins)
-    assert [cause.type for cause in overview(scene).causes] == ["start", "running"]
+    snapshot = replace(snapshot, statuses=snapshot.statuses[:1], origins=origins)
+    assert [cause.type for cause in overview(snapshot).causes] == ["start", "running"]
 
 
 def test_the_timeout_of_a_gang_names_the_worker_that_never_came():

@@ -7,8 +7,8 @@ from koncli.ui.state import State
 from koncli.ui.views import holder
 from konductor_core import Konductor
 from konductor_core.flows.reading import obstacles, origins
+from konductor_core.flows.reading.namespace_snapshots import read_namespace_snapshot
 from konductor_core.flows.reading.obstacles import Obstacle
-from konductor_core.flows.reading.scenes import read_scene
 from konductor_core.values.origins import Origin
 
 
@@ -35,7 +35,7 @@ def crashing(k, *pods):
 
 
 def test_every_view_names_the_failed_runs_and_their_log(k, schema):
-    page = holder.view(State(k.driver.run(read_scene("etl")), 0), "web-b")["explanation"]
+    page = holder.view(State(k.driver.run(read_namespace_snapshot("etl")), 0), "web-b")["explanation"]
     for view in (k.stuck(), k.explain("deployment/web"), k.explain("once/schema"), page):
         (cause,) = view.causes
         assert cause.needs_action

@@ -7,18 +7,18 @@ from typing import Any
 import pytest
 
 from konductor_core.explain.live.overview import Overview, overview
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.models import SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
-from tests.support.scenes import MINUTE, barrier, lease, mutex, permits, waiter
+from tests.support.snapshots import MINUTE, barrier, lease, mutex, permits, waiter
 
 
-def seen(*statuses: Any, awaited: Awaited | None = None) -> Overview:
-    return overview(NamespaceSnapshot("etl", tuple(statuses), awaited or Awaited()))
+def seen(*statuses: Any, notes: WaitNotes | None = None) -> Overview:
+    return overview(NamespaceSnapshot("etl", tuple(statuses), notes or WaitNotes()))
 
 
 def test_deadlocks_come_first_then_what_never_ends_by_itself_then_the_longest_wait() -> None:
-    early = Awaited(waiters={ObjectRef(Kind.MUTEX, "etl", "absent"): (waiter("early", age=1_000),)})
+    early = WaitNotes(waiters={ObjectRef(Kind.MUTEX, "etl", "absent"): (waiter("early", age=1_000),)})
     found = seen(
         mutex("free"),
         permits(Kind.MUTEX, "short", (lease("x"),), (waiter("y", age=2_000),)),
@@ -26,7 +26,7 @@ def test_deadlocks_come_first_then_what_never_ends_by_itself_then_the_longest_wa
         mutex("a", "p", "q"),
         mutex("b", "q", "p"),
         permits(Kind.SEMAPHORE, "paused", (), (waiter("w"),), spec=SemaphoreSpec(permits=0)),
-        awaited=early,
+        notes=early,
     )
     assert [each.text for each in found.stuck] == [
         "deadlock: q waits for mutex/a, which p holds; p waits for mutex/b, which q holds",

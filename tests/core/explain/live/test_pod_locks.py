@@ -4,38 +4,38 @@ import pytest
 
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.flows.reading.obstacles import UNREADY, Obstacle
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.values.identity import Kind
 from konductor_core.values.origins import Origin
-from tests.support.scenes import commands, lease, lines, permits, waiter
+from tests.support.snapshots import commands, lease, lines, permits, waiter
 
 BOUND = {"ends_in": None, "grace_ms": 30_000, "pod": "a", "uid": "uid-a"}
 
 
-def snapshot(holder, *obstacles, **more):
+def snapshot_with(holder, *obstacles, **more):
     mutex = permits(Kind.MUTEX, "m", (holder,), (waiter("b", pod="b"), waiter("c", 2, pod="c")))
-    return NamespaceSnapshot("etl", (mutex,), Awaited(obstacles=obstacles), **more)
+    return NamespaceSnapshot("etl", (mutex,), WaitNotes(obstacles=obstacles), **more)
 
 
 def test_the_bound_lease_of_another_clusters_pod_needs_a_release():
-    found = explain(snapshot(lease("a", **BOUND), unknown_pods=frozenset({"uid-a"})), "b")
+    found = explain(snapshot_with(lease("a", **BOUND), unknown_pods=frozenset({"uid-a"})), "b")
     assert lines(found)[1].endswith("only a release ends it")
     assert "force-release" in str(commands(found))
 
 
 def test_a_bound_lease_is_not_taken_for_a_forgotten_one():
-    scene = snapshot(lease("a", **BOUND))
-    found = explain(scene, "b")
+    snapshot = snapshot_with(lease("a", **BOUND))
+    found = explain(snapshot, "b")
     assert lines(found)[1].endswith("the lease lasts until Kubernetes reports that its pod has ended")
     assert not found.causes[0].needs_action
     assert "force-release" not in str(commands(found))
-    assert "no TTL" not in overview(scene).stuck[0].text
+    assert "no TTL" not in overview(snapshot).stuck[0].text
 
 
 @pytest.mark.parametrize("holder, guest", [("a", ""), ("@team/a", "team")])
 def test_a_holder_on_an_unready_node_is_removed_only_once_the_node_is_off(holder, guest):
-    found = explain(snapshot(lease(holder, namespace=guest, **BOUND), Obstacle(holder, f"{UNREADY}n2")), "b")
+    found = explain(snapshot_with(lease(holder, namespace=guest, **BOUND), Obstacle(holder, f"{UNREADY}n2")), "b")
     assert "Pod a is on node n2, which is not ready" in found.causes[0].text
     assert commands(found)[1:] == [f"kubectl -n {guest or 'etl'} delete pod a --force", "kubectl delete node n2"]
     assert all(remedy.text.startswith("once the node is switched off") for remedy in found.remedies[2:])
@@ -50,6 +50,8 @@ def test_a_holder_on_an_unready_node_is_removed_only_once_the_node_is_off(holder
     ],
 )
 def test_replicas_behind_a_siblings_migration_need_action_only_if_it_crashes(obstacles, text):
-    scene = snapshot(lease("a", pod="a"), *obstacles, origins=dict.fromkeys("abc", Origin("Deployment", "shop")))
-    for found in (explain(scene, "b"), explain(scene, "shop"), overview(scene)):
+    snapshot = snapshot_with(
+        lease("a", pod="a"), *obstacles, origins=dict.fromkeys("abc", Origin("Deployment", "shop"))
+    )
+    for found in (explain(snapshot, "b"), explain(snapshot, "shop"), overview(snapshot)):
         assert [(cause.text, cause.needs_action) for cause in found.causes] == [(text, bool(obstacles))]

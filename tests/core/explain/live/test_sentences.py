@@ -10,11 +10,11 @@ import pytest
 
 from konductor_core.errors import NotFound
 from konductor_core.explain.live.remedies import Remedy
-from konductor_core.flows.reading.scenes import Awaited
+from konductor_core.flows.reading.namespace_snapshots import WaitNotes
 from konductor_core.models import BarrierSpec, Holder, MutexSpec, SemaphoreSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef
-from tests.support.scenes import (
+from tests.support.snapshots import (
     MINUTE,
     NOW,
     barrier,
@@ -224,29 +224,29 @@ def test_a_once_names_its_runner_or_that_there_is_none() -> None:
 
 
 def test_a_missing_object_is_named_with_the_command_to_create_it() -> None:
-    awaited = Awaited(
+    notes = WaitNotes(
         NOW,
         {ObjectRef(Kind.SEMAPHORE, "etl", "s"): (waiter("a"),)},
         {ObjectRef(Kind.BARRIER, "etl", "b"): (listener("a"), listener("c"))},
     )
-    found = told("a", awaited=awaited)
+    found = told("a", notes=notes)
     assert lines(found) == [
         "a has waited for semaphore/s for 3s: it does not exist yet",
         "a has waited for barrier/b for 2s: it does not exist yet",
     ]
     assert commands(found) == ["koncli semaphore create s --permits N", "koncli barrier create b --expected N"]
-    assert lines(told("barrier/b", awaited=awaited))[0] == "barrier/b: it does not exist yet"
+    assert lines(told("barrier/b", notes=notes))[0] == "barrier/b: it does not exist yet"
 
 
 @pytest.mark.parametrize("kind", [Kind.BARRIER, Kind.GATE, Kind.ONCE, Kind.WAITGROUP])
 @pytest.mark.parametrize("key", ["", "monday"])
 def test_the_advice_to_create_a_latch_warns_if_it_would_open_for_all_runs(kind, key):
-    (remedy,) = told("a", awaited=Awaited(NOW, {}, {ObjectRef(kind, "etl", "x", key): (listener("a"),)})).remedies
+    (remedy,) = told("a", notes=WaitNotes(NOW, {}, {ObjectRef(kind, "etl", "x", key): (listener("a"),)})).remedies
     assert ("--keyed" in remedy.command, "all runs" in remedy.risk) == (bool(key), not key)
 
 
 def test_a_remedy_without_a_command_is_printed_once_with_its_risk():
-    (cause,) = told("a", awaited=Awaited(NOW, {}, {ObjectRef(Kind.GATE, "etl", "x"): (listener("a"),)})).causes
+    (cause,) = told("a", notes=WaitNotes(NOW, {}, {ObjectRef(Kind.GATE, "etl", "x"): (listener("a"),)})).causes
     rows = dataclasses.replace(cause, remedies=(Remedy("delete it", risk="it stops"),)).rows(NOW)
     assert [*rows][2:] == [("Repair", "delete it. Risk: it stops")]
 

@@ -6,13 +6,13 @@ import pytest
 
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
-from konductor_core.flows.reading.scenes import NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
 from konductor_core.models.objects import Missing
 from konductor_core.values.origins import Origin
 from tests.core.explain.live.given import check, failed, gate, held, record
 from tests.core.explain.live.superseded import LOSER, TIMED_OUT, dropped, failure
 from tests.core.explain.past.events import bars, on, past
-from tests.support.scenes import NOW, group, listener, mutex, waiter
+from tests.support.snapshots import NOW, group, listener, mutex, waiter
 
 
 def gate_on(kind, name, **fields):
@@ -20,7 +20,7 @@ def gate_on(kind, name, **fields):
     return gate("g", condition, is_superseded=True, superseded_checks="0", waiters=(), waiting=0, **fields)
 
 
-def scene(*statuses, **more):
+def snapshot(*statuses, **more):
     return NamespaceSnapshot("etl", statuses, **more)
 
 
@@ -54,7 +54,7 @@ LEFTOVERS = {
 @pytest.mark.parametrize("statuses", LEFTOVERS.values(), ids=LEFTOVERS)
 def test_leftovers_are_no_cause_and_are_explained_by_name(statuses):
     ref = statuses[0].ref
-    namespace = scene(*statuses, mutex("m", "winner"), failed_waits={"report": ref})
+    namespace = snapshot(*statuses, mutex("m", "winner"), failed_waits={"report": ref})
     document = overview(namespace).to_dict()
     assert (document["causes"], document["stuck"]) == ([], [])
     assert document["superseded"] == sorted(status.ref.id for status in statuses)
@@ -67,7 +67,7 @@ def test_leftovers_are_no_cause_and_are_explained_by_name(statuses):
 
 @pytest.mark.parametrize("statuses", LEFTOVERS.values(), ids=LEFTOVERS)
 def test_a_waiter_needs_action(statuses):
-    found = overview(scene(awaited(statuses[0]), *statuses[1:], origins={"w": Origin("Job", "report")}))
+    found = overview(snapshot(awaited(statuses[0]), *statuses[1:], origins={"w": Origin("Job", "report")}))
     assert verdicts(found) == [("superseded", True)]
     assert found.causes[0].remedies[0].command == "kubectl -n etl delete job report --ignore-not-found"
 
@@ -86,11 +86,11 @@ NEXT = {"waiters": (waiter("next"),)}
     ],
 )
 def test_other_causes_stay(statuses, expected):
-    assert verdicts(overview(scene(*statuses))) == [expected]
+    assert verdicts(overview(snapshot(*statuses))) == [expected]
 
 
 def test_the_waiter_for_a_lock_is_not_ended_for_the_hold_before_it():
-    (cause,) = overview(scene(held("barrier/b", **NEXT), dropped("b", LOSER))).causes
+    (cause,) = overview(snapshot(held("barrier/b", **NEXT), dropped("b", LOSER))).causes
     assert [remedy.command for remedy in cause.remedies] == ["koncli barrier fail b --reason 'given up' -n etl"]
 
 
@@ -112,6 +112,6 @@ def test_the_past_has_superseded_as_an_outcome():
 
 
 def test_a_real_failure_says_that_its_run_was_superseded_since():
-    (cause,) = overview(scene(mutex("m", holds=(record(state="superseded"),)), failed())).causes
+    (cause,) = overview(snapshot(mutex("m", holds=(record(state="superseded"),)), failed())).causes
     assert (cause.type, cause.needs_action) == ("failed", True)
     assert cause.text.endswith("the hold barrier/b of run v1 is superseded at mutex/m")

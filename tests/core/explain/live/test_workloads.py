@@ -9,14 +9,14 @@ from konductor_core.errors import NotFound
 from konductor_core.explain.live.causes import without_repeats
 from konductor_core.explain.live.explanation import explain
 from konductor_core.flows.reading.gated_pods import GatedPod
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.flows.reading.obstacles import Obstacle
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import Failure
 from konductor_core.values.identity import Kind
 from konductor_core.values.origins import Origin
 from konductor_core.values.results import Result
 from tests.core.explain.live.given import check, gate
-from tests.support.scenes import NOW, barrier, commands, lease, permits, waiter
+from tests.support.snapshots import NOW, barrier, commands, lease, permits, waiter
 
 ABSENT = Unmet(check("Job", "migrate", "Complete", "does not exist"), "absent")
 PENDING = Unmet(check("Job", "migrate", "Complete", "Pending"), "pending", "Pending")
@@ -26,7 +26,7 @@ MIGRATED = Origin("Job", "migrate", created_ms=1, result=Result("failed", 3))
 
 def told(what, *statuses, waits=None, obstacles=(), **origins):
     gated = tuple(GatedPod(pod, NOW - 5_000, (unmet,)) for pod, unmet in (waits or {}).items())
-    awaited = Awaited(NOW, obstacles=obstacles, gated=gated)
+    awaited = WaitNotes(NOW, obstacles=obstacles, gated=gated)
     return explain(NamespaceSnapshot("etl", statuses, awaited, origins=origins), what)
 
 
@@ -71,7 +71,7 @@ def test_a_wait_for_a_stateful_set_leads_to_what_its_pods_wait_for():
 
 
 @pytest.mark.parametrize(
-    "unmet, who, owes",
+    "unmet, who, pending_arrivals",
     [
         (PENDING, "job/migrate", ()),
         (Unmet(check("Job", "[a=b]", "Complete"), "pending", jobs=("migrate",)), "job/migrate", ()),
@@ -80,8 +80,8 @@ def test_a_wait_for_a_stateful_set_leads_to_what_its_pods_wait_for():
     ],
 )
 @pytest.mark.parametrize("others, cause", [((), "deadlock"), (("soon-over",), "quota")])
-def test_a_full_quota_is_the_cause_behind_each_form_of_wait(unmet, who, owes, others, cause):
-    found = told("web", waits={"web": unmet}, obstacles=(Obstacle(who, "exceeded quota: q", owes, others),))
+def test_a_full_quota_is_the_cause_behind_each_form_of_wait(unmet, who, pending_arrivals, others, cause):
+    found = told("web", waits={"web": unmet}, obstacles=(Obstacle(who, "exceeded quota: q", pending_arrivals, others),))
     assert (found.causes[0].type, who in found.causes[0].text, "quota: q" in found.causes[0].text) == (
         cause,
         True,

@@ -9,10 +9,10 @@ from hypothesis import strategies as st
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.past.activities import ACTS
 from konductor_core.explain.past.history import History, history
-from konductor_core.flows.reading.scenes import NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
 from konductor_core.models import Event
 from konductor_core.values.identity import ObjectRef
-from tests.support.scenes import MINUTE, NOW
+from tests.support.snapshots import MINUTE, NOW
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

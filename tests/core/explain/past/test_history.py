@@ -13,13 +13,13 @@ from konductor_core.explain.past.critical_path import critical_path
 from konductor_core.explain.past.history import History, history
 from konductor_core.explain.past.load import load
 from konductor_core.explain.past.runs import Run, runs
-from konductor_core.flows.reading.scenes import NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
 from konductor_core.models import Event, SemaphoreSpec
 from konductor_core.models.holds import Hold, HoldStep
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.origins import Origin
 from tests.core.explain.past.events import EVENTS, OBJECTS, SECOND, START, bars, on, past, since
-from tests.support.scenes import MINUTE, barrier, lease, mutex, permits, waiter
+from tests.support.snapshots import MINUTE, barrier, lease, mutex, permits, waiter
 
 
 def sentences(run: Run, found: tuple[History, WaitGraph]) -> list[str]:

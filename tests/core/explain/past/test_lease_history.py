@@ -14,7 +14,7 @@ from konductor_core.models import Event, SemaphoreSpec
 from konductor_core.values.identity import Kind
 from konductor_core.values.origins import Origin
 from konductor_core.values.results import Result
-from tests.support.scenes import permits
+from tests.support.snapshots import permits
 
 
 def past(script: str, span_ms: int | None = None, **spec: Any) -> LeaseHistory:

@@ -11,7 +11,7 @@ from konductor_core.rules.lifecycle.pods import Pod
 from tests.core.explain.live.given import OVERTAKEN, failed, record
 from tests.core.rules.bodies import CREATED, exited, indexed, job, pod, pod_body
 from tests.core.rules.counting import THREE, buried, counted, explained, gated
-from tests.support.scenes import NOW, barrier, mutex, told
+from tests.support.snapshots import NOW, barrier, mutex, told
 
 CRASH = {"exit": Exit("main", 1)}
 OOM = {"exit": Exit("main", 137, "OOMKilled")}

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from konductor_core.flows.maintenance.upkeep import EXPECTED, Repeat
+from konductor_core.flows.maintenance.pod_arrivals import EXPECTED, Repeat
 from konductor_core.models.failures import Failure
 from konductor_core.pods.annotations import DONE_INDEXES, STOPPED, SUPERSEDED
 from konductor_core.values.kube_objects import JOB_INDEX
@@ -253,7 +253,7 @@ def test_the_indexes_of_a_large_job_are_counted_where_they_are_not_listed(end):
     found = counted(job(end, spec=indexed(EXPECTED + 8), completedIndexes="0", succeeded=1), *shards("ok", "crash"))
     listed = [each for each in found.expected.values() if each.is_listed]
     assert len(listed) <= EXPECTED + 1
-    assert found.unlisted + sum(each.owes or 1 for each in listed) == EXPECTED + 7
+    assert found.unlisted + sum(each.pending_arrivals or 1 for each in listed) == EXPECTED + 7
     assert bool(found.unlisted) == (not end)
 
 

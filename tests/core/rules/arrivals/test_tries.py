@@ -8,7 +8,7 @@ import pytest
 from konductor_core.rules.arrivals.tombstones import MORE, OPTIONAL, data_of
 from tests.core.rules.bodies import ENDED, asked, indexed, job, pod
 from tests.core.rules.counting import LATER, THREE, TIMES, buried, counted, explained, of_job, summary
-from tests.support.scenes import commands
+from tests.support.snapshots import commands
 
 EARLY = asked(last_try="False")
 FIRST = asked(last_try="false", arrive_on="completion", arrival_id="x")
@@ -34,7 +34,7 @@ def test_the_failure_of_the_last_try_completes_the_work():
 @pytest.mark.parametrize("spec", [{}, indexed(2), THREE])
 def test_a_job_with_tries_left_loses_no_arrival_and_needs_no_rerun(end, spec):
     rows = counted(job(end, spec=spec, annotations=EARLY)).expected.values()
-    assert {(row.owes, row.is_final, row.failure.lost) for row in rows} == {(0, False, 0)}
+    assert {(row.pending_arrivals, row.is_final, row.failure.lost) for row in rows} == {(0, False, 0)}
     assert not any("again" in row.failure.sentence("etl") for row in rows)
 
 

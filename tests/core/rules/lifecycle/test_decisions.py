@@ -11,7 +11,7 @@ from konductor_core.rules.lifecycle.pods import Containers
 from konductor_core.values.holds import HoldEnd, job_holder
 from konductor_core.values.identity import Kind
 from tests.core.rules.lifecycle.holders import RUNNING, pod
-from tests.support.scenes import lease, permits
+from tests.support.snapshots import lease, permits
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from konductor_core.rules.lifecycle.decisions import (
 )
 from konductor_core.rules.lifecycle.pods import Containers
 from tests.core.rules.lifecycle.holders import RUNNING, pod
-from tests.support.scenes import mutex
+from tests.support.snapshots import mutex
 
 STUCK = replace(pod(), containers=Containers(stuck="app"))
 

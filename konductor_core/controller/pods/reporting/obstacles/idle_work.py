@@ -47,7 +47,9 @@ class IdleWorkReporter:
                 jobs.append(entry)
             elif self._cache.invites(namespace, entry.key.namespace):
                 pods.append(FinishedPod(entry.names[namespace], entry.lingering))
-        jobs.sort(key=lambda job: not job.owes)  # the note has a limit, and only a gate can wait for the others
+        jobs.sort(
+            key=lambda job: not job.pending_arrivals
+        )  # the note has a limit, and only a gate can wait for the others
         if not self._cache.is_terminating(namespace):
             await self._store.run(idle.publish(namespace, IdleWork(tuple(jobs), tuple(pods))))
 

@@ -129,9 +129,11 @@ class RefusedWorkloadWatcher:
         found = []
         for refusal, body in lacking:
             labels = KubeObject(mapping(KubeObject(body).spec, "template")).labels
-            owes = [name for name, service in services.items() if service.selects(labels)]
-            owes += _owed_by(body) if refusal.workload.kind == "Job" else ()
-            found.append(Obstacle(workload_id(refusal, body), refusal.text, tuple(owes), others, refusal.webhook))
+            pending_arrivals = [name for name, service in services.items() if service.selects(labels)]
+            pending_arrivals += _owed_by(body) if refusal.workload.kind == "Job" else ()
+            found.append(
+                Obstacle(workload_id(refusal, body), refusal.text, tuple(pending_arrivals), others, refusal.webhook)
+            )
         return found
 
     def _has_newer_pod(self, refusal: Refusal) -> bool:

@@ -16,7 +16,7 @@ from konductor_core.explain.live.deadlock import quota_deadlocks
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.live.sentences import deadlocked
 from konductor_core.flows.reading import obstacles
-from konductor_core.flows.reading.scenes import read_scene
+from konductor_core.flows.reading.namespace_snapshots import read_namespace_snapshot
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.values.identity import ObjectRef
 
@@ -88,7 +88,7 @@ class ObstacleReporter:
         await self._store.run(obstacles.publish(namespace, found))
         if not any(each.is_quota for each in found):
             return
-        graph = WaitGraph(await self._store.run(read_scene(namespace)))
+        graph = WaitGraph(await self._store.run(read_namespace_snapshot(namespace)))
         for deadlock in quota_deadlocks(graph, graph.waits()):
             step = deadlock.steps[0]
             if pod := self._cache.pod(ObjectRef("Pod", namespace, step.wait.pod)):

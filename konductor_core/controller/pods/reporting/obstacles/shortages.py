@@ -17,7 +17,7 @@ from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.live.remedies.roots import making_room
 from konductor_core.explain.live.sentences import deadlocked
 from konductor_core.flows.reading import shortages
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.flows.reading.shortages import Occupant, Shortage
 from konductor_core.kube_client import ApiUnavailable, Scope
 from konductor_core.rules.arrivals.jobs import pod_of
@@ -202,4 +202,4 @@ def _lacks_node(pod: Pod | None) -> bool:
 
 
 def _graph(namespace: str, locks: list[Status], known: Iterable[Shortage]) -> WaitGraph:
-    return WaitGraph(NamespaceSnapshot(namespace, tuple(locks), Awaited(shortages=tuple(known))))
+    return WaitGraph(NamespaceSnapshot(namespace, tuple(locks), WaitNotes(shortages=tuple(known))))

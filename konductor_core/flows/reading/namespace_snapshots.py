@@ -15,8 +15,8 @@ from konductor_core.errors import InvalidInput, NotFound, Unavailable, Unreadabl
 from konductor_core.flows.maintenance import election
 from konductor_core.flows.maintenance.guests import hosts
 from konductor_core.flows.maintenance.pod_notes import unknown_among
+from konductor_core.flows.protocol.named_fields import rows_of, to_record
 from konductor_core.flows.protocol.objects import events, list_objects
-from konductor_core.flows.protocol.records import rows_of, to_record
 from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.flows.reading import gated_pods, idle, origins, shortages
 from konductor_core.flows.reading.idle import IdleWork
@@ -40,14 +40,14 @@ if TYPE_CHECKING:
 
 __all__ = [
     "OBJECTS_READ",
-    "Awaited",
     "NamespaceSnapshot",
+    "WaitNotes",
     "complete",
     "named_object",
-    "read_awaited",
     "read_failed_waits",
+    "read_namespace_snapshot",
     "read_object",
-    "read_scene",
+    "read_wait_notes",
     "read_with_hosts",
 ]
 
@@ -71,7 +71,7 @@ PODS_CHECKED: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Awaited:
+class WaitNotes:
     """The waiters for objects that do not exist: queues in serving order, and waiters for a latch.
 
     `obstacles` keep pods from starting, or from being created. `shortages` keep holds from going on. `gated` are
@@ -98,7 +98,7 @@ class NamespaceSnapshot:
 
     namespace: str
     statuses: tuple[Status, ...]
-    awaited: Awaited = Awaited()
+    notes: WaitNotes = WaitNotes()
     unread: int = 0
     failed_waits: dict[str, ObjectRef] = field(default_factory=dict)
     hosts: tuple[NamespaceSnapshot, ...] = ()
@@ -112,7 +112,7 @@ class NamespaceSnapshot:
     """By namespace and kind, the names that exist where an awaited one does not. koncli adds them from the cluster."""
 
 
-def read_scene(
+def read_namespace_snapshot(
     namespace: str, first: ObjectRef | None = None, guest_locks: Sequence[ObjectRef] = ()
 ) -> Flow[NamespaceSnapshot]:
     """Read the objects of a namespace, and keys that are in use. `first` comes before all others.
@@ -135,7 +135,7 @@ def complete(snapshot: NamespaceSnapshot, what: str = "") -> Flow[NamespaceSnaps
     shared = yield from read_hosts(snapshot.namespace, what, _locks_of_failures(snapshot.statuses))
     barriers = [ref for host in shared for ref in _behind_holds(host.statuses)]
     idle_keys = yield from _read_idle_keys(snapshot.statuses, barriers)
-    vacancy = yield from election.read_vacancy(snapshot.awaited.now_ms)
+    vacancy = yield from election.read_vacancy(snapshot.notes.now_ms)
     return replace(snapshot, statuses=(*snapshot.statuses, *idle_keys), hosts=tuple(shared), missing_controller=vacancy)
 
 
@@ -158,12 +158,12 @@ def _complete_namespace(snapshot: NamespaceSnapshot, guest_locks: Sequence[Objec
     statuses += yield from _read_idle_keys(statuses, [*_behind_gates(statuses), *_behind_holds(statuses)])
     contested = _contested(statuses, [*_locks_of_failures(statuses), *guest_locks])
     statuses += yield from _read_idle_keys(statuses, contested)
-    awaited = yield from read_awaited(namespace)
-    statuses += yield from _read_idle_keys(statuses, [unmet.check.ref for pod in awaited.gated for unmet in pod.unmet])
+    notes = yield from read_wait_notes(namespace)
+    statuses += yield from _read_idle_keys(statuses, [unmet.check.ref for pod in notes.gated for unmet in pod.unmet])
     failed_waits = yield from read_failed_waits(statuses)
     unknown = yield from unknown_among(namespace, _pods_in_the_way(statuses)[:PODS_CHECKED])
     pods = yield from origins.read(namespace)
-    return NamespaceSnapshot(namespace, tuple(statuses), awaited, snapshot.unread, failed_waits, (), unknown, pods)
+    return NamespaceSnapshot(namespace, tuple(statuses), notes, snapshot.unread, failed_waits, (), unknown, pods)
 
 
 def _behind_gates(statuses: list[Status]) -> list[ObjectRef]:
@@ -260,16 +260,16 @@ def read_hosts(guest: str, what: str = "", locks: Sequence[ObjectRef] = ()) -> F
 
     `what` may name an object that comes first. `locks` are those of the guest's failed work. Raises `Unavailable`.
     """
-    scenes = []
+    host_snapshots = []
     for host in (yield from hosts(guest)):
         try:
-            scenes.append((yield from read_scene(host, named_object(what, host), locks)))
+            host_snapshots.append((yield from read_namespace_snapshot(host, named_object(what, host), locks)))
         except Unreadable:  # all its guests write there, and none may keep another from explaining its own namespace
-            scenes.append(NamespaceSnapshot(host, (), unread=1))
+            host_snapshots.append(NamespaceSnapshot(host, (), unread=1))
         except Unavailable as error:
-            if error.passing or not error.answered:
+            if error.is_transient or not error.answered:
                 raise
-    return scenes
+    return host_snapshots
 
 
 def read_object(ref: ObjectRef, named: str = "") -> Flow[tuple[list[Status], int]]:
@@ -303,7 +303,7 @@ def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
     return found, max(0, used.busy - KEYS_READ)
 
 
-def read_awaited(namespace: str) -> Flow[Awaited]:
+def read_wait_notes(namespace: str) -> Flow[WaitNotes]:
     """Read the waiters for objects that do not exist. Raises `Unavailable`."""
     answer = yield Call(FUNCTIONS["awaited_read"], layout.awaited(namespace), (OBJECTS_READ, WAITERS_READ))
     reply = to_record(answer.reply, 2)
@@ -314,7 +314,7 @@ def read_awaited(namespace: str) -> Flow[Awaited]:
     idle_work = yield from idle.read(namespace)
     gated = yield from gated_pods.read(namespace)
     obstacles = (*parse(reply["obstacles"]), *(yield from read_refused(namespace)))
-    return Awaited(int(reply["now"]), waiters, listeners, obstacles, without_room, idle_work, gated)
+    return WaitNotes(int(reply["now"]), waiters, listeners, obstacles, without_room, idle_work, gated)
 
 
 def _by_object(rows: list[dict[str, Any]], namespace: str) -> dict[ObjectRef, list[dict[str, Any]]]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, cast
 
 from konductor_core.explain.live.explanation import Explanation, explain
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.models import (
     SPECS,
     STATUSES,
@@ -123,9 +123,9 @@ def group(members: tuple[str, ...], anonymous: int = 0, waiters: tuple[str, ...]
     )
 
 
-def told(what: str, *statuses: Any, awaited: Awaited | None = None) -> Explanation:
+def told(what: str, *statuses: Any, notes: WaitNotes | None = None) -> Explanation:
     """Explain a name in a namespace with these objects."""
-    return explain(NamespaceSnapshot("etl", tuple(statuses), awaited or Awaited()), what)
+    return explain(NamespaceSnapshot("etl", tuple(statuses), notes or WaitNotes()), what)
 
 
 def lines(found: Explanation) -> list[str]:

@@ -1,0 +1,47 @@
+"""Finds the objects of a namespace that have changed since the controller last reconciled them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.flows.protocol.steps import Call, Command, Flow
+from konductor_core.storage import keys as layout
+from konductor_core.storage.functions import FUNCTIONS
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+
+__all__ = ["changed", "clean", "listed", "now_ms"]
+
+CLEAN: Final = FUNCTIONS["dirty_clean"]
+CLEANED_AT_ONCE: Final = 1_000
+CHANGED: Final = 10_000
+"""The limit for changed objects of a namespace. `lua/lib/journal.lua` has the same."""
+
+
+def changed(namespace: str) -> Flow[list[str]]:
+    """Return the objects that changed since they were last reconciled, as `semaphore/x`, the oldest change first.
+
+    The functions keep no more than `CHANGED` of them.
+    """
+    return list((yield Command(("ZRANGE", layout.dirty(namespace), 0, CHANGED - 1))))
+
+
+def listed(namespace: str) -> Flow[int]:
+    """Return the number of objects that a namespace lists. Users may list millions."""
+    return int((yield Command(("SCARD", layout.index(namespace)))))
+
+
+def clean(namespace: str, snapshots: Mapping[str, int]) -> Flow[None]:
+    """Record that objects were reconciled, each with the server's time of its snapshot in ms."""
+    pairs = list(snapshots.items())
+    for at in range(0, len(pairs), CLEANED_AT_ONCE):
+        args = tuple(part for pair in pairs[at : at + CLEANED_AT_ONCE] for part in pair)
+        yield Call(CLEAN, layout.dirty(namespace), args)
+
+
+def now_ms(namespace: str) -> Flow[int]:
+    """Return the time in ms of the server that has a namespace."""
+    answer = yield Call(CLEAN, layout.dirty(namespace), ())
+    return int(answer.reply[2])

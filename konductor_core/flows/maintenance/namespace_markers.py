@@ -1,0 +1,83 @@
+"""Records which namespaces the controller manages, and sets the markers whose absence shows a loss of data."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from konductor_core.flows.protocol.steps import Command, Flow
+from konductor_core.storage import keys as layout
+from konductor_core.values.durations import WAITER_TTL
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+
+__all__ = [
+    "are_marked",
+    "has_awaited",
+    "is_marked",
+    "list_namespace",
+    "mark",
+    "marked",
+    "note_user",
+    "unmark",
+    "users",
+    "write",
+]
+
+
+def write(system: str) -> Flow[None]:
+    """Write something that needs memory, to see whether Redis accepts it. Raises `Unavailable` if it refuses."""
+    yield Command(("SET", layout.written(system), "1", "PX", WAITER_TTL))
+
+
+def is_marked(namespace: str) -> Flow[bool]:
+    """Return whether Redis still has the namespace's data since `mark` was called."""
+    return bool((yield Command(("EXISTS", layout.marker(namespace)))))
+
+
+def are_marked(namespaces: Collection[str]) -> Flow[bool]:
+    """Return `is_marked` for all of these namespaces, which one server must have."""
+    found = yield Command(("EXISTS", *map(layout.marker, namespaces)))
+    return int(found) == len(namespaces)
+
+
+def has_awaited(namespaces: Collection[str]) -> Flow[bool]:
+    """Return whether a request waits for an absent object in any of these namespaces, which one server must have."""
+    return bool((yield Command(("EXISTS", *map(layout.awaited, namespaces)))))
+
+
+def mark(system: str, namespace: str) -> Flow[None]:
+    """Set a namespace's marker. If it is missing later, Redis has lost data. `system` lists all marked namespaces."""
+    yield from list_namespace(system, namespace)
+    yield Command(("SET", layout.marker(namespace), "1"))
+
+
+def list_namespace(system: str, namespace: str) -> Flow[None]:
+    """Add a namespace to those that `marked` returns."""
+    yield Command(("SADD", layout.namespaces(system), namespace))
+
+
+def unmark(system: str, namespace: str) -> Flow[None]:
+    """Delete a namespace's marker, since the controller no longer manages it."""
+    yield Command(("UNLINK", layout.marker(namespace)))
+    yield Command(("SREM", layout.namespaces(system), namespace))
+
+
+def marked(system: str) -> Flow[list[str]]:
+    """Return the namespaces that have a marker, or had one that Redis lost."""
+    return sorted((yield Command(("SMEMBERS", layout.namespaces(system)))))
+
+
+def users(system: str) -> Flow[dict[str, str]]:
+    """Return the namespaces for which a Redis user was created, with the uid that each had then."""
+    flat = yield Command(("HGETALL", layout.users(system)))
+    return dict(flat) if isinstance(flat, dict) else dict(zip(flat[::2], flat[1::2], strict=True))
+
+
+def note_user(system: str, namespace: str, uid: str) -> Flow[None]:
+    """Record the uid of a namespace that has a Redis user. An empty uid deletes the entry."""
+    if uid:
+        yield Command(("HSET", layout.users(system), namespace, uid))
+    else:
+        yield Command(("HDEL", layout.users(system), namespace))

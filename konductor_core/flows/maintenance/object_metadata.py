@@ -1,0 +1,50 @@
+"""Reads and writes what Redis stores about an object besides its state: its epoch, its mirror and its expiry."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from konductor_core.flows.protocol.steps import Call, Command, Flow
+from konductor_core.flows.protocol.unreadable import reads
+from konductor_core.storage import keys as layout
+from konductor_core.storage.functions import FUNCTIONS
+from konductor_core.values.identity import Kind
+
+if TYPE_CHECKING:
+    from konductor_core.storage.keys import ObjectKeys
+
+__all__ = ["Epoch", "epoch_of", "keep_key", "mirror_of", "note_mirror"]
+
+
+def mirror_of(keys: ObjectKeys) -> Flow[str]:
+    """Return the UID of the custom resource that mirrors an object, or nothing."""
+    return str((yield Command(("HGET", layout.mirrors(keys.namespace), keys.id))) or "")
+
+
+def note_mirror(keys: ObjectKeys, uid: str) -> Flow[None]:
+    """Store the UID of the custom resource that mirrors an object. An empty UID deletes the entry."""
+    if uid:
+        yield Command(("HSET", layout.mirrors(keys.namespace), keys.id, uid))
+    else:
+        yield Command(("HDEL", layout.mirrors(keys.namespace), keys.id))
+
+
+class Epoch(NamedTuple):
+    """An epoch of an object, the time in ms at which it began, the object's owner, and the TTL of its keys."""
+
+    id: str
+    created_ms: int
+    owner: str
+    key_ttl_ms: int = 0
+
+
+@reads
+def epoch_of(keys: ObjectKeys) -> Flow[Epoch | None]:
+    """Return the current epoch of an object, or None if it does not exist."""
+    epoch, created, owner, key_ttl = yield Command(("HMGET", keys.meta, "epoch", "created", "owner", "keyttl"))
+    return Epoch(epoch, int(created), owner, int(key_ttl or 0)) if epoch else None
+
+
+def keep_key(keys: ObjectKeys) -> Flow[None]:
+    """Let a key of a kind that opens last for another keyTTL, if the key exists."""
+    yield Call(FUNCTIONS["permit_keep" if keys.kind is Kind.ONCE else "latch_keep"], keys.meta, ())

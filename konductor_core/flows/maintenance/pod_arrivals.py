@@ -1,0 +1,179 @@
+"""Tells barriers and wait groups which Jobs and pods are at work, have failed, or have arrived."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from konductor_core.flows.opening import barriers, waitgroups
+from konductor_core.flows.protocol.named_fields import to_words
+from konductor_core.flows.protocol.steps import Call, Command, Flow
+from konductor_core.flows.protocol.unreadable import reads
+from konductor_core.models.storing import Record, compact
+from konductor_core.storage.functions import FUNCTIONS
+from konductor_core.storage.reply_codes import Code
+from konductor_core.values.identity import Kind
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from konductor_core.flows.opening.barriers import Arrived
+    from konductor_core.flows.opening.waitgroups import Counted
+    from konductor_core.models.failures import Failure
+    from konductor_core.storage.keys import ObjectKeys
+    from konductor_core.values.participants import Participant
+
+__all__ = [
+    "EXPECTED",
+    "AttemptRecord",
+    "Expected",
+    "Repeat",
+    "arrive_once",
+    "attempt_record_of",
+    "expect",
+    "has_arrived",
+    "note_hold",
+    "report",
+    "withdraw_repeated",
+]
+
+EXPECT: Final = FUNCTIONS["latch_expect"]
+REPEAT: Final = FUNCTIONS["latch_repeat"]
+EXPECTED: Final = 1_000
+"""The number of participants that are noted at one object."""
+
+
+def has_arrived(keys: ObjectKeys, arrival: str) -> Flow[bool]:
+    """Return whether an arrival of the current cycle, or a member that is done, is stored under this ID."""
+    counted = keys.finished if keys.kind is Kind.WAITGROUP else keys.arrivals
+    return (yield Command(("ZSCORE", counted, arrival))) is not None
+
+
+class AttemptRecord(NamedTuple):
+    """What an object has noted of an attempt.
+
+    It `has_counted` as one participant, or as a number of `pods` of a non-indexed Job. Its work `is_withdrawn` if an
+    earlier arrival no longer counts.
+    """
+
+    has_counted: bool
+    pods: int
+    is_withdrawn: bool
+
+
+@reads
+def attempt_record_of(keys: ObjectKeys, work: str, attempt: str) -> Flow[AttemptRecord]:
+    """Return the notes of `lua/lib/participants.lua` on an attempt at some work."""
+    fields = f" tried {attempt}", f" attempt {attempt}", f" withdrawn {work}"
+    tried, pods, withdrawn = yield Command(("HMGET", keys.called, *fields))
+    return AttemptRecord(tried is not None, int(pods.split()[1]) if pods else 0, withdrawn is not None)
+
+
+class Repeat(NamedTuple):
+    """An attempt at some work that has not succeeded, with the time of its creation as Kubernetes has it."""
+
+    work: str
+    attempt: str
+    created_ms: int
+
+
+def withdraw_repeated(keys: ObjectKeys, repeats: Sequence[Repeat]) -> Flow[None]:
+    """Take back the arrivals that earlier attempts at this work have made, unless the object has opened."""
+    rows: list[Record] = [{"id": work, "attempt": attempt, "created": created} for work, attempt, created in repeats]
+    for at in range(0, len(rows), EXPECTED):
+        yield Call(REPEAT, keys.meta, to_words({}, repeats=rows[at : at + EXPECTED]))
+
+
+class Expected(NamedTuple):
+    """A participant that is at work, or has a `failure` and `pending_arrivals`. Unless it `is_listed`, it is removed.
+
+    Only a failure that `is_final` triggers `onFailure: Fail`. `fatal_waits` are the waits that may have caused it.
+    """
+
+    id: str
+    name: str = ""
+    failure: Failure | None = None
+    pending_arrivals: int = 0
+    is_final: bool = True
+    is_listed: bool = True
+    fatal_waits: tuple[str, ...] = ()
+
+    @property
+    def is_at_work(self) -> bool:
+        """True if it is listed, and has not failed."""
+        return self.is_listed and self.failure is None
+
+    def record(self, namespace: str) -> Record:
+        """Return the fields that `latch_expect` takes."""
+        record: Record = {"id": self.id, "name": self.name}
+        if self.failure:
+            record.update(at=max(0, self.failure.at_ms), owed=self.pending_arrivals, final=int(self.is_final))
+            record["sentence"] = " ".join(self.failure.sentence(namespace).split())
+            record["json"] = compact(asdict(self.failure))
+        elif not self.is_listed:
+            record["gone"] = 1
+        return record
+
+
+def report(
+    keys: ObjectKeys,
+    expected: Iterable[Expected],
+    unlisted: int = 0,
+    epoch: str = "",
+    *,
+    is_gang_queued: bool = False,
+    began_ms: int = 0,
+) -> Flow[int | None]:
+    """Note who is at work and who has failed; `unlisted` more are at work. A failure creates a missing key.
+
+    Return the arrivals without which the object cannot open, or None if it does not exist or has another `epoch`.
+    Those that are missing because of superseded work do not count.
+    """
+    rows = sorted(expected, key=lambda each: (each.failure is None, not each.is_listed))
+    unlisted += sum(row.is_at_work for row in rows[EXPECTED:])
+    participants = [row.record(keys.namespace) for row in rows[:EXPECTED]]
+    answer = yield Call(
+        EXPECT, keys.meta, (epoch, unlisted, int(is_gang_queued), began_ms, *to_words({}, participants=participants))
+    )
+    return int(answer.reply[2]) if answer.reply[0] == Code.UPDATED else None
+
+
+def note_hold(barrier: ObjectKeys, holder: str, *, is_superseded: bool) -> Flow[None]:
+    """Tell a barrier whether the hold that it ends is superseded."""
+    yield Call(FUNCTIONS["latch_hold"], barrier.meta, (holder, int(is_superseded)))
+
+
+def expect(keys: ObjectKeys, pods: Mapping[str, str]) -> Flow[bool]:
+    """Note the pods that are known to arrive, as ID and name. Return False if the object does not exist."""
+    return (yield from report(keys, [Expected(*each) for each in pods.items()])) is not None
+
+
+@reads
+def arrive_once(
+    keys: ObjectKeys,
+    arrival: str | Participant,
+    request: str,
+    name: str = "",
+    *,
+    exist_ms: int = 0,
+    renames: bool = False,
+) -> Flow[Arrived | Counted]:
+    """Count an attempt at a barrier or in a wait group once in an epoch, even if a cyclic barrier has opened since.
+
+    Calls for the same event have the same `request`. A failed object keeps the arrival for its reopening. Raises
+    `NotFound`, `BelowZero`, `Unavailable`.
+
+    With `renames`, an arrival that a barrier has under its uid gets the ID of its work, which older clients compare.
+    """
+    if keys.kind is Kind.WAITGROUP:
+        return (yield from waitgroups.done(keys, arrival, 1, exist_ms, name=name, request=request))
+    return (
+        yield from barriers.arrive(
+            keys,
+            arrival,
+            exist_ms,
+            name=name,
+            request=request,
+            ended="rename" if renames else "keep",
+        )
+    )
