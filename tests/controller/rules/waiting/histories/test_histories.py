@@ -69,12 +69,13 @@ def story_with_repeat(run):
 
 
 STORIES = st.sampled_from([STORY] * 4 + [story_with_repeat("the app's"), story_with_repeat("")])
+"""For long runs. A repeat takes time, so the usual run has it only in two fixed examples."""
 
 
 @st.composite
 def histories(draw):
     steps = [(("add_pod",), CALM)] * draw(st.booleans())
-    for usual in draw(STORIES):
+    for usual in draw(STORIES) if MORE else STORY:
         steps += draw(st.lists(st.tuples(STEPS, PAUSES), max_size=5))
         steps.append((usual, draw(PAUSES)))
     return [*steps, (("restart", "leader"), CALM)]
@@ -100,7 +101,7 @@ async def play(world, steps, **app):
 
 
 @pytest.mark.timeout(0 if MORE else None)
-@settings(max_examples=MORE or 45, derandomize=not MORE, database=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=MORE or 60, derandomize=not MORE, database=None, suppress_health_check=list(HealthCheck))
 @given(
     kind=st.sampled_from(["Deployment", "DaemonSet"]),
     wait_for=st.sampled_from(CONDITIONS),
