@@ -33,7 +33,7 @@ WORDS: Final = (
     (r"\bpush_async_exit\b", "push"),
     (r"\bimport asyncio\b", "import threading"),
     (r"\basyncio\.Event\b", "threading.Event"),
-    (r" *@(acquiring|for_asker)\n", ""),
+    (r" *@(acquiring|for_calling_task)\n", ""),
 )
 
 

@@ -60,7 +60,7 @@ class FinalCall(ABC):
         driver = self.leases[0]._driver  # noqa: SLF001 - our own
         # Calls through kubectl have no limit. Behind Sentinels, a call also waits for a failover.
         call_timeout = driver.call_timeout if driver.call_timeout < inf else 0.0
-        return max(TIMEOUT, call_timeout, driver.servers.patience)
+        return max(TIMEOUT, call_timeout, driver.servers.failover_timeout)
 
     def perform(self) -> None:
         """Make the call; print a message if it fails and leases are still held."""
@@ -111,7 +111,7 @@ class Release(FinalCall):
         else:
             result = Result(FAILED if ended.code else SUCCEEDED, ended.code)
         for lease in self.leases:
-            lease._hold.result = result  # noqa: SLF001 - the library's own users have no exit codes
+            lease._state.result = result  # noqa: SLF001 - the library's own users have no exit codes
 
     def _run(self) -> None:
         try:

@@ -8,7 +8,7 @@ from redis.exceptions import RedisError
 
 from konductor_core.drivers._sync.waits import Session
 from konductor_core.drivers.failures import is_unsupported
-from konductor_core.drivers.retries import Attempts
+from konductor_core.drivers.retries import RetryBudget
 from konductor_core.drivers.thread_runtime.runtime import sleep
 from konductor_core.flows.protocol.steps import RESUBSCRIBED, Command, Listen
 from konductor_core.values.clock import boottime
@@ -29,7 +29,7 @@ SCANNED: Final = 1_000
 
 def nudges(driver: Driver, channel: str, interval: float) -> Generator[tuple[Kind, str] | None]:
     """Yield each object that a nudge channel names, and None after each subscription and quiet interval."""
-    session, attempts = Session(driver.servers, driver.call_timeout, call=driver.call), Attempts(driver.retries)
+    session, retry_budget = Session(driver.servers, driver.call_timeout, call=driver.call), RetryBudget(driver.retries)
     quiet_at = boottime() + interval
     try:
         while True:
@@ -37,12 +37,12 @@ def nudges(driver: Driver, channel: str, interval: float) -> Generator[tuple[Kin
                 message = session.perform(Listen(channel, max(0.0, quiet_at - boottime())))
             except RedisError as error:
                 reraise_interruption(error)
-                sleep(attempts.pause(error, driver.failure(error)))
+                sleep(retry_budget.pause(error, driver.failure(error)))
                 continue
             if message is None and boottime() < quiet_at:
                 continue
             if message is None or message == RESUBSCRIBED:
-                attempts = Attempts(driver.retries)
+                retry_budget = RetryBudget(driver.retries)
                 yield None
             else:
                 word, _, name = message.partition("/")

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from konductor_core.errors import KonductorError
     from konductor_core.settings.config import Settings
 
-__all__ = ["Attempts", "call_timeout", "reuse_timeout"]
+__all__ = ["RetryBudget", "call_timeout", "reuse_timeout"]
 
 FIRST_PAUSE: Final = 0.1
 LONGEST_PAUSE: Final = 2.0
@@ -48,16 +48,16 @@ def reuse_timeout(left: float, latency: float) -> float:
     return max(min(left / 2, REUSE_TIMEOUT), 4 * latency)
 
 
-class Attempts:
+class RetryBudget:
     """The attempts of one command. The second one has no pause, since an idle connection may have been closed.
 
-    If there are any `retries`, they go on for at least `patience` seconds.
+    If there are any `retries`, they go on for at least `failover_timeout` seconds.
     """
 
-    __slots__ = ("_failed", "_patient_until", "_retries", "_unanswered")
+    __slots__ = ("_failed", "_failover_until", "_retries", "_unanswered")
 
-    def __init__(self, retries: int, patience: float = 0.0) -> None:
-        self._patient_until = boottime() + patience if retries else 0.0
+    def __init__(self, retries: int, failover_timeout: float = 0.0) -> None:
+        self._failover_until = boottime() + failover_timeout if retries else 0.0
         self._retries = retries
         self._failed = 0
         self._unanswered = 0
@@ -71,7 +71,7 @@ class Attempts:
         self._failed += 1
         self._unanswered += isinstance(error, exceptions.TimeoutError | UnacknowledgedError)
         may_pass = isinstance(failure, Unavailable) and (failure.is_transient or (failure.forgotten and known))
-        is_spent = (self._failed > self._retries or self._unanswered > 1) and boottime() >= self._patient_until
+        is_spent = (self._failed > self._retries or self._unanswered > 1) and boottime() >= self._failover_until
         backoff = min(LONGEST_PAUSE, FIRST_PAUSE * 2 ** (self._failed - 1)) * (0.25 + JITTER.random() / 2)
         pause = 0.0 if self._failed == 1 else backoff
         if not (may_pass and is_transient(error)) or is_spent or boottime() + pause >= until:

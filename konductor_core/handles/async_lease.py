@@ -16,7 +16,7 @@ from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows.acquisition import conflicts, leases, max_hold, permits
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.blocks import Blocks
-from konductor_core.handles.holding import Holding, Limited
+from konductor_core.handles.lease_base import LeaseBase, Limited
 from konductor_core.settings.callers import current_thread_or_task
 from konductor_core.values.clock import boottime
 from konductor_core.values.process import new_request_id
@@ -92,7 +92,7 @@ def confirms_itself(*, renewing: bool) -> bool:
     return True
 
 
-class AsyncLease(Holding):
+class AsyncLease(LeaseBase):
     """Permits of one object that a holder has until its TTL ends. `token` grows with every grant.
 
     An `async with` block releases it at its end, and raises `LeaseLost` there if it was lost.
@@ -109,7 +109,7 @@ class AsyncLease(Holding):
     def __init__(
         self,
         driver: AsyncDriver,
-        hold: LeaseState,
+        state: LeaseState,
         *,
         renewing: bool = False,
         at_once: bool = False,
@@ -117,18 +117,18 @@ class AsyncLease(Holding):
         on_lost: Callable[[AsyncLease], object] | None = None,
     ) -> None:
         self._driver = driver
-        self._hold = hold
+        self._state = state
         self._taker = current_thread_or_task()
         self._loop = asyncio._get_running_loop()  # noqa: SLF001 - in its `__all__`; a copy may have no loop
         self._on_lost = on_lost
         self._early = early
         self._lost = asyncio.Event()
         self._renewing = renewing
-        if renewing or hold.confirmation:
+        if renewing or state.confirmation:
             self._start_renewal(at_once=at_once)
-        if hold.may_be_replaced:
+        if state.may_be_replaced:
             self._watch_rivals()
-        if hold.is_limited:
+        if state.is_limited:
             self._watch_limit()
 
     @property
@@ -137,19 +137,19 @@ class AsyncLease(Holding):
 
         The lease is held until it is released, and only then the other request is granted.
         """
-        self._hold.check_process()
+        self._state.check_process()
         return self._watch_rivals()
 
     def _watch_rivals(self) -> asyncio.Event:
         event: asyncio.Event = self.__dict__.setdefault("_superseded", asyncio.Event())
 
         async def watch(task: _Renewal) -> None:
-            self._note_winner(await self._driver.run(conflicts.await_winner(self._hold), stop=task.stopped), event)
+            self._note_winner(await self._driver.run(conflicts.await_winner(self._state), stop=task.stopped), event)
 
         if self._rivalry is None and self._may_be_superseded:
             with suppress(RuntimeError):  # no event loop runs in this thread
                 asyncio.get_running_loop()
-                self._rivalry = _Renewal(watch, self._hold.keys.name)
+                self._rivalry = _Renewal(watch, self._state.keys.name)
         return event
 
     @property
@@ -158,29 +158,29 @@ class AsyncLease(Holding):
 
         A minute later, Redis refuses its renewals. The end of its block raises `LeaseLost`.
         """
-        self._hold.check_process()
+        self._state.check_process()
         return self._watch_limit()
 
     def _watch_limit(self) -> asyncio.Event:
         event: asyncio.Event = self.__dict__.setdefault("_overdue", asyncio.Event())
 
         async def watch(task: _Renewal) -> None:
-            self._note_overdue(await self._driver.run(max_hold.await_overdue(self._hold), stop=task.stopped), event)
+            self._note_overdue(await self._driver.run(max_hold.await_overdue(self._state), stop=task.stopped), event)
 
         if self._limit_watch is None and not self._is_given_up and not self.is_start and self.is_ours:
             with suppress(RuntimeError):  # no event loop runs in this thread
                 asyncio.get_running_loop()
-                self._limit_watch = _Renewal(watch, self._hold.keys.name)
+                self._limit_watch = _Renewal(watch, self._state.keys.name)
         return event
 
     @property
     def lost(self) -> asyncio.Event:
         """Set once Redis has ended the lease, and at the latest at its deadline."""
-        self._hold.check_process()
+        self._state.check_process()
         was_used, self._is_lost_used = self._is_lost_used, True
         with suppress(RuntimeError):  # no event loop runs in this thread
             asyncio.get_running_loop()
-            if self._hold.has_expired(boottime()):
+            if self._state.has_expired(boottime()):
                 self._expire()
             elif not was_used and self._timer is None:
                 self._watch()
@@ -196,7 +196,7 @@ class AsyncLease(Holding):
         async with self.__dict__.setdefault("_lock", asyncio.Lock()):
             try:
                 await self._end_renewal()
-                await self._driver.run(leases.prolong(self._hold, ttl_ms))
+                await self._driver.run(leases.prolong(self._state, ttl_ms))
                 if self._has_lapsed:
                     self._has_lapsed = False
                     self._lost.clear()
@@ -219,7 +219,7 @@ class AsyncLease(Holding):
         return await self._release(whole_client=not self._released and not self._retry)
 
     async def _release(self, *, whole_client: bool) -> Released:
-        hold = self._hold
+        state = self._state
         self._give_up()
         # If the program repeats a release that has failed, the retry may have ended the lease. That is no loss.
         answer = await self._driver.run(self._retry.attempt(self.limit)) if self._retry else None
@@ -227,27 +227,27 @@ class AsyncLease(Holding):
             answer = await self._leave(whole_client=whole_client)
         outcome = self._noted(permits.released(answer))
         if len(answer.reply) > 2:
-            return await self._driver.run(permits.release_others(hold, answer.reply[2], self.limit))
+            return await self._driver.run(permits.release_others(state, answer.reply[2], self.limit))
         return outcome
 
     async def _leave(self, *, whole_client: bool) -> Answer:
         """Make the call that ends this acquire, or all of its client. Start the retry if the call gets no answer."""
-        hold, request = self._hold, new_request_id()
+        state, request = self._state, new_request_id()
         shares = self._shares if whole_client else None
-        covered = shares.end(hold.token) if shares else ()
-        call = permits.leave_call(hold, self.limit, "client" if whole_client else "", request)
+        covered = shares.end(state.token) if shares else ()
+        call = permits.leave_call(state, self.limit, "client" if whole_client else "", request)
         try:
-            if sent := hold.take_confirmation():
+            if sent := state.take_confirmation():
                 answer = await self._driver.run(permits.call_after(sent, call))
             else:
                 answer = await self._driver.call(call)
         except Unavailable as error:
             self._retry_release(error, covered, request)
             if shares:
-                shares.end_in_doubt(hold.token)
+                shares.end_in_doubt(state.token)
             raise
         if shares:
-            shares.end(hold.token)
+            shares.end(state.token)
         return answer
 
     def _run_in_background(self, flow: Flow[Answer | None], done: Callable[[Answer | None], object]) -> None:
@@ -264,7 +264,7 @@ class AsyncLease(Holding):
 
     def _give_up(self) -> None:
         """Stop renewing in the background."""
-        self._hold.check_process()
+        self._state.check_process()
         self._is_given_up, self._renewing = True, False
         if self._limit_watch is not None:
             self._limit_watch.stop()
@@ -276,22 +276,22 @@ class AsyncLease(Holding):
             self._timer.cancel()
 
     def _start_renewal(self, *, at_once: bool = False) -> None:
-        if (self._renewing or self._hold.confirmation) and self._hold.ttl_ms and not self._hold.reason:
-            self._renewal = _Renewal(lambda renewal: self._keep(renewal, at_once=at_once), self._hold.keys.name)
-            self._watchdog = leases.Watchdog(self._hold, self._early)
+        if (self._renewing or self._state.confirmation) and self._state.ttl_ms and not self._state.reason:
+            self._renewal = _Renewal(lambda renewal: self._keep(renewal, at_once=at_once), self._state.keys.name)
+            self._watchdog = leases.Watchdog(self._state, self._early)
             self._watchdog.check(boottime())  # the task sets the timer: most leases are released before it begins
         else:
             self._watch()
 
     def _watch(self) -> None:
         """Check the deadline now and by a timer, for as long as anyone can learn of a loss."""
-        hold, now = self._hold, boottime()
+        state, now = self._state, boottime()
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        is_wanted = self._renewing or hold.is_claim or self._is_lost_used
-        if is_wanted and hold.ttl_ms and not hold.reason and not self._is_given_up:
-            self._watchdog = self._watchdog or leases.Watchdog(hold, self._early)
+        is_wanted = self._renewing or state.is_claim or self._is_lost_used
+        if is_wanted and state.ttl_ms and not state.reason and not self._is_given_up:
+            self._watchdog = self._watchdog or leases.Watchdog(state, self._early)
             if (due := self._watchdog.check(now)) is None:
                 self._expire()
             else:
@@ -304,12 +304,12 @@ class AsyncLease(Holding):
             await self._renewal.join()
 
     async def _keep(self, renewal: _Renewal, *, at_once: bool) -> None:
-        if self._is_given_up and not self._hold.confirmation:
+        if self._is_given_up and not self._state.confirmation:
             return
         reason = "the task that renewed it has failed"
         try:
             self._watch()
-            flow = leases.keep_renewed(self._hold, at_once=at_once, once=not self._renewing)
+            flow = leases.keep_renewed(self._state, at_once=at_once, once=not self._renewing)
             reason = await self._driver.run(flow, stop=renewal.stopped)
         finally:
             if reason and not renewal.stopped.is_set():
@@ -317,9 +317,9 @@ class AsyncLease(Holding):
 
     def _lose(self, reason: str, *, tell: bool = False) -> None:
         """Note the loss. With `tell`, call `on_lost` once, before any task that awaits `lost` goes on."""
-        if tell and not self._hold.reason and self._on_lost is not None:
+        if tell and not self._state.reason and self._on_lost is not None:
             asyncio.get_running_loop().call_soon(self._call_on_lost, self._on_lost)
-        self._hold.reason, self._hold.deadline = self._hold.reason or reason, -inf
+        self._state.reason, self._state.deadline = self._state.reason or reason, -inf
         if self._renewal is not None:
             self._renewal.stop()
         self._set_lost()
@@ -328,7 +328,7 @@ class AsyncLease(Holding):
         if self._loop is None or self._loop is asyncio.get_running_loop():
             self._lose(reason, tell=True)
             return
-        self._hold.deadline = -inf  # `expires_in` does not wait for the other loop
+        self._state.deadline = -inf  # `expires_in` does not wait for the other loop
         with suppress(RuntimeError):  # that loop is closed
             self._loop.call_soon_threadsafe(lambda: self._lose(reason, tell=True))
 

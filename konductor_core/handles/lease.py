@@ -19,7 +19,7 @@ from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows.acquisition import conflicts, leases, max_hold, permits
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.blocks import Blocks
-from konductor_core.handles.holding import Holding, Limited
+from konductor_core.handles.lease_base import LeaseBase, Limited
 from konductor_core.settings.callers import current_thread_or_task
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import tolerate
@@ -78,7 +78,7 @@ def confirms_itself(*, renewing: bool) -> bool:
     return renewing
 
 
-class Lease(Holding):
+class Lease(LeaseBase):
     """Permits of one object that a holder has until its TTL ends. `token` grows with every grant.
 
     A `with` block releases it at its end, and raises `LeaseLost` there if it was lost. A forked child can only read it:
@@ -93,7 +93,7 @@ class Lease(Holding):
     def __init__(
         self,
         driver: Driver,
-        hold: LeaseState,
+        state: LeaseState,
         *,
         renewing: bool = False,
         at_once: bool = False,
@@ -102,16 +102,16 @@ class Lease(Holding):
     ) -> None:
         self._driver = driver
         driver.has_held = True
-        self._hold = hold
+        self._state = state
         self._taker = current_thread_or_task()
         self._on_lost = on_lost
         self._early = early
         self._renewing = renewing
         if renewing:
             self._start_renewal(at_once=at_once)
-        if hold.may_be_replaced:
+        if state.may_be_replaced:
             self._watch_rivals()
-        if hold.is_limited:
+        if state.is_limited:
             self._watch_limit()
 
     @property
@@ -120,7 +120,7 @@ class Lease(Holding):
 
         The lease is held until it is released, and only then the other request is granted.
         """
-        self._hold.check_process()
+        self._state.check_process()
         return self._watch_rivals()
 
     def _watch_rivals(self) -> threading.Event:
@@ -128,7 +128,7 @@ class Lease(Holding):
         event, stop = rivalry = self.__dict__.setdefault("_rivalry", new)
         if rivalry is new and self._may_be_superseded:
             Watch(
-                self._driver, conflicts.await_winner(self._hold), partial(self._note_winner, event=event), stop
+                self._driver, conflicts.await_winner(self._state), partial(self._note_winner, event=event), stop
             ).start()
         return cast("threading.Event", event)
 
@@ -138,7 +138,7 @@ class Lease(Holding):
 
         A minute later, Redis refuses its renewals. The end of its block raises `LeaseLost`.
         """
-        self._hold.check_process()
+        self._state.check_process()
         return self._watch_limit()
 
     def _watch_limit(self) -> threading.Event:
@@ -146,15 +146,15 @@ class Lease(Holding):
         event, stop = watch = self.__dict__.setdefault("_limit_watch", new)
         if watch is new and not self._is_given_up and not self.is_start and self.is_ours:
             Watch(
-                self._driver, max_hold.await_overdue(self._hold), partial(self._note_overdue, event=event), stop
+                self._driver, max_hold.await_overdue(self._state), partial(self._note_overdue, event=event), stop
             ).start()
         return cast("threading.Event", event)
 
     @property
     def lost(self) -> threading.Event:
         """Set once Redis has ended the lease, and at the latest at its deadline."""
-        self._hold.check_process()
-        if self._hold.has_expired(boottime()):
+        self._state.check_process()
+        if self._state.has_expired(boottime()):
             self._expire()
         elif self._renewal is None:
             with tolerate(RuntimeError):  # no thread can start
@@ -178,7 +178,7 @@ class Lease(Holding):
                 try:
                     if self._renewal is not None:
                         self._renewal.pause()  # with another TTL, its call could arrive last
-                    self._driver.run(leases.prolong(self._hold, ttl_ms))
+                    self._driver.run(leases.prolong(self._state, ttl_ms))
                 except LeaseLost:
                     self._lose(leases.ENDED)
                     raise
@@ -203,7 +203,7 @@ class Lease(Holding):
         return self._release(whole_client=not self._released and not self._retry)
 
     def _release(self, *, whole_client: bool) -> Released:
-        hold = self._hold
+        state = self._state
         self._give_up()
         # If the program repeats a release that has failed, the retry may have ended the lease. That is no loss.
         answer = self._driver.run(self._retry.attempt(self.limit)) if self._retry else None
@@ -211,27 +211,27 @@ class Lease(Holding):
             answer = self._leave(whole_client=whole_client)
         outcome = self._noted(permits.released(answer))
         if len(answer.reply) > 2:
-            return self._driver.run(permits.release_others(hold, answer.reply[2], self.limit))
+            return self._driver.run(permits.release_others(state, answer.reply[2], self.limit))
         return outcome
 
     def _leave(self, *, whole_client: bool) -> Answer:
         """Make the call that ends this acquire, or all of its client. Start the retry if the call gets no answer."""
-        hold, request = self._hold, new_request_id()
+        state, request = self._state, new_request_id()
         shares = self._shares if whole_client else None
-        covered = shares.end(hold.token) if shares else ()
-        call = permits.leave_call(hold, self.limit, "client" if whole_client else "", request)
+        covered = shares.end(state.token) if shares else ()
+        call = permits.leave_call(state, self.limit, "client" if whole_client else "", request)
         try:
-            if sent := hold.take_confirmation():
+            if sent := state.take_confirmation():
                 answer = self._driver.run(permits.call_after(sent, call))
             else:
                 answer = self._driver.call(call)
         except Unavailable as error:
             self._retry_release(error, covered, request)
             if shares:
-                shares.end_in_doubt(hold.token)
+                shares.end_in_doubt(state.token)
             raise
         if shares:
-            shares.end(hold.token)
+            shares.end(state.token)
         return answer
 
     def _run_in_background(self, flow: Flow[Answer | None], done: Callable[[Answer | None], object]) -> None:
@@ -245,7 +245,7 @@ class Lease(Holding):
 
     def _give_up(self) -> None:
         """Stop renewing in the background."""
-        self._hold.check_process()
+        self._state.check_process()
         self._is_given_up, self._renewing = True, False
         if self._limit_watch is not None:
             self._limit_watch[1].set()
@@ -260,18 +260,18 @@ class Lease(Holding):
 
     def _start_renewal(self, *, at_once: bool = False) -> None:
         """Watch the deadline from now on, and renew the lease if the program has asked for that."""
-        hold = self._hold
+        state = self._state
         if self._renewal is not None:
             self._renewal.stop()
-        if self._is_given_up or hold.reason or hold.is_start or sys.is_finalizing():
+        if self._is_given_up or state.reason or state.is_start or sys.is_finalizing():
             return
         self._renewal = _Renewal(self, at_once=at_once)
-        if hold.ttl_ms:
+        if state.ttl_ms:
             self._renewal.start()
 
     def _lose(self, reason: str, *, tell: bool = False) -> None:
         """Note the loss. With `tell`, call `on_lost` once, in a thread of its own."""
-        is_new, self._hold.reason, self._hold.deadline = not self._hold.reason, self._hold.reason or reason, -inf
+        is_new, self._state.reason, self._state.deadline = not self._state.reason, self._state.reason or reason, -inf
         if self._renewal is not None:
             self._renewal.stop()
         self._set_lost()
@@ -321,12 +321,12 @@ class _Renewal:
 
     def __init__(self, lease: Lease, *, at_once: bool) -> None:
         self._lease = lease
-        self._driver, self._hold, self._at_once = lease._driver, lease._hold, at_once  # noqa: SLF001
-        self._watchdog = leases.Watchdog(self._hold, lease._early)  # noqa: SLF001
+        self._driver, self._state, self._at_once = lease._driver, lease._state, at_once  # noqa: SLF001
+        self._watchdog = leases.Watchdog(self._state, lease._early)  # noqa: SLF001
         self._is_over = False
         self._stopped, self.ended = Flag(), Flag()
-        self._begin = 0.0 if at_once else leases.first_renewal(self._hold) - HEADSTART
-        self._needs_thread, self._has_thread = lease._renewing and self._hold.ttl_ms > 0, False  # noqa: SLF001
+        self._begin = 0.0 if at_once else leases.first_renewal(self._state) - HEADSTART
+        self._needs_thread, self._has_thread = lease._renewing and self._state.ttl_ms > 0, False  # noqa: SLF001
 
     def start(self) -> None:
         """Begin to watch. Raises `RuntimeError` if no thread can start."""
@@ -358,7 +358,7 @@ class _Renewal:
         self._has_thread = True  # before the flow looks at the flag that `pause` sets
         reason = "the thread that renewed it has failed"
         try:
-            reason = self._driver.run(leases.keep_renewed(self._hold, at_once=self._at_once), stop=self._stopped)
+            reason = self._driver.run(leases.keep_renewed(self._state, at_once=self._at_once), stop=self._stopped)
         finally:
             self.ended.set()
             if reason and not self._stopped.is_set():

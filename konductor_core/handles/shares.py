@@ -28,7 +28,7 @@ REASON: Final = "its client has released the lease of their common holder"
 class Share(Protocol):
     """What a release needs of the other leases that it ends."""
 
-    _hold: LeaseState
+    _state: LeaseState
     _shares: Shares | None
     _taker: object
     _is_given_up: bool

@@ -95,7 +95,7 @@ class Member:
     # ---- leases
 
     def _say_held(self, ref: str, lease: Lease | AsyncLease) -> None:
-        hold = lease._hold
+        hold = lease._state
         about = {"holder": hold.holder, "token": hold.token, "permits": hold.permits, "until": hold.deadline}
         self.link.say("held", object=ref, **about)
 
@@ -108,7 +108,7 @@ class Member:
         about = {"object": ref, "holder": holder, "token": lease.token}
         if self.chance.random() < 0.3:
             yield lease.renew
-            self.link.say("renewed", until=lease._hold.deadline, **about)
+            self.link.say("renewed", until=lease._state.deadline, **about)
         self.link.say("gave", **about)
         what = yield lease.release
         self.link.say("released", what=str(what), **about)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from tests.races.crew import Zygote
+    from tests.races.workers import Zygote
     from tests.support.failovers import NamedPair
     from tests.support.topologies import Deployment
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Self
 from konductor_core.errors import KonductorError
 from konductor_core.values.durations import CLAIM_WINDOW
 from tests.faults.objects import BARRIER, EXPECTED, GROUP, NAMESPACE, ONCE, PERMITTED, SEMAPHORE, TALLY
-from tests.races.crew import Crew, Worker, Zygote
+from tests.races.workers import Worker, WorkerPool, Zygote
 from tests.support.checker import Absence, Rules, check_permits
 from tests.support.checker_clients import check_barrier, check_beliefs
 from tests.support.checker_latches import check_completions, check_waitgroup
@@ -53,7 +53,7 @@ class Trial:
     directory: Path
     seconds: float = 4.0
     """Duration of a load that no other condition ends."""
-    crew: Crew = field(init=False)
+    worker_pool: WorkerPool = field(init=False)
     recorder: PatientRecorder = field(init=False)
     refs: tuple[str, ...] = field(init=False)
     """All objects, the semaphore first, named like `mutex/door`."""
@@ -61,7 +61,7 @@ class Trial:
     """Server time minus the monotonic clock."""
 
     def __post_init__(self) -> None:
-        self.crew = Crew(self.zygote, url=self.url, namespace=NAMESPACE)
+        self.worker_pool = WorkerPool(self.zygote, url=self.url, namespace=NAMESPACE)
         for ref, permits in PERMITTED.items():
             kind, _, name = ref.partition("/")
             options: Any = {"semaphore": {"permits": permits}, "once": {"ttl": ONCE_TTL}}.get(kind, {})
@@ -80,7 +80,7 @@ class Trial:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.crew.dismiss()
+        self.worker_pool.dismiss()
         self.recorder.__exit__()
 
     def history(self, ref: str = f"semaphore/{SEMAPHORE}") -> list[Event]:
@@ -99,7 +99,7 @@ class Trial:
         plan = {"enough": str(self.enough), "ttl": 1.5, "hold": 0.02} | options
         jobs = ["mixed"] * threads + ["mixed_async"] * bool(tasks)
         return [
-            self.crew.start(
+            self.worker_pool.start(
                 f"tests.faults.load:{job}", base=f"{job}-{n}", seed=self.chance.getrandbits(32), members=tasks, **plan
             )
             for n, job in enumerate(jobs)
@@ -108,7 +108,7 @@ class Trial:
     @property
     def load(self) -> list[Worker]:
         """The workers that run a load, and end with it."""
-        return [worker for worker in self.crew.workers if worker.job.startswith("tests.faults.load:")]
+        return [worker for worker in self.worker_pool.workers if worker.job.startswith("tests.faults.load:")]
 
     @property
     def enough(self) -> Path:
@@ -201,7 +201,7 @@ class Trial:
         return gone
 
     def lines(self) -> list[dict[str, Any]]:
-        return self.crew.lines()
+        return self.worker_pool.lines()
 
     def violations(self, *, late_ms: int, script_ms: int, away: Mapping[str, list[Absence]] | None = None) -> list[str]:
         """Let the checkers judge everything."""

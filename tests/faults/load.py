@@ -93,8 +93,10 @@ def mixed_async(
     async def run() -> None:
         async with AsyncKonductor(settings=_settings(url, namespace, socket_timeout)) as k:
             chances = [random.Random(f"{seed}/{n}") for n in range(members)]
-            crew = [Member(link, k, f"{base}-{n}", chance, asyncio.sleep, **plan) for n, chance in enumerate(chances)]
-            await asyncio.gather(*(_perform_async(member.acts()) for member in crew))
+            worker_pool = [
+                Member(link, k, f"{base}-{n}", chance, asyncio.sleep, **plan) for n, chance in enumerate(chances)
+            ]
+            await asyncio.gather(*(_perform_async(member.acts()) for member in worker_pool))
 
     asyncio.run(run())
     link.say("over")

@@ -158,7 +158,7 @@ def test_a_waiter_and_a_subscriber_hold_on_while_their_slot_moves(cluster: Clust
     """They were blocked and subscribed at the old owner before anything moved."""
     this = trial(cluster)
     lease = this.k.semaphore("dock").acquire(permits=3, ttl=60, holder="first")
-    waiter, listener = this.crew.start("serve"), this.crew.start("serve")
+    waiter, listener = this.worker_pool.start("serve"), this.worker_pool.start("serve")
     waiter.tell("acquire", name="dock", permits=3, holder="second", ttl="20s")
     waiter.hear_text("position")
     listener.tell("wait", name="round", cycle=1)
@@ -182,7 +182,7 @@ def test_a_waiter_and_a_subscriber_hold_on_while_their_slot_moves(cluster: Clust
 def all_keys_exist(trial: Trial) -> Lease:
     """Make every key that scripts on the semaphore declare, so that a server lets them begin in a slot on the move."""
     lease = trial.k.semaphore("dock").acquire(permits=2, ttl=60, holder="first")
-    waiter = trial.crew.start("serve")
+    waiter = trial.worker_pool.start("serve")
     waiter.tell("acquire", name="dock", permits=3, holder="second", ttl="20s")
     waiter.hear_text("position")
     return lease
@@ -209,7 +209,7 @@ def test_a_script_in_a_slot_on_the_move_does_all_or_nothing(
         ask(node, "CLUSTER", "SETSLOT", SLOT, "STABLE")
     assert impatient.semaphore("dock").status().in_use == 2
     assert str(lease.release()) == "released"
-    assert this.crew.workers[0].hear("held", timeout=30)["permits"] == 3
+    assert this.worker_pool.workers[0].hear("held", timeout=30)["permits"] == 3
 
 
 def test_a_lease_survives_a_move_during_which_half_of_its_keys_are_elsewhere(
@@ -220,7 +220,7 @@ def test_a_lease_survives_a_move_during_which_half_of_its_keys_are_elsewhere(
     source = cluster.owner(NAMESPACE)
     target = other_master(cluster, source)
     begin_move(cluster, source, target)
-    meta = lease._hold.keys.meta
+    meta = lease._state.keys.meta
     ask(source, "MIGRATE", "127.0.0.1", target.port, "", 0, 5000, "KEYS", meta, f"{meta}:leases", f"{meta}:queue")
     with pytest.raises(Unavailable, match="moving this namespace"):
         impatient.semaphore("dock").renew(holder="first", token=lease.token)
@@ -228,4 +228,4 @@ def test_a_lease_survives_a_move_during_which_half_of_its_keys_are_elsewhere(
     end_move(cluster, target)
     assert lease.renew().expires_in > 50
     assert str(lease.release()) == "released"
-    assert this.crew.workers[0].hear("held", timeout=30)["permits"] == 3
+    assert this.worker_pool.workers[0].hear("held", timeout=30)["permits"] == 3

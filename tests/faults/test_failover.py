@@ -71,7 +71,7 @@ def test_who_waits_with_an_arrival_that_a_failover_lost_arrives_again(sentinels:
     before = sentinels.master
     sentinels.sever()
     going = [
-        this.crew.start("tests.races.jobs:go_round", name=BARRIER, arrival=f"id-{number}", turns=1)
+        this.worker_pool.start("tests.races.jobs:go_round", name=BARRIER, arrival=f"id-{number}", turns=1)
         for number in range(EXPECTED - 1)
     ]
     barrier = this.k.barrier(BARRIER)

@@ -10,7 +10,7 @@ import pytest
 from konductor_core.client import Konductor
 from tests.faults.judge import say, wait_until
 from tests.faults.objects import NAMESPACE
-from tests.races.crew import Crew
+from tests.races.workers import WorkerPool
 from tests.support.checker_latches import check_gate
 from tests.support.history import Recorder, server_ahead_ms, stream_of
 from tests.support.proxy import Proxy
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     import random
     from collections.abc import Iterator
 
-    from tests.races.crew import Zygote
+    from tests.races.workers import Zygote
     from tests.support.servers import Server
 
 pytestmark = pytest.mark.slow
@@ -36,24 +36,24 @@ def proxy(server: Server, chance: random.Random) -> Iterator[Proxy]:
 
 
 @pytest.fixture
-def crew(proxy: Proxy, zygote: Zygote) -> Iterator[Crew]:
-    made = Crew(zygote, url=f"{proxy.tcp_url}?socket_timeout=1", namespace=NAMESPACE, name="deploy")
+def worker_pool(proxy: Proxy, zygote: Zygote) -> Iterator[WorkerPool]:
+    made = WorkerPool(zygote, url=f"{proxy.tcp_url}?socket_timeout=1", namespace=NAMESPACE, name="deploy")
     yield made
     made.dismiss()
 
 
 def test_nobody_passes_a_closed_gate_and_nobody_misses_its_opening(
-    server: Server, proxy: Proxy, crew: Crew, chance: random.Random
+    server: Server, proxy: Proxy, worker_pool: WorkerPool, chance: random.Random
 ) -> None:
     with server.client() as client, Konductor(server.url, namespace=NAMESPACE) as k:
         gate, ahead_ms = k.gate("deploy"), server_ahead_ms(client)
         gate.define()
         with Recorder(client, stream_of(NAMESPACE, "gate", "deploy")) as recorder:
             hands = [
-                crew.start("tests.races.gates:lend_a_hand", seed=chance.getrandbits(32), seconds=SECONDS)
+                worker_pool.start("tests.races.gates:lend_a_hand", seed=chance.getrandbits(32), seconds=SECONDS)
                 for _ in range(3)
             ]
-            waiters = [crew.start("tests.races.gates:pass_through", times=8) for _ in range(4)]
+            waiters = [worker_pool.start("tests.races.gates:pass_through", times=8) for _ in range(4)]
             for part in (0.3, 0.6):
                 wait_until(time.monotonic() + part * SECONDS / 2)
                 proxy.cut()
@@ -64,19 +64,21 @@ def test_nobody_passes_a_closed_gate_and_nobody_misses_its_opening(
                 assert waiter.over.wait(40), "stuck at an open gate"
             events = recorder.complete()
         say(f"{sum(event.type == 'opened' for event in events)} openings")
-        assert check_gate(events, crew.lines(), ahead_ms) == []
-        assert sum(line["op"] == "passed" for line in crew.lines()) == 8 * len(waiters)
+        assert check_gate(events, worker_pool.lines(), ahead_ms) == []
+        assert sum(line["op"] == "passed" for line in worker_pool.lines()) == 8 * len(waiters)
         assert gate.status().waiting == 0
 
 
-def test_it_opens_once_although_whoever_looks_is_cut_off_again_and_again(server: Server, crew: Crew) -> None:
+def test_it_opens_once_although_whoever_looks_is_cut_off_again_and_again(
+    server: Server, worker_pool: WorkerPool
+) -> None:
     with server.client() as client, Konductor(server.url, namespace=NAMESPACE) as k:
         gate, group = k.gate("deploy"), k.waitgroup("crew")
         group.define()
         group.add("a")
         gate.define(["waitgroup/crew"])
-        waiters = [crew.start("tests.races.gates:pass_through", times=1) for _ in range(4)]
-        lookers = [crew.start("tests.races.gates:look_after") for _ in range(2)]
+        waiters = [worker_pool.start("tests.races.gates:pass_through", times=1) for _ in range(4)]
+        lookers = [worker_pool.start("tests.races.gates:look_after") for _ in range(2)]
         until(lambda: gate.status().waiting == len(waiters), "all wait", timeout=30)
         until(
             lambda: all(any(line["op"] == "looked" for line in each.lines) for each in lookers), "all look", timeout=30

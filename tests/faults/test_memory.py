@@ -32,7 +32,7 @@ def test_at_maxmemory_the_waiting_get_what_is_freed_and_the_new_are_refused(
     this = trial(server)
     semaphore = this.k.semaphore(SEMAPHORE)
     first = semaphore.acquire(permits=PERMITS, ttl=60, holder="first")
-    waiters = [this.crew.start("serve") for _ in range(3)]
+    waiters = [this.worker_pool.start("serve") for _ in range(3)]
     for number, waiter in enumerate(waiters):
         waiter.tell("acquire", name=SEMAPHORE, permits=PERMITS, holder=f"waiter-{number}", ttl="30s")
         waiter.hear_text("position")

@@ -91,7 +91,7 @@ def test_a_waiter_holds_after_a_crash_between_its_grant_and_its_confirmation(
     server = fresh_server(options={"appendonly": "yes", "appendfsync": "always"})
     this = trial(server)
     blocker = this.k.semaphore(SEMAPHORE).acquire(permits=PERMITS, ttl=60, holder="blocker")
-    waiters = [this.crew.start("serve") for _ in range(2)]
+    waiters = [this.worker_pool.start("serve") for _ in range(2)]
     for number, waiter in enumerate(waiters):
         waiter.tell("acquire", name=SEMAPHORE, permits=PERMITS, holder=f"waiter-{number}", ttl="20s")
         waiter.hear_text("position")

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.faults.conftest import Trials
     from tests.races.conftest import Lag
-    from tests.races.crew import Worker
+    from tests.races.workers import Worker
     from tests.support.servers import Server
 
 UNHEARD_MS = 5_500
@@ -30,7 +30,7 @@ BLOCKED_MS = 30_000
 
 def asleep(trial: Trial) -> tuple[Worker, Worker]:
     """Return one who waits for permits, which `first` holds, and one who waits for the barrier."""
-    waiter, listener = trial.crew.start("serve"), trial.crew.start("serve")
+    waiter, listener = trial.worker_pool.start("serve"), trial.worker_pool.start("serve")
     waiter.tell("acquire", name=SEMAPHORE, permits=PERMITS, holder="second", ttl="20s")
     waiter.hear_text("position")
     listener.tell("wait", name="round", cycle=1)
@@ -81,7 +81,7 @@ def test_a_waiter_on_a_dead_connection_is_not_stuck(any_server: Server, trial: T
         this.k.semaphore("other").define(permits=1)
         other = this.k.semaphore("other").acquire(ttl=100, holder="first")
         waiter, listener = asleep(this)
-        unwoken = this.crew.start("serve")
+        unwoken = this.worker_pool.start("serve")
         unwoken.tell("acquire", name="other", permits=1, holder="second", ttl="20s")
         unwoken.hear_text("position")
         proxy.strand()
@@ -102,7 +102,7 @@ def test_steps_of_the_clients_wall_clock_change_nothing(any_server: Server, tria
     this = trial(any_server)
     this.begin(threads=1, tasks=2)
     for shift in ("ahead", "behind", "jumping"):
-        this.crew.start(
+        this.worker_pool.start(
             "tests.faults.load:out_of_time",
             shift=shift,
             base=shift,

@@ -78,7 +78,7 @@ def test_lost_is_set_while_a_renewal_by_hand_hangs(k, any_server, clock):
         proxy.freeze()
         renewal = threading.Thread(target=pytest.raises, args=(Unavailable, lease.renew))
         renewal.start()
-        until(lambda: lease._hold.pending_until > 0, "it renews")
+        until(lambda: lease._state.pending_until > 0, "it renews")
         clock.suspend(HOUR)
         assert lost.wait(PATIENCE)
         assert told.wait(PATIENCE)

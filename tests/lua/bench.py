@@ -107,7 +107,7 @@ class Request:
         self.spec = ask
         self.id = ask.request
         self.holder = ask.holder
-        self._taken: list[str] = []
+        self._acquired: list[str] = []
         bench.requests.append(self)
 
     def _send(self, mode: str) -> Reply:
@@ -149,11 +149,11 @@ class Request:
 
     def take(self, messages: list[str] | None) -> None:
         """Note messages that Redis has delivered."""
-        self._taken += messages or []
+        self._acquired += messages or []
 
     def messages(self) -> list[str]:
         """Return what woke it since the last time, oldest first."""
-        found, self._taken = self._taken, []
+        found, self._acquired = self._acquired, []
         return found
 
 

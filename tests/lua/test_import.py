@@ -55,7 +55,7 @@ def test_the_retry_of_a_release_spares_a_lease_that_has_come_back(bench: Bench, 
     """A status does not say whether another caller has joined or renewed the lease."""
     sem = bench.semaphore(5, ttl="30s")
     lease = sem.acquire(timeout=0, holder=holder)
-    retry = ReleaseRetry(lease._hold, [], "", now=0.0)
+    retry = ReleaseRetry(lease._state, [], "", now=0.0)
     before = sem.status()
     bench.client.flushall()
     restore(bench, before.spec, remains(before))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.flows.acquisition.listeners import listen_call, stay_call
+from konductor_core.flows.acquisition.listeners import heartbeat_call, listen_call
 from konductor_core.storage import keys
 from konductor_core.storage.reply_codes import Code
 from tests.lua.bench import NAMESPACE
@@ -83,5 +83,5 @@ def test_one_heartbeat_keeps_all_but_the_first_of_the_waiters_far_back(bench, sp
     if ahead:
         bench.client.zadd(f"{bench.keys().meta}:queue", {f"w{number}": 0 for number in range(ahead)})
     bench.clock.advance(30_000)
-    assert bench.run(stay_call(NAMESPACE, "l", [*ids, "ended"]))[2:] == [ids[at] for at in kept]
+    assert bench.run(heartbeat_call(NAMESPACE, "l", [*ids, "ended"]))[2:] == [ids[at] for at in kept]
     assert [at for at in range(4) if bench.client.pttl(keys.request(NAMESPACE, ids[at])) > 30_000] == kept

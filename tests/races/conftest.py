@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Self
 import pytest
 
 from konductor_core.client import Konductor
-from tests.races.crew import Crew, Zygote
+from tests.races.workers import WorkerPool, Zygote
 from tests.support.history import Recorder, stream_of
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ class Place:
     """One server and those who use it."""
 
     server: Server
-    crew: Crew
+    worker_pool: WorkerPool
     k: Konductor
     client: redis.Redis
 
@@ -78,10 +78,10 @@ class Lag:
 
 @contextmanager
 def _place(server: Server, zygote: Zygote) -> Iterator[Place]:
-    crew = Crew(zygote, url=server.url, namespace=NAMESPACE)
+    worker_pool = WorkerPool(zygote, url=server.url, namespace=NAMESPACE)
     with Konductor(server.url, namespace=NAMESPACE) as k, server.client() as client:
-        yield Place(server, crew, k, client)
-        crew.dismiss()
+        yield Place(server, worker_pool, k, client)
+        worker_pool.dismiss()
 
 
 @pytest.fixture(scope="session")

@@ -93,7 +93,7 @@ class _Server:
     def renew(self, **options: Any) -> None:
         assert self._lease is not None
         self._lease.renew(**options)
-        self._link.say("renewed", holder=self._lease.holder, token=self._lease.token, until=self._lease._hold.deadline)
+        self._link.say("renewed", holder=self._lease.holder, token=self._lease.token, until=self._lease._state.deadline)
 
     def release(self) -> None:
         assert self._lease is not None
@@ -235,7 +235,7 @@ def _use(link: Link, lease: Lease, chance: random.Random) -> None:
         except KonductorError as error:
             link.say("error", holder=lease.holder, code=error.code)
         else:
-            link.say("renewed", holder=lease.holder, token=lease.token, until=lease._hold.deadline)
+            link.say("renewed", holder=lease.holder, token=lease.token, until=lease._state.deadline)
     link.say("gave", holder=lease.holder, token=lease.token)
     lease.release()
 

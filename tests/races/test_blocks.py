@@ -237,7 +237,7 @@ def test_a_block_that_a_signal_interrupts_at_its_end_gives_back(place: Place, *,
     """As Celery does when a task has taken too long: the signal raises an exception, at any moment."""
     place.k.semaphore("one").define(permits=1)
     place.k.mutex("lock").define()
-    ended = place.crew.start("be_interrupted_at_the_end", several=several).hear("ended")
+    ended = place.worker_pool.start("be_interrupted_at_the_end", several=several).hear("ended")
     assert ended["interrupted"] > 10
     assert ended["kept"] <= ended["interrupted"] / 25  # nothing catches one before `__exit__` begins
 
@@ -317,7 +317,7 @@ def test_a_pickled_lease_has_no_time_left_by_the_clock_of_another_machine(k, mon
         with k.acquire_all({"mutex/lock": 1}, ttl=ttl, force=True) as leases:
             pickled = [pickle.dumps(each) for each in (lease, leases)]
         if boot:
-            monkeypatch.setattr("konductor_core.handles.holding.boot_id", lambda: boot)
+            monkeypatch.setattr("konductor_core.handles.lease_base.boot_id", lambda: boot)
         assert [pickle.loads(each).expires_in > 0 for each in pickled] == [is_held] * 2
 
 

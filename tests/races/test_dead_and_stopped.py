@@ -10,7 +10,7 @@ from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.races.conftest import Lag, Place
-    from tests.races.crew import Worker
+    from tests.races.workers import Worker
     from tests.support.checker import Absence
 
 CLAIM_MS = 5_000
@@ -19,14 +19,14 @@ FOREVER_MS = 1 << 52
 
 def holder(place: Place, name: str, who: str, ttl: str) -> Worker:
     """Start a process that holds a permit."""
-    worker = place.crew.start()
+    worker = place.worker_pool.start()
     worker.ask("acquire", "held", name=name, holder=who, ttl=ttl)
     return worker
 
 
 def waiter(place: Place, name: str, who: str, ttl: str = "30s") -> Worker:
     """Start a process that waits in the queue, and return once it does."""
-    worker = place.crew.start()
+    worker = place.worker_pool.start()
     worker.tell("acquire", name=name, holder=who, ttl=ttl)
     worker.hear_text("position")
     return worker
@@ -113,8 +113,8 @@ def test_killed_waiters_do_not_stop_the_others(place: Place) -> None:
     semaphore = place.k.semaphore("storm")
     semaphore.define(permits=2)
     work = {"name": "storm", "amounts": (1, 1, 1), "priorities": (0, 0)}
-    crew = [place.crew.start("compete", base=f"w{n}", seed=n, **work) for n in range(12)]
-    for number, victim in enumerate(crew[:8]):
+    worker_pool = [place.worker_pool.start("compete", base=f"w{n}", seed=n, **work) for n in range(12)]
+    for number, victim in enumerate(worker_pool[:8]):
         before = semaphore.status().counters["grants"]
         victim.kill()
         until(lambda: semaphore.status().counters["grants"] >= before + 20, f"{number} dead")  # noqa: B023
@@ -149,10 +149,10 @@ def test_a_waiter_stopped_over_its_grant_does_not_believe_in_it_and_keeps_its_pl
 
 def test_a_holder_stopped_past_its_ttl_notices_the_loss_when_it_goes_on(place: Place) -> None:
     place.k.semaphore("one").define(permits=1)
-    stopped = place.crew.start()
+    stopped = place.worker_pool.start()
     before = stopped.ask("acquire", "held", name="one", holder="stopped", ttl="600ms", renew=True)
     stopped.stop()
-    after = place.crew.start().ask("acquire", "held", name="one", holder="heir", ttl="1h")
+    after = place.worker_pool.start().ask("acquire", "held", name="one", holder="heir", ttl="1h")
     stopped.go_on()
     assert stopped.hear("lost")["token"] == before["token"] < after["token"]
     state = stopped.ask("state", "state")

@@ -26,14 +26,14 @@ def test_no_key_stays_after_a_deletion_with_holders_and_waiters(place: Place) ->
     semaphore.define(permits=3, labels={"team": "a"})
     semaphore.acquire(2, ttl="10m", holder="holder")
     semaphore.acquire(1, ttl=0, force=True, holder="endless")
-    waiters = [place.crew.start() for _ in range(4)]
+    waiters = [place.worker_pool.start() for _ in range(4)]
     for number, waiter in enumerate(waiters):
         waiter.tell("acquire", name="one", permits=1 + number % 2, priority=number)
     until(lambda: semaphore.status().waiting == len(waiters), "all wait")
     barrier = place.k.barrier("all")
     barrier.define(expected=9, cyclic=True)
     barrier.arrive("a")
-    listener = place.crew.start()
+    listener = place.worker_pool.start()
     listener.tell("wait", name="all")
     until(lambda: barrier.status().waiting == 1, "the barrier has a waiter")
 
@@ -55,7 +55,7 @@ def test_waiters_of_a_deleted_object_get_their_turn_in_the_next_one(place: Place
     semaphore = place.k.semaphore("one")
     semaphore.define(permits=1)
     semaphore.acquire(ttl="10m", holder="holder")
-    waiters = [place.crew.start() for _ in range(3)]
+    waiters = [place.worker_pool.start() for _ in range(3)]
     for number, waiter in enumerate(waiters):
         waiter.tell("acquire", name="one", holder=f"waiter-{number}")
         waiter.hear_text("position")

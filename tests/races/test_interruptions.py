@@ -62,7 +62,7 @@ def test_a_wait_that_is_interrupted_leaves_nothing_behind(place: Place) -> None:
     turns, chance = 150, random.Random(2)
     place.k.semaphore("one").define(permits=1)
     with contended(place.k):
-        worker = place.crew.start("be_interrupted", turns=turns)
+        worker = place.worker_pool.start("be_interrupted", turns=turns)
         for _ in range(turns):
             worker.hear("asks")
             threading.Event().wait(0.0003 * 100 ** chance.random())  # moments of every size

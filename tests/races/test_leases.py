@@ -110,7 +110,7 @@ def test_redis_ends_no_lease_before_its_holder_does(k: Konductor) -> None:
             for held in (lease, lease.renew()):
                 (shown,) = semaphore.status().holders
                 assert shown.expires_ms is not None
-                assert held._hold.deadline + ahead < shown.expires_ms / 1000
+                assert held._state.deadline + ahead < shown.expires_ms / 1000
 
 
 def test_renewals_by_hand_and_by_the_clock_do_not_disagree(k, clock):
@@ -120,7 +120,7 @@ def test_renewals_by_hand_and_by_the_clock_do_not_disagree(k, clock):
             lease.renew(100 * TTL if number % 2 else TTL)
             if number % 2 == 0:
                 clock.advance(TTL / 2)  # a renewal in the background is due now
-            deadline = lease._hold.deadline + time.time() - boottime()  # noqa: TID251 - the server's clock
+            deadline = lease._state.deadline + time.time() - boottime()  # noqa: TID251 - the server's clock
             assert deadline < k.semaphore("one").status().holders[0].expires_ms / 1000 + 1
         clock.advance(3 * TTL)
         assert lease.expires_in > 50 * TTL
@@ -184,7 +184,7 @@ def test_threads_exclude_each_other(k: Konductor) -> None:
 def test_processes_of_one_host_exclude_each_other(place: Place) -> None:
     """With the library's default holder, and with renewals going on."""
     place.k.semaphore("one").define(permits=1)
-    first, second = place.crew.start(), place.crew.start()
+    first, second = place.worker_pool.start(), place.worker_pool.start()
     one = first.ask("acquire", "held", name="one", ttl="3s", renew=True)
     second.tell("acquire", name="one", ttl="3s", renew=True)
     second.hear_text("position 1")
@@ -202,7 +202,7 @@ def test_the_clock_of_a_test_ignores_a_lease_that_an_earlier_test_has_left(any_s
     with any_server.client() as client:
         clock = SteppedClock(monkeypatch, client)
         clock.advance(TTL / 2)
-        until(lambda: left._hold.failure, "a renewal has failed")
+        until(lambda: left._state.failure, "a renewal has failed")
         clock.advance(TTL)
         assert left._renewal.ended.wait(PATIENCE)
         assert clock._paused_until == 0

@@ -278,7 +278,7 @@ def test_the_listener_keeps_the_places_of_waiters_far_back(server, client, k, ru
         requests = client.keys(keys.request(NAMESPACE, "*"))
         for request in requests:
             client.persist(request)
-        monkeypatch.setattr(runtime.listeners, "STAY_AFTER", 1e-4)
+        monkeypatch.setattr(runtime.multiplexer, "HEARTBEAT_AFTER", 1e-4)
         until(lambda: all(client.pttl(request) > 0 for request in requests), "all have a new TTL")
 
 

@@ -64,14 +64,16 @@ def test_it_opens_once_when_all_conditions_hold_whatever_the_order_and_whoever_l
     gate = k.gate("deploy")
     todo = acts(place)
     gate.define(CONDITIONS)
-    lookers = [place.crew.start("tests.races.gates:look_after", name="deploy") for _ in range(LOOKERS)]
+    lookers = [place.worker_pool.start("tests.races.gates:look_after", name="deploy") for _ in range(LOOKERS)]
     for number in range(ROUNDS):
-        waiters = [place.crew.start("tests.races.gates:pass_through", name="deploy", times=1) for _ in range(WAITERS)]
+        waiters = [
+            place.worker_pool.start("tests.races.gates:pass_through", name="deploy", times=1) for _ in range(WAITERS)
+        ]
         until(lambda: gate.status().waiting == WAITERS, "all wait")
         waiters.pop().kill()
         victim = lookers.pop(0)
         victim.kill() if number % 2 else victim.stop()
-        lookers.append(place.crew.start("tests.races.gates:look_after", name="deploy"))
+        lookers.append(place.worker_pool.start("tests.races.gates:look_after", name="deploy"))
         for ref in chance.sample(sorted(todo), len(todo)):
             assert gate.status().phase == "Waiting", f"it is open before {ref} holds"
             threading.Event().wait(chance.choice((0, 0, 0.05)))
@@ -98,10 +100,12 @@ def test_hands_that_race_open_and_close_it_in_turn_and_nobody_passes_while_it_is
     ahead_ms = server_ahead_ms(place.client)
     with place.record("deploy", "gate") as recorder:
         hands = [
-            place.crew.start("tests.races.gates:lend_a_hand", name="deploy", seed=number, seconds=seconds)
+            place.worker_pool.start("tests.races.gates:lend_a_hand", name="deploy", seed=number, seconds=seconds)
             for number in range(5)
         ]
-        waiters = [place.crew.start("tests.races.gates:pass_through", name="deploy", times=20) for _ in range(WAITERS)]
+        waiters = [
+            place.worker_pool.start("tests.races.gates:pass_through", name="deploy", times=20) for _ in range(WAITERS)
+        ]
         hands[0].kill()
         waiters[0].kill()
         for hand in hands:
@@ -110,5 +114,5 @@ def test_hands_that_race_open_and_close_it_in_turn_and_nobody_passes_while_it_is
         for waiter in waiters:
             assert waiter.over.wait(30)
         events = recorder.complete()
-    assert check_gate(events, place.crew.lines(), ahead_ms) == []
+    assert check_gate(events, place.worker_pool.lines(), ahead_ms) == []
     assert gate.status().waiting == 0

@@ -28,7 +28,7 @@ def test_there_are_never_two_completions_whatever_is_killed(place: Place) -> Non
     schema.define(ttl="400ms")
     for round_ in range(ROUNDS):
         workers = [
-            place.crew.start("do_once", name="schema", seed=100 * round_ + number, until_failures=6)
+            place.worker_pool.start("do_once", name="schema", seed=100 * round_ + number, until_failures=6)
             for number in range(RUNNERS // ROUNDS)
         ]
         for _ in range(3):
@@ -37,15 +37,15 @@ def test_there_are_never_two_completions_whatever_is_killed(place: Place) -> Non
             if not victim.over.is_set():
                 victim.kill()
         with place.record("schema", "once") as recorder:
-            place.crew.start("do_once", name="schema", seed=round_, until_failures=0)
+            place.worker_pool.start("do_once", name="schema", seed=round_, until_failures=0)
             until(lambda: schema.status().phase == "Done", "one has done it", timeout=20)
             for worker in workers:
                 assert worker.over.wait(20), "all others end when it is done"
             events = recorder.complete()
         assert sum(event.type == "completed" for event in events) == round_ + 1
         assert check_permits(events, Rules(late_ms=FOREVER_MS)) == []
-        assert check_completions(events, place.crew.lines()) == []
+        assert check_completions(events, place.worker_pool.lines()) == []
         done = schema.status()
         assert (done.waiting, done.holders) == (0, ())
         schema.reset()
-    assert len([line for line in place.crew.lines() if line["op"] == "completed"]) <= ROUNDS
+    assert len([line for line in place.worker_pool.lines() if line["op"] == "completed"]) <= ROUNDS

@@ -22,18 +22,18 @@ def test_none_is_lost_or_counted_twice_and_all_who_wait_return(place: Place) -> 
     group, chance = place.k.waitgroup("all"), random.Random(5)
     group.define()
     group.add("the test")
-    waiters = [place.crew.start("wait_for_group", name="all") for _ in range(WAITERS)]
+    waiters = [place.worker_pool.start("wait_for_group", name="all") for _ in range(WAITERS)]
     until(lambda: group.status().waiting == WAITERS, "all wait")
     waiters[0].kill()
     workers = []
     for number in range(MEMBERS):
         member = f"member-{number}"
         if number < KILLED:
-            victim = place.crew.start("take_part", name="all", member=member, unnamed=0)
+            victim = place.worker_pool.start("take_part", name="all", member=member, unnamed=0)
             threading.Event().wait(chance.uniform(0, 0.02))
             victim.kill()
         unnamed = 0 if number < KILLED else UNNAMED
-        workers.append(place.crew.start("take_part", name="all", member=member, unnamed=unnamed))
+        workers.append(place.worker_pool.start("take_part", name="all", member=member, unnamed=unnamed))
     for worker in workers:
         worker.hear("done")
     status = group.status()

@@ -17,7 +17,7 @@ from tests.support.history import Event, server_ms, stream_of
 
 if TYPE_CHECKING:
     from tests.races.conftest import Lag, Place
-    from tests.races.crew import Worker
+    from tests.races.workers import Worker
 
 pytestmark = pytest.mark.extended
 
@@ -38,18 +38,18 @@ def test_each_key_has_one_holder_while_racers_are_killed_and_then_all_vanish(pla
     def race() -> Worker:
         number = next(numbers)
         options = {"name": "table", "keys": KEYS, "base": f"racer-{number}", "seed": number}
-        return place.crew.start("compete_for_keys", **options)
+        return place.worker_pool.start("compete_for_keys", **options)
 
     racing = [race() for _ in range(RACERS)]
     for number in range(KILLS):
-        place.crew.await_grants(GRANTS)
+        place.worker_pool.await_grants(GRANTS)
         victim = victim_among(racing, chance, holding=bool(number % 2))
         before = server_ms(place.client)
         victim.kill()
         away[holder_of(victim)] = [(before, FOREVER_MS)]
         racing[racing.index(victim)] = race()
-    place.crew.await_grants(GRANTS)
-    place.crew.finish()
+    place.worker_pool.await_grants(GRANTS)
+    place.worker_pool.finish()
 
     slow, grants = lag.worst_ms, 0
     for key in range(KEYS):

@@ -20,7 +20,7 @@ from tests.support.servers import until
 if TYPE_CHECKING:
     from konductor_core.handles._sync.locks import RWMutex
     from tests.races.conftest import Lag, Place
-    from tests.races.crew import Worker
+    from tests.races.workers import Worker
 
 pytestmark = pytest.mark.extended
 
@@ -49,26 +49,26 @@ def test_a_lock_is_held_by_one_or_by_readers_alone_while_racers_are_killed(kind:
         number = next(numbers)
         base, ref = f"racer-{number}", f"{kind}/dock"
         options = {"base": base, "seed": number, "amounts": amounts, "priorities": priorities}
-        return place.crew.start("compete", name=ref, **options)
+        return place.worker_pool.start("compete", name=ref, **options)
 
     with place.record("dock", kind) as recorder:
         racing = [race() for _ in range(RACERS)]
         for _ in range(KILLS):
-            place.crew.await_grants(GRANTS)
+            place.worker_pool.await_grants(GRANTS)
             victim = victim_among(racing, chance, holding=True)
             before = server_ms(place.client)
             victim.kill()
             away[holder_of(victim)] = [(before, FOREVER_MS)]
             killed[holder_of(victim)] = time.monotonic()
             racing[racing.index(victim)] = race()
-        place.crew.await_grants(GRANTS)
-        place.crew.finish()
+        place.worker_pool.await_grants(GRANTS)
+        place.worker_pool.finish()
         handle.take(total, timeout=20).release()
         events = recorder.complete()
 
     slow = lag.worst_ms
     assert check_permits(events, Rules(late_ms=LATE_MS + slow, script_ms=2 + slow, away=away)) == []
-    assert check_beliefs(place.crew.lines(), total, killed) == []
+    assert check_beliefs(place.worker_pool.lines(), total, killed) == []
     status = handle.status()
     assert (status.holders_total, status.waiting) == (0, 0)
     assert sum(event.type == "granted" for event in events) > 12, "they raced"

@@ -17,7 +17,7 @@ from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from tests.races.conftest import Lag, Place
-    from tests.races.crew import Worker
+    from tests.races.workers import Worker
 
 pytestmark = pytest.mark.extended
 
@@ -41,27 +41,27 @@ def test_never_more_than_the_permits_live_while_racers_are_killed(place: Place, 
 
     def race() -> Worker:
         number = next(numbers)
-        return place.crew.start("compete", name="dock", base=f"racer-{number}", seed=number)
+        return place.worker_pool.start("compete", name="dock", base=f"racer-{number}", seed=number)
 
     with place.record("dock") as recorder:
         racing = [race() for _ in range(RACERS)]
         for number in range(KILLS):
-            place.crew.await_grants(GRANTS)
+            place.worker_pool.await_grants(GRANTS)
             victim = victim_among(racing, chance, holding=number >= WAITERS_KILLED)
             before = server_ms(place.client)
             victim.kill()
             away[holder_of(victim)] = [(before, FOREVER_MS)]
             killed[holder_of(victim)] = time.monotonic()
             racing[racing.index(victim)] = race()
-        place.crew.await_grants(GRANTS)
-        place.crew.finish()
+        place.worker_pool.await_grants(GRANTS)
+        place.worker_pool.finish()
         with semaphore.acquire(permits=PERMITS, timeout=PATIENCE):
             pass
         events = recorder.complete()
 
     slow = lag.worst_ms
     assert check_permits(events, Rules(bypass_ms=400, late_ms=LATE_MS + slow, script_ms=2 + slow, away=away)) == []
-    assert check_beliefs(place.crew.lines(), PERMITS, killed) == []
+    assert check_beliefs(place.worker_pool.lines(), PERMITS, killed) == []
     status = semaphore.status()
     assert (status.in_use, status.holders_total, status.waiting) == (0, 0, 0)
     assert sum(event.type == "granted" for event in events) > 150, "they raced"

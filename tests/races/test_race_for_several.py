@@ -84,20 +84,21 @@ def test_several_at_once_never_block_each_other_for_ever_and_never_hold_a_part(p
         recorders = {ref: stack.enter_context(place.record(*reversed(ref.split("/")))) for ref in CHOICES}
         witness = stack.enter_context(Witness(place))
         racing = [
-            place.crew.start("compete_for_several", base=f"racer-{i}", seed=i, amounts=CHOICES) for i in range(RACERS)
+            place.worker_pool.start("compete_for_several", base=f"racer-{i}", seed=i, amounts=CHOICES)
+            for i in range(RACERS)
         ]
         for number in range(KILLS):
-            place.crew.await_grants(GRANTS)
+            place.worker_pool.await_grants(GRANTS)
             victim = victim_among(racing, chance, holding=number % 2 == 0)
             victim.kill()
             dead.add(holder_of(victim))
             racing.remove(victim)
-        place.crew.await_grants(GRANTS)
+        place.worker_pool.await_grants(GRANTS)
         until(lambda: sum(len(held) > 1 for _, _, held in witness.samples) > 50, "the witness has seen them race")
-        place.crew.finish()
+        place.worker_pool.finish()
         histories = {ref: recorder.complete() for ref, recorder in recorders.items()}
 
-    lines = place.crew.lines()
+    lines = place.worker_pool.lines()
     asked: dict[str, Amounts] = {line["holder"]: line["objects"] for line in lines if line["op"] == "asks"}
     assert check_several(histories, asked, dead) == []
     gives = {line["holder"]: line["t"] for line in lines if line["op"] == "gives"}

@@ -24,20 +24,20 @@ def test_no_slot_has_two_holders_while_they_are_killed_and_the_list_changes(plac
 
     def race():
         number = next(numbers)
-        return place.crew.start("compete", name="dbs", base=f"racer-{number}", seed=number)
+        return place.worker_pool.start("compete", name="dbs", base=f"racer-{number}", seed=number)
 
     racing = [race() for _ in range(10)]
     for slots in LISTS:
-        place.crew.await_grants(15)
+        place.worker_pool.await_grants(15)
         victim = victim_among(racing, chance, holding=True)
         victim.kill()
         killed[holder_of(victim)] = time.monotonic()
         semaphore.pause("100ms")
         semaphore.define(slots=[*slots], ttl="500ms")
         racing[racing.index(victim)] = race()
-    place.crew.finish()
+    place.worker_pool.finish()
 
-    lines = place.crew.lines()
+    lines = place.worker_pool.lines()
     held = {line["holder"]: line for line in lines if line["op"] == "held"}
     assert all(len(line["slots"]) == line["permits"] for line in held.values())
     for slot in "abcde":

@@ -58,18 +58,20 @@ def test_never_more_start_in_any_window_while_processes_die_and_replies_are_lost
         def race(number: int) -> None:
             url = proxy.url if number % 2 else place.server.url
             count = STARTS // RACERS
-            place.crew.start("start_often", url=url, name="api", base=f"racer-{number}", seed=number, count=count)
+            place.worker_pool.start(
+                "start_often", url=url, name="api", base=f"racer-{number}", seed=number, count=count
+            )
 
         for number in range(RACERS):
             race(number)
         for number in range(KILLS):
             until(lambda: len(recorder.events()) > STARTS * (number + 1) // 12, "they start", timeout=60)  # noqa: B023
-            place.crew.workers[number].kill()
+            place.worker_pool.workers[number].kill()
             race(RACERS + number)
-        for racer in place.crew.workers:
+        for racer in place.worker_pool.workers:
             assert racer.over.wait(60 + STARTS // 100), "a racer never came to its end"
         events = recorder.complete()
-    started = {line["token"] for racer in place.crew.workers for line in racer.lines if line["op"] == "began"}
+    started = {line["token"] for racer in place.worker_pool.workers for line in racer.lines if line["op"] == "began"}
     granted = {event.token for event in events if event.type == "granted"}
     assert started <= granted, "every start was granted"
     assert len(started) >= STARTS * (RACERS - KILLS) // RACERS

@@ -9,7 +9,7 @@ from tests.support.servers import until
 if TYPE_CHECKING:
     import random
 
-    from tests.races.crew import Worker
+    from tests.races.workers import Worker
 
 FOREVER_MS = 1 << 52
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, Self
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor
-from konductor_core.drivers._async import listeners as async_listeners
-from konductor_core.drivers._sync import listeners as sync_listeners
+from konductor_core.drivers._async import multiplexer as async_multiplexer
+from konductor_core.drivers._sync import multiplexer as sync_multiplexer
 from konductor_core.storage import keys
 from tests.support.servers import PATIENCE, until
 
@@ -28,7 +28,7 @@ NAMESPACE = "etl"
 @pytest.fixture
 def all_share(monkeypatch: pytest.MonkeyPatch) -> None:
     """Give no wait a connection of its own."""
-    for module in (async_listeners, sync_listeners):
+    for module in (async_multiplexer, sync_multiplexer):
         monkeypatch.setattr(module, "OWN_CONNECTIONS", 0)
 
 
@@ -48,7 +48,7 @@ def await_listening(client: redis.Redis, count: int, *, but: set[str] | None = N
 class Threads:
     """Each waiter enters a block, and adds its number to `served`."""
 
-    listeners: Any = sync_listeners
+    multiplexer: Any = sync_multiplexer
 
     def __init__(self, url: Any) -> None:
         self.k: Any = Konductor(url, namespace=NAMESPACE)
@@ -89,7 +89,7 @@ class Threads:
 class Tasks(Threads):
     """The same on an event loop, which has a thread of its own."""
 
-    listeners = async_listeners
+    multiplexer = async_multiplexer
 
     def __init__(self, url: Any) -> None:
         self.k = AsyncKonductor(url, namespace=NAMESPACE)

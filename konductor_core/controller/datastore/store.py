@@ -208,14 +208,14 @@ class RedisStore:
         received = 0
         try:
             connection = await server.pool.borrow_for_wait(inf, shared=True)
-            place = server.pool.place
+            place = server.pool.master_identity
             await connection.send(("PSUBSCRIBE", layout.ALL_NUDGES))
             while True:
                 try:
                     reply = await connection.read(PROBE_INTERVAL)
                 except RedisTimeoutError:
                     await server.probe(channel, PROBE_INTERVAL)
-                    if server.pool.place != place:
+                    if server.pool.master_identity != place:
                         raise ConnectionError("it does not answer as the master") from None
                     continue
                 received += 1

@@ -12,7 +12,7 @@ from konductor_core.drivers._async.routing import servers_of
 from konductor_core.drivers._async.waits import AsyncSession
 from konductor_core.drivers.asyncio_runtime.runtime import AsyncLocal, call_back, check_callback, finish, sleep
 from konductor_core.drivers.failures import is_full, is_moving
-from konductor_core.drivers.retries import Attempts, call_timeout
+from konductor_core.drivers.retries import RetryBudget, call_timeout
 from konductor_core.drivers.topology.deployment import Deployment
 from konductor_core.errors import KonductorError, Unavailable
 from konductor_core.flows.protocol.steps import NO_FAILOVER, Call, Clock, Command, Report, Undo, Warn
@@ -177,13 +177,13 @@ class AsyncDriver:
             return await server.perform(step, until, has_retry=self.retries > 0)
         except RedisError as error:
             if self._awaits_failovers and share > UNDO_SHARE and step.seconds != NO_FAILOVER:
-                until = max(until, began + min(servers.patience, step.seconds))
+                until = max(until, began + min(servers.failover_timeout, step.seconds))
             return await self._retry(step, until, server, error)
 
     async def _retry(self, step: Call | Command, until: float, server: AsyncServer | None, error: RedisError) -> Answer:
         """Follow a redirection, or retry with backoff."""
         servers, redirections = self.servers, 0
-        attempts = Attempts(self.retries, servers.patience)
+        retry_budget = RetryBudget(self.retries, servers.failover_timeout)
         while True:
             reraise_interruption(error)
             try:
@@ -194,7 +194,7 @@ class AsyncDriver:
                     failure = self.failure(error)
                     if server and isinstance(failure, Unavailable) and not is_moving(error) and not is_full(error):
                         servers.lost(server)
-                    await sleep(attempts.pause(error, failure, until, known=bool(server and server.pool.known)))
+                    await sleep(retry_budget.pause(error, failure, until, known=bool(server and server.pool.known)))
                     server = None
                     server = await servers.owner(step.key, until)
                 return await server.perform(step, until)

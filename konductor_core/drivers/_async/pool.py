@@ -19,7 +19,7 @@ from konductor_core.drivers.asyncio_runtime.runtime import AsyncBackground, Asyn
 from konductor_core.drivers.eviction import INFO, is_unchecked, warn_of_eviction
 from konductor_core.drivers.failures import is_full
 from konductor_core.drivers.topology.open_files import end_reservation, reserve_file
-from konductor_core.drivers.topology.pools import Lender
+from konductor_core.drivers.topology.pools import PoolState
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import tolerate
 
@@ -41,7 +41,7 @@ HELLO: Final = ("HELLO", "2")
 """Its reply has the server's role. Unlike ROLE, every user may send it."""
 
 
-class AsyncConnectionPool(Lender[AsyncConnection]):
+class AsyncConnectionPool(PoolState[AsyncConnection]):
     """Connections that callers share. All methods but `close` raise `RedisError`."""
 
     def __init__(self, options: Options, target: Target | SentinelList) -> None:

@@ -31,9 +31,9 @@ class AsyncSingle:
         """Flows that outlast their callers, and end when the connections are closed."""
 
     @property
-    def patience(self) -> float:
+    def failover_timeout(self) -> float:
         """Seconds for which to retry a call, because a failover may be in progress."""
-        return sentinels.patience if (sentinels := self._server.pool.sentinels) else 0.0
+        return sentinels.failover_timeout if (sentinels := self._server.pool.sentinels) else 0.0
 
     async def owner(self, _key: str, _until: float = inf) -> AsyncServer:
         """Return the server that has a key."""
@@ -63,7 +63,7 @@ class AsyncSingle:
 class AsyncCluster:
     """The masters of a cluster."""
 
-    patience = 0.0
+    failover_timeout = 0.0
 
     def __init__(self, deployment: Deployment) -> None:
         options, seeds = deployment.options, deployment.url.hosts

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 
-from konductor_core.drivers._async.listeners import AsyncListeners
-from konductor_core.drivers._async.turns import AsyncTurns
+from konductor_core.drivers._async.call_limiter import AsyncCallLimiter
+from konductor_core.drivers._async.multiplexer import AsyncWaitMultiplexer
 from konductor_core.drivers.asyncio_runtime.subscriptions import AsyncSubscriptions
 from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
@@ -31,8 +31,8 @@ class AsyncServer:
     def __init__(self, pool: AsyncConnectionPool) -> None:
         self.pool = pool
         self.subscriptions = AsyncSubscriptions(pool)
-        self._calls = AsyncTurns()
-        self.listeners = AsyncListeners(pool, self._calls)
+        self._calls = AsyncCallLimiter()
+        self.multiplexer = AsyncWaitMultiplexer(pool, self._calls)
         self._probed = boottime()
 
     async def perform(self, step: Call | Command, until: float = inf, *, has_retry: bool = False) -> Answer:
@@ -53,7 +53,7 @@ class AsyncServer:
 
     async def close(self) -> None:
         """End all waits, and close all connections for good."""
-        self.listeners.close()
+        self.multiplexer.close()
         await self.pool.close()
 
     async def probe(self, key: str, seconds: float) -> None:

@@ -37,7 +37,7 @@ from konductor_core.values.interruptions import reraise_interruption, tolerate
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_core.drivers._async.listeners import AsyncMailbox
+    from konductor_core.drivers._async.multiplexer import AsyncMailbox
     from konductor_core.drivers._async.routing import AsyncServers
     from konductor_core.drivers._async.server import AsyncServer
     from konductor_core.drivers.asyncio_runtime.subscriptions import AsyncSubscription
@@ -71,7 +71,7 @@ class AsyncSession:
         self._connect_timeout = connect_timeout
         self._stop = stop
         self._server: AsyncServer | None = None
-        self._held: _Blocker | AsyncSubscription | None = None
+        self._borrowed: _Blocker | AsyncSubscription | None = None
 
     async def perform(self, step: Step) -> Any:  # noqa: ANN401 - each step has its own result
         """Perform a step that waits. Raises `RedisError`."""
@@ -87,7 +87,7 @@ class AsyncSession:
             return await self._wait(step, boottime() + min(step.connect_timeout, self._connect_timeout))
         except RedisError as error:
             reraise_interruption(error)
-            is_withdrawn = self._held and self._held.is_withdrawn
+            is_withdrawn = self._borrowed and self._borrowed.is_withdrawn
             if not is_full(error) and not is_withdrawn:
                 self._lost(error)
                 raise
@@ -95,22 +95,22 @@ class AsyncSession:
         if isinstance(step, Subscribe):
             return None
         if isinstance(step, Block) and self._server and is_withdrawn:
-            self._mailbox = self._server.listeners.mailbox(step, self._call)
+            self._mailbox = self._server.multiplexer.mailbox(step, self._call)
             return RESUBSCRIBED
         await self._pause(min(step.seconds, ASK_INTERVAL))
         return RESUBSCRIBED
 
     async def call(self, step: Call) -> Answer | None:
         """Make a call on the connection of the subscription if that carries calls. Else, or if that fails, None."""
-        held = self._held
+        borrowed = self._borrowed
         if self._mailbox:
             self._mailbox.note_call(step)
-        elif isinstance(held, _Blocker):
+        elif isinstance(borrowed, _Blocker):
             step.lane = Lane.ORDINARY  # these waiters are few, and notice no grant while their calls queue
-        if held is None or isinstance(held, _Blocker) or not held.carries_calls or step.replicas:
+        if borrowed is None or isinstance(borrowed, _Blocker) or not borrowed.carries_calls or step.replicas:
             return None
         began = boottime()
-        answer = await held.call(step, began + min(step.seconds, self._connect_timeout))
+        answer = await borrowed.call(step, began + min(step.seconds, self._connect_timeout))
         step.seconds = max(step.seconds - (boottime() - began), step.seconds / 2)  # for another connection
         return answer
 
@@ -119,27 +119,33 @@ class AsyncSession:
         if self._mailbox:
             self._mailbox.close()
             self._mailbox = None
-        held, self._held = self._held, None
-        if held:
-            held.close()
+        borrowed, self._borrowed = self._borrowed, None
+        if borrowed:
+            borrowed.close()
 
     async def _wait(self, step: Block | Subscribe | Listen, connect_until: float) -> str | None:
         server = await self._servers.owner(step.keys[0] if isinstance(step, Block) else step.channel, connect_until)
-        held = self._held
-        if isinstance(step, Listen) and not (held and held.carries_calls):
+        borrowed = self._borrowed
+        if isinstance(step, Listen) and not (borrowed and borrowed.carries_calls):
             await server.probe(step.channel, max(step.seconds, MIN_CALL_TIMEOUT))
-        if held and (server is not self._server or held.place != server.pool.place or isinstance(step, Subscribe)):
+        if borrowed and (
+            server is not self._server
+            or borrowed.master_identity != server.pool.master_identity
+            or isinstance(step, Subscribe)
+        ):
             self.close()
-        self._server, held = server, self._held
+        self._server, borrowed = server, self._borrowed
         if isinstance(step, Block):
             return await self._block(server, step, connect_until)
-        if held is None or isinstance(held, _Blocker) or isinstance(step, Subscribe):
-            self._held = await server.subscriptions.subscribe(step.channel, connect_until, may_merge=self._may_merge)
+        if borrowed is None or isinstance(borrowed, _Blocker) or isinstance(step, Subscribe):
+            self._borrowed = await server.subscriptions.subscribe(
+                step.channel, connect_until, may_merge=self._may_merge
+            )
             return RESUBSCRIBED if isinstance(step, Listen) else None
-        if held.is_denied:
+        if borrowed.is_denied:
             await self._pause(min(step.seconds, DENIED_PAUSE))
             return RESUBSCRIBED
-        return await held.listen(min(step.seconds, PROBE_INTERVAL))
+        return await borrowed.listen(min(step.seconds, PROBE_INTERVAL))
 
     async def _block(self, server: AsyncServer, step: Block, connect_until: float) -> str | None:
         """Block on a connection of this wait if it can have one, and else on those of a listener."""
@@ -147,16 +153,16 @@ class AsyncSession:
             self.close()
         if self._mailbox is None:
             try:
-                if not isinstance(self._held, _Blocker):
-                    self._held = await _Blocker.open(server, connect_until)
-                if self._held:
-                    return await self._held.wait(step.keys, step.seconds)
+                if not isinstance(self._borrowed, _Blocker):
+                    self._borrowed = await _Blocker.open(server, connect_until)
+                if self._borrowed:
+                    return await self._borrowed.wait(step.keys, step.seconds)
             except RedisError as error:
                 reraise_interruption(error)
                 if not is_full(error):
                     raise
                 self.close()
-            self._mailbox = server.listeners.mailbox(step, self._call)
+            self._mailbox = server.multiplexer.mailbox(step, self._call)
         if step.is_far_back:
             self._mailbox.is_kept = True
             return KEPT
@@ -167,11 +173,11 @@ class AsyncSession:
 
     async def _send(self, call: Call) -> _Blocker | None:
         """Send a call on the connection of the last wait, and hand that over; not if replicas must acknowledge."""
-        if isinstance(held := self._held, _Blocker) and not held.pool.options.replicas:
+        if isinstance(borrowed := self._borrowed, _Blocker) and not borrowed.pool.options.replicas:
             with tolerate(RedisError):
-                await held.send(call)
-                self._held = None
-                return held
+                await borrowed.send(call)
+                self._borrowed = None
+                return borrowed
         self.close()
         return None
 
@@ -184,17 +190,17 @@ class AsyncSession:
 
     def _lost(self, error: RedisError) -> None:
         """Close the connection after an error, and record what it says about the servers."""
-        held, server = self._held, self._server
+        borrowed, server = self._borrowed, self._server
         self.close()
-        if held and server and isinstance(error, MovedError):
+        if borrowed and server and isinstance(error, MovedError):
             self._servers.follow(error, server)
-        elif held and server and not is_moving(error):
+        elif borrowed and server and not is_moving(error):
             if is_demoted(error):
-                server.pool.leave(held.place.term)
+                server.pool.leave(borrowed.master_identity.term)
             self._servers.lost(server)
 
 
-class _Seat:
+class _ConnectionReservation:
     """Stands for a wait among those with a connection of their own, from before that connection is open."""
 
 
@@ -208,20 +214,20 @@ class _Blocker(Borrowed[AsyncConnection]):
     _overdue = 0.0
     """While a reply is due: the moment by which a wait must end, or at which a call was sent."""
 
-    def __init__(self, server: AsyncServer, connection: AsyncConnection, seat: _Seat) -> None:
+    def __init__(self, server: AsyncServer, connection: AsyncConnection, reservation: _ConnectionReservation) -> None:
         super().__init__(server.pool, connection)
-        self._owners, self._seat = server.listeners.owners, seat
+        self._dedicated_waits, self._reservation = server.multiplexer.dedicated_waits, reservation
 
     @classmethod
     async def open(cls, server: AsyncServer, until: float) -> _Blocker | None:
         """Return a blocker with a connection, or None if too many waits have one."""
-        seat = _Seat()
-        if not server.listeners.admit_owner(seat):
+        reservation = _ConnectionReservation()
+        if not server.multiplexer.admit_dedicated_wait(reservation):
             return None
         try:
-            return cls(server, await server.pool.borrow_for_wait(until), seat)
+            return cls(server, await server.pool.borrow_for_wait(until), reservation)
         except BaseException:
-            server.listeners.owners.discard(seat)
+            server.multiplexer.dedicated_waits.discard(reservation)
             raise
 
     async def wait(self, keys: tuple[str, ...], seconds: float) -> str | None:
@@ -260,7 +266,7 @@ class _Blocker(Borrowed[AsyncConnection]):
 
     def close(self) -> None:
         """Return the connection, or close it if a reply is still due."""
-        self._owners.discard(self._seat)
+        self._dedicated_waits.discard(self._reservation)
         if self._overdue:
             self.pool.drop(self.connection)
         else:

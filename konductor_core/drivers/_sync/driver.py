@@ -12,7 +12,7 @@ from redis.exceptions import MovedError, RedisError
 from konductor_core.drivers._sync.routing import servers_of
 from konductor_core.drivers._sync.waits import Session
 from konductor_core.drivers.failures import is_full, is_moving
-from konductor_core.drivers.retries import Attempts, call_timeout
+from konductor_core.drivers.retries import RetryBudget, call_timeout
 from konductor_core.drivers.thread_runtime.runtime import Local, call_back, check_callback, finish, sleep
 from konductor_core.drivers.topology.deployment import Deployment
 from konductor_core.errors import KonductorError, Unavailable
@@ -178,13 +178,13 @@ class Driver:
             return server.perform(step, until, has_retry=self.retries > 0)
         except RedisError as error:
             if self._awaits_failovers and share > UNDO_SHARE and step.seconds != NO_FAILOVER:
-                until = max(until, began + min(servers.patience, step.seconds))
+                until = max(until, began + min(servers.failover_timeout, step.seconds))
             return self._retry(step, until, server, error)
 
     def _retry(self, step: Call | Command, until: float, server: Server | None, error: RedisError) -> Answer:
         """Follow a redirection, or retry with backoff."""
         servers, redirections = self.servers, 0
-        attempts = Attempts(self.retries, servers.patience)
+        retry_budget = RetryBudget(self.retries, servers.failover_timeout)
         while True:
             reraise_interruption(error)
             try:
@@ -195,7 +195,7 @@ class Driver:
                     failure = self.failure(error)
                     if server and isinstance(failure, Unavailable) and not is_moving(error) and not is_full(error):
                         servers.lost(server)
-                    sleep(attempts.pause(error, failure, until, known=bool(server and server.pool.known)))
+                    sleep(retry_budget.pause(error, failure, until, known=bool(server and server.pool.known)))
                     server = None
                     server = servers.owner(step.key, until)
                 return server.perform(step, until)

@@ -20,7 +20,7 @@ from konductor_core.drivers.failures import is_full
 from konductor_core.drivers.thread_runtime.connection import Connection
 from konductor_core.drivers.thread_runtime.runtime import Background, Flag
 from konductor_core.drivers.topology.open_files import end_reservation, reserve_file
-from konductor_core.drivers.topology.pools import Lender
+from konductor_core.drivers.topology.pools import PoolState
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import tolerate
 
@@ -42,7 +42,7 @@ HELLO: Final = ("HELLO", "2")
 """Its reply has the server's role. Unlike ROLE, every user may send it."""
 
 
-class ConnectionPool(Lender[Connection]):
+class ConnectionPool(PoolState[Connection]):
     """Connections that callers share. All methods but `close` raise `RedisError`."""
 
     def __init__(self, options: Options, target: Target | SentinelList) -> None:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 
-from konductor_core.drivers._sync.listeners import Listeners
-from konductor_core.drivers._sync.turns import Turns
+from konductor_core.drivers._sync.call_limiter import CallLimiter
+from konductor_core.drivers._sync.multiplexer import WaitMultiplexer
 from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
 from konductor_core.drivers.thread_runtime.subscriptions import Subscriptions
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
@@ -32,8 +32,8 @@ class Server:
     def __init__(self, pool: ConnectionPool) -> None:
         self.pool = pool
         self.subscriptions = Subscriptions(pool)
-        self._calls = Turns()
-        self.listeners = Listeners(pool, self._calls)
+        self._calls = CallLimiter()
+        self.multiplexer = WaitMultiplexer(pool, self._calls)
         self._probed = boottime()
 
     def perform(self, step: Call | Command, until: float = inf, *, has_retry: bool = False) -> Answer:
@@ -54,7 +54,7 @@ class Server:
 
     def close(self) -> None:
         """End all waits, and close all connections for good."""
-        self.listeners.close()
+        self.multiplexer.close()
         self.pool.close()
 
     def probe(self, key: str, seconds: float) -> None:

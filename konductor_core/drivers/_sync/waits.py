@@ -38,7 +38,7 @@ from konductor_core.values.interruptions import reraise_interruption, tolerate
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_core.drivers._sync.listeners import Mailbox
+    from konductor_core.drivers._sync.multiplexer import Mailbox
     from konductor_core.drivers._sync.routing import Servers
     from konductor_core.drivers._sync.server import Server
     from konductor_core.drivers.thread_runtime.subscriptions import Subscription
@@ -72,7 +72,7 @@ class Session:
         self._connect_timeout = connect_timeout
         self._stop = stop
         self._server: Server | None = None
-        self._held: _Blocker | Subscription | None = None
+        self._borrowed: _Blocker | Subscription | None = None
 
     def perform(self, step: Step) -> Any:  # noqa: ANN401 - each step has its own result
         """Perform a step that waits. Raises `RedisError`."""
@@ -88,7 +88,7 @@ class Session:
             return self._wait(step, boottime() + min(step.connect_timeout, self._connect_timeout))
         except RedisError as error:
             reraise_interruption(error)
-            is_withdrawn = self._held and self._held.is_withdrawn
+            is_withdrawn = self._borrowed and self._borrowed.is_withdrawn
             if not is_full(error) and not is_withdrawn:
                 self._lost(error)
                 raise
@@ -96,22 +96,22 @@ class Session:
         if isinstance(step, Subscribe):
             return None
         if isinstance(step, Block) and self._server and is_withdrawn:
-            self._mailbox = self._server.listeners.mailbox(step, self._call)
+            self._mailbox = self._server.multiplexer.mailbox(step, self._call)
             return RESUBSCRIBED
         self._pause(min(step.seconds, ASK_INTERVAL))
         return RESUBSCRIBED
 
     def call(self, step: Call) -> Answer | None:
         """Make a call on the connection of the subscription if that carries calls. Else, or if that fails, None."""
-        held = self._held
+        borrowed = self._borrowed
         if self._mailbox:
             self._mailbox.note_call(step)
-        elif isinstance(held, _Blocker):
+        elif isinstance(borrowed, _Blocker):
             step.lane = Lane.ORDINARY  # these waiters are few, and notice no grant while their calls queue
-        if held is None or isinstance(held, _Blocker) or not held.carries_calls or step.replicas:
+        if borrowed is None or isinstance(borrowed, _Blocker) or not borrowed.carries_calls or step.replicas:
             return None
         began = boottime()
-        answer = held.call(step, began + min(step.seconds, self._connect_timeout))
+        answer = borrowed.call(step, began + min(step.seconds, self._connect_timeout))
         step.seconds = max(step.seconds - (boottime() - began), step.seconds / 2)  # for another connection
         return answer
 
@@ -120,27 +120,31 @@ class Session:
         if self._mailbox:
             self._mailbox.close()
             self._mailbox = None
-        held, self._held = self._held, None
-        if held:
-            held.close()
+        borrowed, self._borrowed = self._borrowed, None
+        if borrowed:
+            borrowed.close()
 
     def _wait(self, step: Block | Subscribe | Listen, connect_until: float) -> str | None:
         server = self._servers.owner(step.keys[0] if isinstance(step, Block) else step.channel, connect_until)
-        held = self._held
-        if isinstance(step, Listen) and not (held and held.carries_calls):
+        borrowed = self._borrowed
+        if isinstance(step, Listen) and not (borrowed and borrowed.carries_calls):
             server.probe(step.channel, max(step.seconds, MIN_CALL_TIMEOUT))
-        if held and (server is not self._server or held.place != server.pool.place or isinstance(step, Subscribe)):
+        if borrowed and (
+            server is not self._server
+            or borrowed.master_identity != server.pool.master_identity
+            or isinstance(step, Subscribe)
+        ):
             self.close()
-        self._server, held = server, self._held
+        self._server, borrowed = server, self._borrowed
         if isinstance(step, Block):
             return self._block(server, step, connect_until)
-        if held is None or isinstance(held, _Blocker) or isinstance(step, Subscribe):
-            self._held = server.subscriptions.subscribe(step.channel, connect_until, may_merge=self._may_merge)
+        if borrowed is None or isinstance(borrowed, _Blocker) or isinstance(step, Subscribe):
+            self._borrowed = server.subscriptions.subscribe(step.channel, connect_until, may_merge=self._may_merge)
             return RESUBSCRIBED if isinstance(step, Listen) else None
-        if held.is_denied:
+        if borrowed.is_denied:
             self._pause(min(step.seconds, DENIED_PAUSE))
             return RESUBSCRIBED
-        return held.listen(min(step.seconds, PROBE_INTERVAL))
+        return borrowed.listen(min(step.seconds, PROBE_INTERVAL))
 
     def _block(self, server: Server, step: Block, connect_until: float) -> str | None:
         """Block on a connection of this wait if it can have one, and else on those of a listener."""
@@ -148,16 +152,16 @@ class Session:
             self.close()
         if self._mailbox is None:
             try:
-                if not isinstance(self._held, _Blocker):
-                    self._held = _Blocker.open(server, connect_until)
-                if self._held:
-                    return self._held.wait(step.keys, step.seconds)
+                if not isinstance(self._borrowed, _Blocker):
+                    self._borrowed = _Blocker.open(server, connect_until)
+                if self._borrowed:
+                    return self._borrowed.wait(step.keys, step.seconds)
             except RedisError as error:
                 reraise_interruption(error)
                 if not is_full(error):
                     raise
                 self.close()
-            self._mailbox = server.listeners.mailbox(step, self._call)
+            self._mailbox = server.multiplexer.mailbox(step, self._call)
         if step.is_far_back:
             self._mailbox.is_kept = True
             return KEPT
@@ -168,11 +172,11 @@ class Session:
 
     def _send(self, call: Call) -> _Blocker | None:
         """Send a call on the connection of the last wait, and hand that over; not if replicas must acknowledge."""
-        if isinstance(held := self._held, _Blocker) and not held.pool.options.replicas:
+        if isinstance(borrowed := self._borrowed, _Blocker) and not borrowed.pool.options.replicas:
             with tolerate(RedisError):
-                held.send(call)
-                self._held = None
-                return held
+                borrowed.send(call)
+                self._borrowed = None
+                return borrowed
         self.close()
         return None
 
@@ -185,17 +189,17 @@ class Session:
 
     def _lost(self, error: RedisError) -> None:
         """Close the connection after an error, and record what it says about the servers."""
-        held, server = self._held, self._server
+        borrowed, server = self._borrowed, self._server
         self.close()
-        if held and server and isinstance(error, MovedError):
+        if borrowed and server and isinstance(error, MovedError):
             self._servers.follow(error, server)
-        elif held and server and not is_moving(error):
+        elif borrowed and server and not is_moving(error):
             if is_demoted(error):
-                server.pool.leave(held.place.term)
+                server.pool.leave(borrowed.master_identity.term)
             self._servers.lost(server)
 
 
-class _Seat:
+class _ConnectionReservation:
     """Stands for a wait among those with a connection of their own, from before that connection is open."""
 
 
@@ -209,20 +213,20 @@ class _Blocker(Borrowed[Connection]):
     _overdue = 0.0
     """While a reply is due: the moment by which a wait must end, or at which a call was sent."""
 
-    def __init__(self, server: Server, connection: Connection, seat: _Seat) -> None:
+    def __init__(self, server: Server, connection: Connection, reservation: _ConnectionReservation) -> None:
         super().__init__(server.pool, connection)
-        self._owners, self._seat = server.listeners.owners, seat
+        self._dedicated_waits, self._reservation = server.multiplexer.dedicated_waits, reservation
 
     @classmethod
     def open(cls, server: Server, until: float) -> _Blocker | None:
         """Return a blocker with a connection, or None if too many waits have one."""
-        seat = _Seat()
-        if not server.listeners.admit_owner(seat):
+        reservation = _ConnectionReservation()
+        if not server.multiplexer.admit_dedicated_wait(reservation):
             return None
         try:
-            return cls(server, server.pool.borrow_for_wait(until), seat)
+            return cls(server, server.pool.borrow_for_wait(until), reservation)
         except BaseException:
-            server.listeners.owners.discard(seat)
+            server.multiplexer.dedicated_waits.discard(reservation)
             raise
 
     def wait(self, keys: tuple[str, ...], seconds: float) -> str | None:
@@ -261,7 +265,7 @@ class _Blocker(Borrowed[Connection]):
 
     def close(self) -> None:
         """Return the connection, or close it if a reply is still due."""
-        self._owners.discard(self._seat)
+        self._dedicated_waits.discard(self._reservation)
         if self._overdue:
             self.pool.drop(self.connection)
         else:

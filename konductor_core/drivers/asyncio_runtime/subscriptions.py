@@ -17,7 +17,7 @@ from konductor_core.drivers.failures import no_answer
 
 if TYPE_CHECKING:
     from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
-    from konductor_core.drivers.topology.pools import Lender
+    from konductor_core.drivers.topology.pools import PoolState
     from konductor_core.flows.protocol.steps import Answer, Call
 
 __all__ = ["AsyncSubscription", "AsyncSubscriptions"]
@@ -31,7 +31,7 @@ class AsyncSubscription:
     def __init__(self, hub: _Hub, channel: str) -> None:
         self._hub = hub
         self.channel = channel
-        self.place = hub.place
+        self.master_identity = hub.master_identity
         self._messages: deque[str | RedisError] = deque()
         self._wakeup: asyncio.Future[None] | None = None
 
@@ -72,9 +72,9 @@ class AsyncSubscription:
 class _Hub:
     """One connection, on which each channel is subscribed once. When it breaks, each subscription gets the error."""
 
-    def __init__(self, pool: Lender[AsyncConnection]) -> None:
+    def __init__(self, pool: PoolState[AsyncConnection]) -> None:
         self._pool = pool
-        self.place = pool.place
+        self.master_identity = pool.master_identity
         self.error: RedisError | None = None
         self._commands: asyncio.Queue[tuple[str, str]] = asyncio.Queue()
         self._subscriptions: dict[str, set[AsyncSubscription]] = {}
@@ -116,7 +116,7 @@ class _Hub:
         connection = None
         try:
             connection = opened = await self._pool.borrow_for_wait(inf, shared=True)
-            self.place = self._pool.place
+            self.master_identity = self._pool.master_identity
             self._tasks.append(self._pool.background.spawn(lambda: self._read(opened)))
             while True:
                 await connection.send(await self._commands.get())
@@ -146,13 +146,13 @@ class _Hub:
 class AsyncSubscriptions:
     """The subscriptions to one server."""
 
-    def __init__(self, pool: Lender[AsyncConnection]) -> None:
+    def __init__(self, pool: PoolState[AsyncConnection]) -> None:
         self._pool = pool
         self._hub: _Hub | None = None
 
     async def subscribe(self, channel: str, until: float, *, may_merge: bool = False) -> AsyncSubscription:  # noqa: ARG002 - as for threads
         """Return a subscription that the server has confirmed. Raises `RedisError`."""
-        if self._hub and self._hub.place != self._pool.place:
+        if self._hub and self._hub.master_identity != self._pool.master_identity:
             self._hub.fail(redis.ConnectionError("another server is the master now"))
         former = self._hub
         hub = self._hub = former if former and not former.error else _Hub(self._pool)
@@ -167,5 +167,5 @@ class AsyncSubscriptions:
         except BaseException:
             subscription.close()
             raise
-        subscription.place, subscription.is_denied = hub.place, not confirmation.result()
+        subscription.master_identity, subscription.is_denied = hub.master_identity, not confirmation.result()
         return subscription

@@ -21,7 +21,7 @@ from konductor_core.values.interruptions import reraise_interruption
 
 if TYPE_CHECKING:
     from konductor_core.drivers.thread_runtime.connection import Connection
-    from konductor_core.drivers.topology.pools import Lender
+    from konductor_core.drivers.topology.pools import PoolState
     from konductor_core.flows.protocol.steps import Call, Words
 
 __all__ = ["Subscription", "Subscriptions"]
@@ -35,7 +35,7 @@ class Subscription(Borrowed["Connection"]):
 
     is_denied = False
 
-    def __init__(self, pool: Lender[Connection], connection: Connection, channel: str, *, may_merge: bool) -> None:
+    def __init__(self, pool: PoolState[Connection], connection: Connection, channel: str, *, may_merge: bool) -> None:
         super().__init__(pool, connection)
         self._channel = channel
         self._messages: deque[str] = deque()  # those that came before the reply to a call
@@ -44,7 +44,7 @@ class Subscription(Borrowed["Connection"]):
     @property
     def carries_calls(self) -> bool:
         """True if calls can use this connection. It then also probes the server by itself."""
-        return self.connection.has_pushes and self.place == self.pool.place
+        return self.connection.has_pushes and self.master_identity == self.pool.master_identity
 
     def listen(self, seconds: float) -> str | None:
         """Return the next message, or None after at most `seconds`. Raises `RedisError`."""
@@ -82,7 +82,7 @@ class Subscription(Borrowed["Connection"]):
                 reply = self.connection.read(until - boottime())
         except RedisError as error:
             reraise_interruption(error)
-            self.pool.leave(self.place.term)
+            self.pool.leave(self.master_identity.term)
             return None
         return reply
 
@@ -111,7 +111,7 @@ class Subscription(Borrowed["Connection"]):
 class Subscriptions:
     """The subscriptions to one server."""
 
-    def __init__(self, pool: Lender[Connection]) -> None:
+    def __init__(self, pool: PoolState[Connection]) -> None:
         self._pool = pool
 
     def subscribe(self, channel: str, until: float, *, may_merge: bool = False) -> Subscription:

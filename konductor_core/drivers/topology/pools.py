@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from konductor_core.drivers.options import Address, Options, Target
 
-__all__ = ["Borrowed", "Lender", "Place", "Pooled"]
+__all__ = ["Borrowed", "MasterIdentity", "PoolState", "Pooled"]
 
 SILENCE: Final = 0.5
 """Seconds without a reply after which idle connections are not trusted either."""
@@ -33,7 +33,7 @@ KEPT_WHEN_FULL: Final = 2
 """Idle connections that a pool keeps once it was refused one: other processes need the rest."""
 
 
-class Place(NamedTuple):
+class MasterIdentity(NamedTuple):
     """The server that new connections lead to, as far as a client can tell one from another.
 
     `term` counts how often a server turned out to be no master any more. `master` is what the Sentinels named.
@@ -65,7 +65,7 @@ class Pooled:
 C = TypeVar("C", bound=Pooled)
 
 
-class Lender(Generic[C]):
+class PoolState(Generic[C]):
     """The connections to one server. `target` is that server, or the Sentinels that name it.
 
     The pool refers weakly to borrowed connections, so one that an exception has taken from its borrower is closed.
@@ -91,9 +91,9 @@ class Lender(Generic[C]):
         """True once the server has accepted a connection of this process."""
 
     @property
-    def place(self) -> Place:
+    def master_identity(self) -> MasterIdentity:
         """The server that new connections lead to: another one after a failover, by Sentinels, name or proxy."""
-        return Place(self.term, self._master)
+        return MasterIdentity(self.term, self._master)
 
     def timeout(self, until: float, *, is_reused: bool = False) -> float:
         """Return the seconds to wait for one reply. On a connection that `is_reused`, time is left for another try."""
@@ -205,11 +205,11 @@ class Lender(Generic[C]):
 
 
 class Borrowed(Generic[C]):
-    """A connection that a wait has borrowed, and the `place` that it leads to."""
+    """A connection that a wait has borrowed, and the `master_identity` that it leads to."""
 
-    def __init__(self, pool: Lender[C], connection: C) -> None:
+    def __init__(self, pool: PoolState[C], connection: C) -> None:
         self.pool = pool
-        self.place = pool.place  # read after connecting, which asks the Sentinels
+        self.master_identity = pool.master_identity  # read after connecting, which asks the Sentinels
         self.connection = connection
 
     @property

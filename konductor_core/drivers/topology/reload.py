@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.drivers.options import Options
-    from konductor_core.drivers.topology.pools import Lender
+    from konductor_core.drivers.topology.pools import PoolState
     from konductor_core.settings.config import Settings
 
 __all__ = ["ConnectionReloader"]
@@ -26,7 +26,7 @@ class ConnectionReloader:
         self._adopt = adopt
         self.invalidate = self._files.doubt
 
-    def apply(self, pool: Lender[Any]) -> None:
+    def apply(self, pool: PoolState[Any]) -> None:
         """Repoint the pool if the mounted Secret has changed."""
         settings = self._files.changed()
         if settings is None or settings.redis.topology not in {"standalone", "sentinel"}:

@@ -37,7 +37,7 @@ class SentinelList:
             )
         self.hosts = list(hosts)
         self.service = service
-        self.patience = 0.0
+        self.failover_timeout = 0.0
         """Seconds for which to retry a call: none until a Sentinel has known the service."""
         self._options = options
         self._switched: dict[Address, Address] = {}
@@ -88,7 +88,7 @@ class SentinelList:
         if not self.service and len(services) == 1:
             [self.service] = services
         if self.service in services:
-            self.patience = FAILOVER
+            self.failover_timeout = FAILOVER
         return services.get(self.service)
 
     def _note_promotion(self, reply: list[list[Any]]) -> bool:

@@ -12,7 +12,7 @@ from konductor_core.storage.functions import FUNCTIONS
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-__all__ = ["listen_call", "stay_call"]
+__all__ = ["heartbeat_call", "listen_call"]
 
 
 def listen_call(namespace: str, listener: str, requests: Sequence[str], messages: Sequence[tuple[str, str]]) -> Call:
@@ -21,6 +21,6 @@ def listen_call(namespace: str, listener: str, requests: Sequence[str], messages
     return Call(FUNCTIONS["permit_listen"], keys.listener(namespace, listener), arguments, lane=Lane.LISTENER)
 
 
-def stay_call(namespace: str, listener: str, requests: Sequence[str]) -> Call:
+def heartbeat_call(namespace: str, listener: str, requests: Sequence[str]) -> Call:
     """Return the heartbeat for those of `requests` that are far back in a queue. Its reply ends with their IDs."""
     return Call(FUNCTIONS["permit_stay"], keys.listener(namespace, listener), tuple(requests), lane=Lane.LISTENER)

@@ -10,7 +10,7 @@ from konductor_core.drivers._async.driver import AsyncDriver
 from konductor_core.drivers.clients import ASYNCIO, describe
 from konductor_core.errors import InvalidInput
 from konductor_core.handles import _async as handles
-from konductor_core.handles import habits
+from konductor_core.handles import lock_compat_hints
 from konductor_core.handles.async_lease import acquiring, check_callback
 from konductor_core.handles.caller import Caller
 from konductor_core.handles.shares import shares_of
@@ -98,7 +98,7 @@ class AsyncKonductor:
     if not TYPE_CHECKING:  # a type checker would accept any attribute
 
         def __getattr__(self, name: str) -> object:
-            raise habits.no_attribute(self, name, habits.OF_CLIENTS)
+            raise lock_compat_hints.no_attribute(self, name, lock_compat_hints.OF_CLIENTS)
 
     @property
     def namespace(self) -> str:
@@ -139,7 +139,7 @@ class AsyncKonductor:
     def mutex(self, name: str, *, key: str | int | None = None, **unknown: Never) -> AsyncMutex:
         """Return the handle of a mutex, or of one `key` of a keyed one. It need not exist."""
         if unknown:
-            raise habits.no_keyword(unknown)
+            raise lock_compat_hints.no_keyword(unknown)
         return self._handle(handles.locks.AsyncMutex, name, key)
 
     def rwmutex(self, name: str, *, key: str | int | None = None) -> AsyncRWMutex:

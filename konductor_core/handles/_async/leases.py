@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Self
 
 from konductor_core.errors import KonductorError, LeaseLost
 from konductor_core.handles.async_lease import AsyncLease, even_if_interrupted
-from konductor_core.handles.holding import Holdings
+from konductor_core.handles.lease_base import LeasesBase
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 __all__ = ["AsyncLeases"]
 
 
-class AsyncLeases(Holdings[AsyncLease]):
+class AsyncLeases(LeasesBase[AsyncLease]):
     """A lease of each object, sorted by name. `lost` is set once one of them is lost.
 
     A block releases all at its end. It raises `LeaseLost` there if one was lost.
@@ -42,7 +42,7 @@ class AsyncLeases(Holdings[AsyncLease]):
         scoped: bool = False,  # noqa: ARG003 - a release has had it
     ) -> Self:
         """Return the leases of these holds, with `renewing` renewed in the background. `scoped` is ignored."""
-        leases = cls([AsyncLease(driver, hold, renewing=renewing, on_lost=on_lost) for hold in holds])
+        leases = cls([AsyncLease(driver, state, renewing=renewing, on_lost=on_lost) for state in holds])
         for lease in leases:
             lease._group_lost = leases._lost  # noqa: SLF001 - our own
         return leases

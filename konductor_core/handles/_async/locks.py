@@ -8,9 +8,9 @@ from konductor_core import models
 from konductor_core.errors import InvalidInput
 from konductor_core.handles._async.pauses import AsyncPausable
 from konductor_core.handles._async.permits import AsyncGuardedHandle, AsyncPermitHandle
-from konductor_core.handles.asking import for_asker
 from konductor_core.handles.async_lease import AsyncGuard, acquiring, serve_until_lost
 from konductor_core.handles.caller import keying, lease_ttl_ms
+from konductor_core.handles.calling_task import for_calling_task
 from konductor_core.values.amounts import MODE_PERMITS
 from konductor_core.values.durations import limit_ms, to_ms
 from konductor_core.values.identity import Kind
@@ -114,7 +114,7 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
         """
         return await self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=0)
 
-    @for_asker
+    @for_calling_task
     async def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock as `release` does, and return whether it was held, expired or not held. Raises `NotFound`."""
         return await self.release(holder, token)
@@ -150,7 +150,7 @@ class AsyncRWMutex(AsyncLockHandle, AsyncPausable):
         """
         return await self._take(options, permits=MODE_PERMITS["write"], ttl=ttl, timeout=timeout, priority=0)
 
-    @for_asker
+    @for_calling_task
     async def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock as `release` does, and return whether the lock was held, expired or not held. Raises `NotFound`."""
         return await self.release(holder, token)

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, TypeVar, cast
 from konductor_core import flows
 from konductor_core.errors import AlreadyDone, KonductorError, LeaseLost, NotHolder, Unavailable
 from konductor_core.handles._async.locks import AsyncLockHandle
-from konductor_core.handles.asking import for_asker
 from konductor_core.handles.async_lease import AsyncLease, acquiring, check_callback, even_if_interrupted
+from konductor_core.handles.calling_task import for_calling_task
 from konductor_core.values.durations import timeout_ms
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import TEXT_MAX, check_text
@@ -45,9 +45,9 @@ class AsyncRun(AsyncLease):
         check_text(result, "result")
         self._give_up()
         self._has_succeeded = True
-        hold = self._hold
+        state = self._state
         done = await self._driver.run(
-            flows.onces.complete(hold.keys, hold.holder, hold.token, result, seconds=self.limit)
+            flows.onces.complete(state.keys, state.holder, state.token, result, seconds=self.limit)
         )
         self._released = True
         self._unlist()
@@ -62,7 +62,7 @@ class AsyncRun(AsyncLease):
         """
         check_text(reason, "reason")
         self._give_up()
-        flow = flows.onces.fail(self._hold.keys, self.holder, self.token, reason, seconds=self.limit)
+        flow = flows.onces.fail(self._state.keys, self.holder, self.token, reason, seconds=self.limit)
         try:
             await self._driver.run(flow)
         except Unavailable as error:
@@ -139,7 +139,7 @@ class AsyncOnce(AsyncLockHandle):
                 await run._end_block()  # noqa: SLF001 - our own
         return None
 
-    @for_asker
+    @for_calling_task
     async def complete(self, holder: str | None = None, token: int | None = None, *, result: str = "") -> Completed:
         """Mark it as done by its holder. Raises `AlreadyDone`, `LeaseLost`, `NotHolder`, `NotFound`.
 
@@ -150,7 +150,7 @@ class AsyncOnce(AsyncLockHandle):
         text = check_text(result, "result")
         return await self._run(lambda keys: flows.onces.complete(keys, self.holder_name(holder), token, text))
 
-    @for_asker
+    @for_calling_task
     async def fail(self, holder: str | None = None, token: int | None = None, *, reason: str = "") -> None:
         """Fail the run of a holder, and let another holder run it. Raises what `complete` raises."""
         if run := self._own_run(holder, token):

@@ -12,10 +12,15 @@ from konductor_core.drivers.asyncio_runtime.runtime import finish
 from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, Unavailable, quoted
 from konductor_core.flows.acquisition.permits import LeaseState
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
-from konductor_core.handles import habits
+from konductor_core.handles import lock_compat_hints
 from konductor_core.handles._async.base import AsyncHandle
 from konductor_core.handles._async.pauses import AsyncPausable
-from konductor_core.handles.asking import for_asker
+from konductor_core.handles.acquired_leases import (
+    AcquiredLeases,
+    warn_ended_before,
+    warn_nothing_released,
+    warn_other_released,
+)
 from konductor_core.handles.async_lease import (
     AsyncGuard,
     AsyncGuarded,
@@ -25,8 +30,8 @@ from konductor_core.handles.async_lease import (
     confirms_itself,
 )
 from konductor_core.handles.caller import keying, lease_ttl_ms
+from konductor_core.handles.calling_task import for_calling_task
 from konductor_core.handles.shares import shares_of
-from konductor_core.handles.taken import Taken, warn_ended_before, warn_nothing_released, warn_other_released
 from konductor_core.settings.callers import asking_thread_or_task
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.clock import boottime
@@ -80,7 +85,7 @@ class AsyncPermitHandle(AsyncHandle):
     _lease: ClassVar[type[AsyncLease]] = AsyncLease
     _claims: ClassVar[bool] = True
     """True if a caller may begin before its grant is confirmed."""
-    _taken: Taken[AsyncLease] | None = None
+    _acquired: AcquiredLeases[AsyncLease] | None = None
 
     @acquiring
     async def take(
@@ -137,7 +142,7 @@ class AsyncPermitHandle(AsyncHandle):
     ) -> tuple[Flow[list[LeaseState]], Callable[[list[LeaseState]], AsyncLease]]:
         """Return the flow of a request, and the function that makes a lease of its grant."""
         if unknown:
-            raise habits.no_keyword(unknown)
+            raise lock_compat_hints.no_keyword(unknown)
         if on_lost is not None:
             check_callback(on_lost, "on_lost")
         driver = self._driver
@@ -147,19 +152,19 @@ class AsyncPermitHandle(AsyncHandle):
             )
             wait_ms = timeout_ms(timeout)
         except InvalidInput as error:
-            habits.refuse_foreign_values(error, permits, ttl, timeout)
+            lock_compat_hints.refuse_foreign_values(error, permits, ttl, timeout)
             raise
         if for_block:
             request.keep_permits()
         request.claims = self._claims and driver.claims and not early
         request.claims &= confirms_itself(renewing=bool(renew))
-        taken = self._taken or self.__dict__.setdefault("_taken", Taken())
+        acquired = self._acquired or self.__dict__.setdefault("_acquired", AcquiredLeases())
         shares = shares_of(self._caller.client, request.objects[0], request.holder) if request.client else None
 
         def make_lease(holds: list[LeaseState]) -> AsyncLease:
             lease = self._lease(driver, holds[0], renewing=renew, on_lost=on_lost, early=early)
             if not holds[0].is_start:
-                taken.add(lease)
+                acquired.add(lease)
             if shares:
                 shares.join(lease, request.began)
             return lease
@@ -168,9 +173,9 @@ class AsyncPermitHandle(AsyncHandle):
 
     def _own(self, holder: str | None, token: int | None) -> AsyncLease | None:
         """Return what this thread or task has acquired through this handle, for a call that names no holder."""
-        if holder is not None or self._taken is None:
+        if holder is not None or self._acquired is None:
             return None
-        return self._taken.own(token)
+        return self._acquired.own(token)
 
     def holder_name(self, name: str | None = None) -> str:
         """Return the name under which the object lists a holder, by default this pod or process.
@@ -196,9 +201,9 @@ class AsyncPermitHandle(AsyncHandle):
         before, `AsyncLease.lost` is set soon. Only a pod's keeper sets `ends_with_pod`, for the leases of annotations.
         """
         check_callback(on_lost, "on_lost")
-        hold = self._adopted_state(holder, token, permits, ttl, expires_in)
-        hold.ends_with_pod = ends_with_pod
-        return self._lease(self._driver, hold, renewing=True, at_once=True, on_lost=on_lost)
+        state = self._adopted_state(holder, token, permits, ttl, expires_in)
+        state.ends_with_pod = ends_with_pod
+        return self._lease(self._driver, state, renewing=True, at_once=True, on_lost=on_lost)
 
     def _adopt_without_renewal(
         self,
@@ -215,16 +220,16 @@ class AsyncPermitHandle(AsyncHandle):
 
     def _adopted_state(self, holder: str, token: int, permits: int, ttl: Duration, expires_in: float) -> LeaseState:
         ttl_ms, now, keys = to_ms(ttl, what="ttl"), boottime(), self._found or self._keys
-        hold = LeaseState(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
-        hold.deadline, hold.member = now + expires_in, self._caller.member
-        return hold
+        state = LeaseState(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
+        state.deadline, state.member = now + expires_in, self._caller.member
+        return state
 
     async def report_lost(self, holder: str, token: int, detail: str = "") -> None:
         """Record in the object's history that the holder found its lease lost. Raises `NotFound`."""
         check_holder(holder)
         await self._run(lambda keys: flows.leases.report_lost(keys, holder, token, detail))
 
-    @for_asker
+    @for_calling_task
     async def renew(
         self,
         holder: str | None = None,
@@ -249,7 +254,7 @@ class AsyncPermitHandle(AsyncHandle):
             raise
         return AsyncLease(self._driver, state)
 
-    @for_asker
+    @for_calling_task
     async def release(self, holder: str | None = None, token: int | None = None, **unknown: Never) -> Released:
         """End the holder's lease for all members; return if it was held, expired or not held. Raises `NotFound`.
 
@@ -260,9 +265,9 @@ class AsyncPermitHandle(AsyncHandle):
         can have meant no other lease than that of the caller. A call that names a `holder` is not retried.
         """
         if unknown:
-            raise habits.no_keyword(unknown)
+            raise lock_compat_hints.no_keyword(unknown)
         if not isinstance(holder, str | None):
-            raise InvalidInput(f"holder {quoted(holder)} is not text: use {habits.RELEASE_EACH}")
+            raise InvalidInput(f"holder {quoted(holder)} is not text: use {lock_compat_hints.RELEASE_EACH}")
         own = self._own(holder, token)
         if own is None:
             # The caller may have acquired by name or through another handle: to end that lease is no loss.
@@ -328,7 +333,7 @@ class AsyncPermitHandle(AsyncHandle):
 
         async def release(keys: ObjectKeys) -> Released:
             name = self.holder_name(holder)
-            if holder is None and self._taken and self._caller.exec_holder(keys):
+            if holder is None and self._acquired and self._caller.exec_holder(keys):
                 # The caller means its own acquire, which may have failed. The command still needs the lease of exec.
                 return flows.permits.Released.NOT_HELD
             shares = shares_of(self._caller.client, keys, name)
@@ -439,7 +444,7 @@ class AsyncSemaphore(AsyncGuardedHandle):
         (with a timeout of 0 or `must_exist`), `AlreadyWaiting`, `InvalidInput`.
         """
         if unknown:
-            raise habits.no_keyword(unknown)
+            raise lock_compat_hints.no_keyword(unknown)
         flow, lease = self._acquisition(
             permits, ttl, timeout, priority, holder=holder, renew=renew, must_exist=must_exist, force=force,
             on_lost=on_lost,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, ClassVar, Final, TypeVar
 from konductor_core import flows, models
 from konductor_core.errors import InvalidInput, KeyNeeded, Unavailable
 from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT
-from konductor_core.handles import habits
+from konductor_core.handles import lock_compat_hints
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.names import check_count
 
@@ -56,10 +56,10 @@ class Handle:
     if not TYPE_CHECKING:  # a type checker would accept any attribute, and the block
 
         def __getattr__(self, name: str) -> object:
-            raise habits.no_attribute(self, name, habits.OF_HANDLES[type(self).kind])
+            raise lock_compat_hints.no_attribute(self, name, lock_compat_hints.OF_HANDLES[type(self).kind])
 
         def __enter__(self) -> None:
-            raise habits.no_block(self.kind)
+            raise lock_compat_hints.no_block(self.kind)
 
         def __exit__(self, *_: object) -> None:
             """Python looks for this method before it enters a block."""

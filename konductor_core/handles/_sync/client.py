@@ -11,7 +11,7 @@ from konductor_core.drivers._sync.driver import Driver
 from konductor_core.drivers.clients import THREADS, describe
 from konductor_core.errors import InvalidInput
 from konductor_core.handles import _sync as handles
-from konductor_core.handles import habits
+from konductor_core.handles import lock_compat_hints
 from konductor_core.handles.caller import Caller
 from konductor_core.handles.lease import check_callback
 from konductor_core.handles.shares import shares_of
@@ -99,7 +99,7 @@ class Konductor:
     if not TYPE_CHECKING:  # a type checker would accept any attribute
 
         def __getattr__(self, name: str) -> object:
-            raise habits.no_attribute(self, name, habits.OF_CLIENTS)
+            raise lock_compat_hints.no_attribute(self, name, lock_compat_hints.OF_CLIENTS)
 
     @property
     def namespace(self) -> str:
@@ -140,7 +140,7 @@ class Konductor:
     def mutex(self, name: str, *, key: str | int | None = None, **unknown: Never) -> Mutex:
         """Return the handle of a mutex, or of one `key` of a keyed one. It need not exist."""
         if unknown:
-            raise habits.no_keyword(unknown)
+            raise lock_compat_hints.no_keyword(unknown)
         return self._handle(handles.locks.Mutex, name, key)
 
     def rwmutex(self, name: str, *, key: str | int | None = None) -> RWMutex:

@@ -8,8 +8,8 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Self
 
 from konductor_core.errors import KonductorError, LeaseLost
-from konductor_core.handles.holding import Holdings
 from konductor_core.handles.lease import Lease, even_if_interrupted
+from konductor_core.handles.lease_base import LeasesBase
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 __all__ = ["Leases"]
 
 
-class Leases(Holdings[Lease]):
+class Leases(LeasesBase[Lease]):
     """A lease of each object, sorted by name. `lost` is set once one of them is lost.
 
     A block releases all at its end. It raises `LeaseLost` there if one was lost.
@@ -43,7 +43,7 @@ class Leases(Holdings[Lease]):
         scoped: bool = False,  # noqa: ARG003 - a release has had it
     ) -> Self:
         """Return the leases of these holds, with `renewing` renewed in the background. `scoped` is ignored."""
-        leases = cls([Lease(driver, hold, renewing=renewing, on_lost=on_lost) for hold in holds])
+        leases = cls([Lease(driver, state, renewing=renewing, on_lost=on_lost) for state in holds])
         for lease in leases:
             lease._group_lost = leases._lost  # noqa: SLF001 - our own
         return leases

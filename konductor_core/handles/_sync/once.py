@@ -45,8 +45,8 @@ class Run(Lease):
         check_text(result, "result")
         self._give_up()
         self._has_succeeded = True
-        hold = self._hold
-        done = self._driver.run(flows.onces.complete(hold.keys, hold.holder, hold.token, result, seconds=self.limit))
+        state = self._state
+        done = self._driver.run(flows.onces.complete(state.keys, state.holder, state.token, result, seconds=self.limit))
         self._released = True
         self._unlist()
         return done
@@ -60,7 +60,7 @@ class Run(Lease):
         """
         check_text(reason, "reason")
         self._give_up()
-        flow = flows.onces.fail(self._hold.keys, self.holder, self.token, reason, seconds=self.limit)
+        flow = flows.onces.fail(self._state.keys, self.holder, self.token, reason, seconds=self.limit)
         try:
             self._driver.run(flow)
         except Unavailable as error:

@@ -13,9 +13,15 @@ from konductor_core.drivers.thread_runtime.runtime import finish
 from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, Unavailable, quoted
 from konductor_core.flows.acquisition.permits import LeaseState
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
-from konductor_core.handles import habits
+from konductor_core.handles import lock_compat_hints
 from konductor_core.handles._sync.base import Handle
 from konductor_core.handles._sync.pauses import Pausable
+from konductor_core.handles.acquired_leases import (
+    AcquiredLeases,
+    warn_ended_before,
+    warn_nothing_released,
+    warn_other_released,
+)
 from konductor_core.handles.caller import keying, lease_ttl_ms
 from konductor_core.handles.lease import (
     Guard,
@@ -25,7 +31,6 @@ from konductor_core.handles.lease import (
     confirms_itself,
 )
 from konductor_core.handles.shares import shares_of
-from konductor_core.handles.taken import Taken, warn_ended_before, warn_nothing_released, warn_other_released
 from konductor_core.settings.callers import asking_thread_or_task
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.clock import boottime
@@ -79,7 +84,7 @@ class PermitHandle(Handle):
     _lease: ClassVar[type[Lease]] = Lease
     _claims: ClassVar[bool] = True
     """True if a caller may begin before its grant is confirmed."""
-    _taken: Taken[Lease] | None = None
+    _acquired: AcquiredLeases[Lease] | None = None
 
     def take(
         self,
@@ -135,7 +140,7 @@ class PermitHandle(Handle):
     ) -> tuple[Flow[list[LeaseState]], Callable[[list[LeaseState]], Lease]]:
         """Return the flow of a request, and the function that makes a lease of its grant."""
         if unknown:
-            raise habits.no_keyword(unknown)
+            raise lock_compat_hints.no_keyword(unknown)
         if on_lost is not None:
             check_callback(on_lost, "on_lost")
         driver = self._driver
@@ -145,19 +150,19 @@ class PermitHandle(Handle):
             )
             wait_ms = timeout_ms(timeout)
         except InvalidInput as error:
-            habits.refuse_foreign_values(error, permits, ttl, timeout)
+            lock_compat_hints.refuse_foreign_values(error, permits, ttl, timeout)
             raise
         if for_block:
             request.keep_permits()
         request.claims = self._claims and driver.claims and not early
         request.claims &= confirms_itself(renewing=bool(renew))
-        taken = self._taken or self.__dict__.setdefault("_taken", Taken())
+        acquired = self._acquired or self.__dict__.setdefault("_acquired", AcquiredLeases())
         shares = shares_of(self._caller.client, request.objects[0], request.holder) if request.client else None
 
         def make_lease(holds: list[LeaseState]) -> Lease:
             lease = self._lease(driver, holds[0], renewing=renew, on_lost=on_lost, early=early)
             if not holds[0].is_start:
-                taken.add(lease)
+                acquired.add(lease)
             if shares:
                 shares.join(lease, request.began)
             return lease
@@ -166,9 +171,9 @@ class PermitHandle(Handle):
 
     def _own(self, holder: str | None, token: int | None) -> Lease | None:
         """Return what this thread or task has acquired through this handle, for a call that names no holder."""
-        if holder is not None or self._taken is None:
+        if holder is not None or self._acquired is None:
             return None
-        return self._taken.own(token)
+        return self._acquired.own(token)
 
     def holder_name(self, name: str | None = None) -> str:
         """Return the name under which the object lists a holder, by default this pod or process.
@@ -194,9 +199,9 @@ class PermitHandle(Handle):
         before, `Lease.lost` is set soon. Only a pod's keeper sets `ends_with_pod`, for the leases of annotations.
         """
         check_callback(on_lost, "on_lost")
-        hold = self._adopted_state(holder, token, permits, ttl, expires_in)
-        hold.ends_with_pod = ends_with_pod
-        return self._lease(self._driver, hold, renewing=True, at_once=True, on_lost=on_lost)
+        state = self._adopted_state(holder, token, permits, ttl, expires_in)
+        state.ends_with_pod = ends_with_pod
+        return self._lease(self._driver, state, renewing=True, at_once=True, on_lost=on_lost)
 
     def _adopt_without_renewal(
         self,
@@ -213,9 +218,9 @@ class PermitHandle(Handle):
 
     def _adopted_state(self, holder: str, token: int, permits: int, ttl: Duration, expires_in: float) -> LeaseState:
         ttl_ms, now, keys = to_ms(ttl, what="ttl"), boottime(), self._found or self._keys
-        hold = LeaseState(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
-        hold.deadline, hold.member = now + expires_in, self._caller.member
-        return hold
+        state = LeaseState(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
+        state.deadline, state.member = now + expires_in, self._caller.member
+        return state
 
     def report_lost(self, holder: str, token: int, detail: str = "") -> None:
         """Record in the object's history that the holder found its lease lost. Raises `NotFound`."""
@@ -256,9 +261,9 @@ class PermitHandle(Handle):
         can have meant no other lease than that of the caller. A call that names a `holder` is not retried.
         """
         if unknown:
-            raise habits.no_keyword(unknown)
+            raise lock_compat_hints.no_keyword(unknown)
         if not isinstance(holder, str | None):
-            raise InvalidInput(f"holder {quoted(holder)} is not text: use {habits.RELEASE_EACH}")
+            raise InvalidInput(f"holder {quoted(holder)} is not text: use {lock_compat_hints.RELEASE_EACH}")
         own = self._own(holder, token)
         if own is None:
             # The caller may have acquired by name or through another handle: to end that lease is no loss.
@@ -324,7 +329,7 @@ class PermitHandle(Handle):
 
         def release(keys: ObjectKeys) -> Released:
             name = self.holder_name(holder)
-            if holder is None and self._taken and self._caller.exec_holder(keys):
+            if holder is None and self._acquired and self._caller.exec_holder(keys):
                 # The caller means its own acquire, which may have failed. The command still needs the lease of exec.
                 return flows.permits.Released.NOT_HELD
             shares = shares_of(self._caller.client, keys, name)
@@ -434,7 +439,7 @@ class Semaphore(GuardedHandle):
         (with a timeout of 0 or `must_exist`), `AlreadyWaiting`, `InvalidInput`.
         """
         if unknown:
-            raise habits.no_keyword(unknown)
+            raise lock_compat_hints.no_keyword(unknown)
         flow, lease = self._acquisition(
             permits, ttl, timeout, priority, holder=holder, renew=renew, must_exist=must_exist, force=force,
             on_lost=on_lost,

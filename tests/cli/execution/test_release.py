@@ -37,7 +37,7 @@ def test_a_release_is_awaited_for_as_long_as_a_call_may_take(cli, leases, call_t
 def perform_without_first_answer(leases, monkeypatch):
     """Return a release whose first call has got no answer, and whose retry has."""
     monkeypatch.setattr(leases, "release", Mock(side_effect=Unavailable("cannot reach Redis", passing=True)))
-    leases[0]._retry = ReleaseRetry(leases[0]._hold, [], "", now=0.0)
+    leases[0]._retry = ReleaseRetry(leases[0]._state, [], "", now=0.0)
     release = Release(leases)
     release.perform()
     return release
@@ -58,7 +58,7 @@ def test_a_refused_retry_is_not_reported_as_an_outage(cli, leases, monkeypatch, 
 
 
 def test_a_release_after_the_deadline_is_awaited(leases):
-    leases[0]._hold.deadline = 0
+    leases[0]._state.deadline = 0
     assert seconds_awaited(Release(leases)) > 0
 
 

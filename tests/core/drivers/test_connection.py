@@ -14,7 +14,7 @@ from redis.exceptions import InvalidResponse, NoPermissionError, RedisError
 from konductor_core.drivers.credentials import of_server
 from konductor_core.drivers.failures import is_full
 from konductor_core.drivers.options import options_of
-from konductor_core.drivers.retries import Attempts
+from konductor_core.drivers.retries import RetryBudget
 from konductor_core.drivers.thread_runtime.connection import Connection
 from konductor_core.drivers.topology.open_files import end_reservation, reserve_file
 from konductor_core.errors import Unavailable
@@ -101,13 +101,13 @@ def test_a_reply_with_a_malformed_number_is_refused(tmp_path, data):
 @pytest.mark.parametrize("chance,seconds", [(0.0, 0.75), (1.0, 2.25)])
 def test_chance_does_not_use_up_the_retries_at_once(monkeypatch, chance, seconds):
     monkeypatch.setattr("konductor_core.values.jitter.JITTER.random", lambda: chance)
-    attempts, error = Attempts(5), NoPermissionError("function|load")
+    attempts, error = RetryBudget(5), NoPermissionError("function|load")
     assert sum(attempts.pause(error, Unavailable("x", passing=True)) for _ in range(5)) == pytest.approx(seconds)
 
 
 def test_a_retry_leaves_the_programs_random_numbers_alone():
     before = random.getstate()
-    Attempts(5).pause(NoPermissionError("function|load"), Unavailable("x", passing=True))
+    RetryBudget(5).pause(NoPermissionError("function|load"), Unavailable("x", passing=True))
     assert random.getstate() == before
 
 

@@ -15,7 +15,7 @@ from konductor_core.drivers.failures import no_answer
 from konductor_core.flows.protocol.steps import Lane
 from konductor_core.values.clock import boottime
 
-__all__ = ["AsyncTurns"]
+__all__ = ["AsyncCallLimiter"]
 
 PUNCTUAL: Final = 1000
 SLACK: Final = 0.05
@@ -23,7 +23,7 @@ SLACK: Final = 0.05
 turn comes first: tens of thousands of timers would leave the process no time for the calls themselves."""
 
 
-class AsyncTurns:
+class AsyncCallLimiter:
     """The turns of calls to a server that has answered last at `answered_at`. A `ticket` stands for one call."""
 
     answered_at = 0.0
@@ -34,7 +34,7 @@ class AsyncTurns:
         self._queued: dict[object, tuple[AsyncFlag, float]] = {}  # what wakes a call, and the seconds that it may take
         self._lanes: list[deque[object]] = [deque() for _ in Lane]
         self._rotation = cycle(self._lanes)
-        self._scout: object = None
+        self._probe_ticket: object = None
 
     async def enter(self, ticket: object, lane: Lane, until: float) -> float:
         """Wait for a turn, and return the call's deadline. That moves on for as long as the server answers others.
@@ -54,9 +54,9 @@ class AsyncTurns:
             if await admitted.wait(left + slack) or ticket not in self._queued:
                 break
         until = max(until, self.answered_at + allowed)
-        if slack and ticket in self.running and self._scout not in self.running:
+        if slack and ticket in self.running and self._probe_ticket not in self.running:
             # In a long lane, all calls may be out of time at their turn. One still tries, or none would ever succeed.
-            self._scout, until = ticket, boottime() + allowed
+            self._probe_ticket, until = ticket, boottime() + allowed
         if ticket in self._queued or until <= boottime():
             raise no_answer()
         return until

@@ -1,4 +1,4 @@
-# Made from konductor_core/drivers/_async/turns.py by `make generate`: edit that file.
+# Made from konductor_core/drivers/_async/call_limiter.py by `make generate`: edit that file.
 """Limit the concurrent calls to one server. It runs one function at a time, so more would only open connections.
 
 Further calls queue, each in its lane, and the lanes take turns. A renewal thus never waits for thousands of acquires.
@@ -16,7 +16,7 @@ from konductor_core.drivers.thread_runtime.runtime import CALLS_AT_ONCE, Flag
 from konductor_core.flows.protocol.steps import Lane
 from konductor_core.values.clock import boottime
 
-__all__ = ["Turns"]
+__all__ = ["CallLimiter"]
 
 PUNCTUAL: Final = 1000
 SLACK: Final = 0.05
@@ -24,7 +24,7 @@ SLACK: Final = 0.05
 turn comes first: tens of thousands of timers would leave the process no time for the calls themselves."""
 
 
-class Turns:
+class CallLimiter:
     """The turns of calls to a server that has answered last at `answered_at`. A `ticket` stands for one call."""
 
     answered_at = 0.0
@@ -35,7 +35,7 @@ class Turns:
         self._queued: dict[object, tuple[Flag, float]] = {}  # what wakes a call, and the seconds that it may take
         self._lanes: list[deque[object]] = [deque() for _ in Lane]
         self._rotation = cycle(self._lanes)
-        self._scout: object = None
+        self._probe_ticket: object = None
 
     def enter(self, ticket: object, lane: Lane, until: float) -> float:
         """Wait for a turn, and return the call's deadline. That moves on for as long as the server answers others.
@@ -55,9 +55,9 @@ class Turns:
             if admitted.wait(left + slack) or ticket not in self._queued:
                 break
         until = max(until, self.answered_at + allowed)
-        if slack and ticket in self.running and self._scout not in self.running:
+        if slack and ticket in self.running and self._probe_ticket not in self.running:
             # In a long lane, all calls may be out of time at their turn. One still tries, or none would ever succeed.
-            self._scout, until = ticket, boottime() + allowed
+            self._probe_ticket, until = ticket, boottime() + allowed
         if ticket in self._queued or until <= boottime():
             raise no_answer()
         return until

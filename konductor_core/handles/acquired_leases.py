@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Final, Generic, TypeVar
 from konductor_core.settings.callers import asking_thread_or_task, current_thread_or_task
 
 if TYPE_CHECKING:
-    from konductor_core.handles.holding import Holding
+    from konductor_core.handles.lease_base import LeaseBase
 
-__all__ = ["Taken", "warn_ended_before", "warn_nothing_released", "warn_other_released"]
+__all__ = ["AcquiredLeases", "warn_ended_before", "warn_nothing_released", "warn_other_released"]
 
-H = TypeVar("H", bound="Holding")
+H = TypeVar("H", bound="LeaseBase")
 
 SWEEP_SIZE: Final = 64
 """Leases from which on those are forgotten that have ended without a release."""
@@ -20,7 +20,7 @@ SWEEP_SIZE: Final = 64
 _log: Final = logging.getLogger("konductor_core")
 
 
-class Taken(Generic[H]):
+class AcquiredLeases(Generic[H]):
     """The leases of a handle, oldest first. A lease removes itself when Redis has answered its release."""
 
     def __init__(self) -> None:
@@ -28,7 +28,7 @@ class Taken(Generic[H]):
         self._sweep_size = SWEEP_SIZE
 
     def __reduce__(self) -> tuple[type, tuple[()]]:
-        return Taken, ()  # a copy has taken nothing
+        return AcquiredLeases, ()  # a copy has taken nothing
 
     def add(self, lease: H) -> None:
         """Note a new lease."""

@@ -1,3 +1,4 @@
+# Made from konductor_core/drivers/_async/multiplexer.py by `make generate`: edit that file.
 """Shared connections for the waits for permits, once a client has too many waits to give each a connection.
 
 A listener serves one namespace, since one command may name only keys of one slot. It divides its waiters into groups,
@@ -20,11 +21,11 @@ from weakref import WeakSet
 import redis
 from redis.exceptions import RedisError, ResponseError
 
-from konductor_core.drivers.asyncio_runtime.runtime import AsyncFlag
 from konductor_core.drivers.failures import is_full
+from konductor_core.drivers.thread_runtime.runtime import Flag
 from konductor_core.drivers.topology.pools import ASK_INTERVAL, SERVER_GRACE
 from konductor_core.errors import KonductorError
-from konductor_core.flows.acquisition.listeners import listen_call, stay_call
+from konductor_core.flows.acquisition.listeners import heartbeat_call, listen_call
 from konductor_core.flows.protocol.steps import HEARTBEAT_DUE, RESUBSCRIBED, Lane
 from konductor_core.storage import keys
 from konductor_core.values import durations
@@ -34,12 +35,12 @@ from konductor_core.values.process import new_request_id
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_core.drivers._async.pool import AsyncConnectionPool
-    from konductor_core.drivers._async.turns import AsyncTurns
-    from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
+    from konductor_core.drivers._sync.call_limiter import CallLimiter
+    from konductor_core.drivers._sync.pool import ConnectionPool
+    from konductor_core.drivers.thread_runtime.connection import Connection
     from konductor_core.flows.protocol.steps import Block, Call
 
-__all__ = ["AsyncListeners", "AsyncMailbox"]
+__all__ = ["Mailbox", "WaitMultiplexer"]
 
 T = TypeVar("T")
 
@@ -53,43 +54,43 @@ FRONT_SIZE: Final = 8
 FRONTS_FROM: Final = 200
 """With so many waiters, the oldest move to further groups that stay small. In a long queue they get all messages."""
 JOINING_AT_ONCE: Final = 100
-STAYING_AT_ONCE: Final = 1000
+HEARTBEATS_AT_ONCE: Final = 1000
 """Requests in one call."""
-STAY_AFTER: Final = 0.6
+HEARTBEAT_AFTER: Final = 0.6
 """The part of a heartbeat's interval after which the listener sends the next. The rest is for a busy process."""
-LINGER: Final = 1.0
+IDLE_CHECK_INTERVAL: Final = 1.0
 """Seconds between the checks whether a listener still has waiters."""
 
 
-class AsyncListeners:
+class WaitMultiplexer:
     """Decides which waits at one server get a connection of their own, and has the listeners for the others."""
 
-    def __init__(self, pool: AsyncConnectionPool, turns: AsyncTurns) -> None:
-        self.pool, self.turns = pool, turns
-        self.owners: WeakSet[object] = WeakSet()
+    def __init__(self, pool: ConnectionPool, call_limiter: CallLimiter) -> None:
+        self.pool, self.call_limiter = pool, call_limiter
+        self.dedicated_waits: WeakSet[object] = WeakSet()
         """The waits with a connection of their own. One that an exception has taken from its flow drops out."""
-        self._listeners: dict[str, _Listener] = {}
+        self._listeners: dict[str, _NamespaceListener] = {}
         self._has_warned = False
 
-    def admit_owner(self, wait: object) -> bool:
-        """Add a wait to the `owners` if there is room; return whether there was."""
-        self.owners.add(wait)  # before counting, or several threads would take the last place
-        if len(self.owners) <= OWN_CONNECTIONS:
+    def admit_dedicated_wait(self, wait: object) -> bool:
+        """Add a wait to the `dedicated_waits` if there is room; return whether there was."""
+        self.dedicated_waits.add(wait)  # before counting, or several threads would take the last place
+        if len(self.dedicated_waits) <= OWN_CONNECTIONS:
             return True
-        self.owners.discard(wait)
+        self.dedicated_waits.discard(wait)
         return False
 
-    def mailbox(self, step: Block, call: Callable[[Call], Any]) -> AsyncMailbox:
+    def mailbox(self, step: Block, call: Callable[[Call], Any]) -> Mailbox:
         """Return a mailbox for the lists of a step. A new listener makes its calls with `call`."""
         listener = self._listeners.get(step.namespace)
-        if listener and listener.place != self.pool.place:
+        if listener and listener.master_identity != self.pool.master_identity:
             listener.end()
             listener = None
         if listener is None:
-            listener = self._listeners.setdefault(step.namespace, _Listener(self, step.namespace, call))
-        return AsyncMailbox(listener, step)
+            listener = self._listeners.setdefault(step.namespace, _NamespaceListener(self, step.namespace, call))
+        return Mailbox(listener, step)
 
-    def forget(self, listener: _Listener) -> None:
+    def forget(self, listener: _NamespaceListener) -> None:
         """Let the next wait begin a new listener."""
         if self._listeners.get(listener.namespace) is listener:
             self._listeners.pop(listener.namespace, None)
@@ -108,10 +109,10 @@ class AsyncListeners:
             listener.end()
 
 
-class AsyncMailbox:
+class Mailbox:
     """The messages for one waiter, which a listener pops from the waiter's lists."""
 
-    def __init__(self, listener: _Listener, step: Block) -> None:
+    def __init__(self, listener: _NamespaceListener, step: Block) -> None:
         self._listener = listener
         self.request, self.keys = step.request, step.keys
         self.is_closed = self.is_in_front = self._has_joined = False
@@ -119,28 +120,28 @@ class AsyncMailbox:
         """True while the waiter relies on the listener for its heartbeats."""
         self._call: Call | None = None
         self._messages: deque[tuple[str, str]] = deque()
-        self._arrived = AsyncFlag()
+        self._arrived = Flag()
 
-    async def wait(self, pool: AsyncConnectionPool, seconds: float) -> str | None:
+    def wait(self, pool: ConnectionPool, seconds: float) -> str | None:
         """Return the next message, or None after `seconds`. `pool` leads to the server that has the lists now.
 
         After `RESUBSCRIBED` no more messages come, and some may have been lost.
         """
         listener, until = self._listener, boottime() + seconds
-        self._arrived = AsyncFlag()  # before the checks, or another thread's message could come unnoticed
-        has_moved = listener.pool is not pool or listener.place != pool.place
+        self._arrived = Flag()  # before the checks, or another thread's message could come unnoticed
+        has_moved = listener.pool is not pool or listener.master_identity != pool.master_identity
         if has_moved and not listener.has_ended:
             listener.end()
         elif not self._has_joined:
             self._has_joined = True
             listener.join(self)
         if not self._messages and not listener.has_ended:
-            await self._arrived.wait(seconds)
+            self._arrived.wait(seconds)
         if self._messages:
             return self._messages.popleft()[1]
         if not listener.has_ended:
             return None
-        await AsyncFlag().wait(min(until, listener.ask_at) - boottime())
+        Flag().wait(min(until, listener.ask_at) - boottime())
         return RESUBSCRIBED
 
     def note_call(self, call: Call) -> None:
@@ -155,7 +156,7 @@ class AsyncMailbox:
         self.wake()
         if call := self._call:
             call.lane = Lane.ORDINARY
-            self._listener.turns.hurry(call)
+            self._listener.call_limiter.hurry(call)
         if self.is_closed:
             self._return_messages()
 
@@ -178,14 +179,14 @@ class AsyncMailbox:
 
 
 class _Group:
-    """Waiters that share one BLPOP. A message on the list `bell` ends that command, so that the next has new lists."""
+    """Waiters that share one BLPOP. A message on `interrupt_key` ends it, so that the next has new lists."""
 
     def __init__(self, namespace: str, *, is_front: bool) -> None:
         self.is_front = is_front
-        self.bell = keys.wake(namespace, new_request_id())
-        self.mailboxes: dict[AsyncMailbox, None] = {}
+        self.interrupt_key = keys.wake(namespace, new_request_id())
+        self.mailboxes: dict[Mailbox, None] = {}
 
-    def recipients(self) -> dict[str, AsyncMailbox]:
+    def recipients(self) -> dict[str, Mailbox]:
         """Return the mailbox for each list. An object's list goes to its newest waiter, which will stay longest."""
         recipients = {}
         for mailbox in list(self.mailboxes):
@@ -197,25 +198,29 @@ class _Group:
         return recipients
 
 
-class _Listener:
+class _NamespaceListener:
     """Waits for the messages of many waiters. Once it `has_ended`, they ask Redis again at the moment `ask_at`."""
 
-    def __init__(self, listeners: AsyncListeners, namespace: str, call: Callable[[Call], Any]) -> None:
-        self._listeners, self.namespace, self._call = listeners, namespace, call
-        self.pool, self.place, self.turns = listeners.pool, listeners.pool.place, listeners.turns
-        self.mailboxes: dict[AsyncMailbox, None] = {}
+    def __init__(self, multiplexer: WaitMultiplexer, namespace: str, call: Callable[[Call], Any]) -> None:
+        self._multiplexer, self.namespace, self._call = multiplexer, namespace, call
+        self.pool, self.master_identity, self.call_limiter = (
+            multiplexer.pool,
+            multiplexer.pool.master_identity,
+            multiplexer.call_limiter,
+        )
+        self.mailboxes: dict[Mailbox, None] = {}
         self.has_ended = self._has_started = self._is_subscribed = False
         self.ask_at, self._began = 0.0, boottime()
         self._id = new_request_id()
         self._groups: list[_Group] = []
         self._fronts: list[_Group] = []
-        self._behind: OrderedDict[AsyncMailbox, None] = OrderedDict()  # those in no front group, the oldest first
-        self._connections: list[AsyncConnection] = []
-        self._joining: deque[AsyncMailbox] = deque()
+        self._behind: OrderedDict[Mailbox, None] = OrderedDict()  # those in no front group, the oldest first
+        self._connections: list[Connection] = []
+        self._joining: deque[Mailbox] = deque()
         self._unsent: deque[tuple[str, str]] = deque()
-        self._has_work = AsyncFlag()
+        self._has_work = Flag()
 
-    def join(self, mailbox: AsyncMailbox) -> None:
+    def join(self, mailbox: Mailbox) -> None:
         """Listen for one more waiter."""
         self.mailboxes[mailbox] = self._behind[mailbox] = None
         self._joining.append(mailbox)
@@ -228,7 +233,7 @@ class _Listener:
             self.end()
             raise
 
-    def leave(self, mailbox: AsyncMailbox) -> None:
+    def leave(self, mailbox: Mailbox) -> None:
         """Forget a waiter. Its group drops it before the next BLPOP."""
         self.mailboxes.pop(mailbox, None)
         self._behind.pop(mailbox, None)
@@ -240,7 +245,7 @@ class _Listener:
 
     def end(self) -> None:
         """End the connections, and wake all waiters."""
-        self._listeners.forget(self)
+        self._multiplexer.forget(self)
         self.has_ended = True
         self._has_work.set()
         for connection in list(self._connections):
@@ -254,7 +259,7 @@ class _Listener:
             self.ask_at = self._began + ASK_INTERVAL
         self.end()
 
-    def _spawn(self, work: Callable[[], Any], connection: AsyncConnection | None = None) -> None:
+    def _spawn(self, work: Callable[[], Any], connection: Connection | None = None) -> None:
         """Do `work` in the background. When it ends, so do the listener and the work's connection."""
 
         def clean_up() -> None:
@@ -262,13 +267,13 @@ class _Listener:
             if connection:
                 self.pool.drop(connection)
 
-        async def run() -> None:
+        def run() -> None:
             try:
-                await work()
+                work()
             except (RedisError, KonductorError) as error:
                 # The waiters' own calls report an outage, but would not show these causes.
                 if isinstance(error, RedisError) and (is_full(error) or str(error).startswith("WRONGTYPE")):
-                    self._listeners.warn_of_polling(error)
+                    self._multiplexer.warn_of_polling(error)
             finally:
                 clean_up()
 
@@ -276,73 +281,73 @@ class _Listener:
             self._connections.append(connection)
         started: object = self.pool.background.spawn(run)
         if started is False:
-            self._listeners.warn_of_polling("no thread can start")
+            self._multiplexer.warn_of_polling("no thread can start")
             clean_up()
 
-    async def _serve(self) -> None:
+    def _serve(self) -> None:
         """Make the listener's calls, for as long as it has waiters."""
-        await self._add_group()
-        staying: deque[AsyncMailbox] = deque()
-        stayed_at = subscribe_at = boottime()
+        self._add_group()
+        heartbeats_due: deque[Mailbox] = deque()
+        heartbeats_sent_at = subscribe_at = boottime()
         while not self.has_ended and (self.mailboxes or self._unsent):
-            self._has_work = AsyncFlag()
+            self._has_work = Flag()
             if not self._is_subscribed and boottime() >= subscribe_at:
-                subscribe_at = await self._subscribe()
-            if not staying and boottime() >= stayed_at + STAY_AFTER * durations.HEARTBEAT / 1000:
-                staying.extend(mailbox for mailbox in self.mailboxes.copy() if mailbox.is_kept)
-                stayed_at = boottime()
-            if staying:
-                await self._stay(_take(staying, STAYING_AT_ONCE))
+                subscribe_at = self._subscribe()
+            if not heartbeats_due and boottime() >= heartbeats_sent_at + HEARTBEAT_AFTER * durations.HEARTBEAT / 1000:
+                heartbeats_due.extend(mailbox for mailbox in self.mailboxes.copy() if mailbox.is_kept)
+                heartbeats_sent_at = boottime()
+            if heartbeats_due:
+                self._send_heartbeats(_take(heartbeats_due, HEARTBEATS_AT_ONCE))
             if self._joining or self._unsent:
-                await self._enlist(_take(self._joining, JOINING_AT_ONCE))
-            elif not staying:
-                await self._has_work.wait(LINGER)
+                self._enlist(_take(self._joining, JOINING_AT_ONCE))
+            elif not heartbeats_due:
+                self._has_work.wait(IDLE_CHECK_INTERVAL)
         self.end()
 
-    async def _enlist(self, mailboxes: list[AsyncMailbox]) -> None:
+    def _enlist(self, mailboxes: list[Mailbox]) -> None:
         """Put new waiters into the smallest group, tell Redis of them, and send the unsent messages."""
         messages = _take(self._unsent, JOINING_AT_ONCE)
         group = min(self._groups, key=lambda group: len(group.mailboxes))
         if mailboxes:
             group.mailboxes.update(dict.fromkeys(mailboxes))
-            messages.append((group.bell, "look"))
-            messages += [(front.bell, "look") for front in self._fronts if not front.mailboxes]
+            messages.append((group.interrupt_key, "look"))
+            messages += [(front.interrupt_key, "look") for front in self._fronts if not front.mailboxes]
         requests = [mailbox.request for mailbox in mailboxes] if self._is_subscribed else []
-        await self._call(listen_call(self.namespace, self._id, requests, messages))
+        self._call(listen_call(self.namespace, self._id, requests, messages))
         with suppress(RedisError):  # without another connection, the present groups grow instead
-            await self._grow()
+            self._grow()
 
-    async def _grow(self) -> None:
+    def _grow(self) -> None:
         count = len(self._groups)
         if len(self._fronts) < FRONT_GROUPS and len(self.mailboxes) >= FRONTS_FROM:
-            await self._add_group(is_front=True)
+            self._add_group(is_front=True)
         elif count < MOST_GROUPS and len(self.mailboxes) > GROWTH * count * count:
-            await self._add_group()
+            self._add_group()
 
-    async def _stay(self, mailboxes: list[AsyncMailbox]) -> None:
+    def _send_heartbeats(self, mailboxes: list[Mailbox]) -> None:
         """Send one heartbeat for many waiters. Those whose places it does not keep go on with their own."""
-        answer = await self._call(stay_call(self.namespace, self._id, [mailbox.request for mailbox in mailboxes]))
+        answer = self._call(heartbeat_call(self.namespace, self._id, [mailbox.request for mailbox in mailboxes]))
         kept = set(answer.reply[2:])
         for mailbox in mailboxes:
             if mailbox.request not in kept:
                 mailbox.is_kept = False
                 mailbox.deliver(mailbox.keys[0], HEARTBEAT_DUE)
 
-    async def _add_group(self, *, is_front: bool = False) -> None:
-        connection = await self.pool.borrow_for_listener(is_needed=not self._groups)
+    def _add_group(self, *, is_front: bool = False) -> None:
+        connection = self.pool.borrow_for_listener(is_needed=not self._groups)
         group = _Group(self.namespace, is_front=is_front)
         groups = self._fronts if is_front else self._groups
         groups.append(group)
         self._spawn(partial(self._pop, connection, group), connection)
 
-    async def _pop(self, connection: AsyncConnection, group: _Group) -> None:
+    def _pop(self, connection: Connection, group: _Group) -> None:
         block = self.pool.options.block
         while not self.has_ended:
             if group.is_front:
                 self._fill(group)
             recipients = group.recipients()
-            reply = await connection.exchange(("BLPOP", group.bell, *recipients, str(block)), block + SERVER_GRACE)
-            if reply and reply[0] != group.bell:
+            reply = connection.exchange(("BLPOP", group.interrupt_key, *recipients, str(block)), block + SERVER_GRACE)
+            if reply and reply[0] != group.interrupt_key:
                 recipients[reply[0]].deliver(reply[0], str(reply[1]))
 
     def _fill(self, front: _Group) -> None:
@@ -353,13 +358,13 @@ class _Listener:
                 front.mailboxes[mailbox] = None
                 mailbox.is_in_front = True
 
-    async def _subscribe(self) -> float:
+    def _subscribe(self) -> float:
         """Subscribe to the listener's channel; until then, Redis judges by messages. Return when to try again."""
         command = ("SUBSCRIBE", keys.listener(self.namespace, self._id))
         connection = None
         try:
-            connection = await self.pool.borrow_for_listener(is_needed=True)
-            await connection.exchange(command)
+            connection = self.pool.borrow_for_listener(is_needed=True)
+            connection.exchange(command)
         except BaseException as error:
             if connection:
                 self.pool.drop(connection)
@@ -372,15 +377,15 @@ class _Listener:
         self._spawn(partial(self._stay_subscribed, connection, command), connection)
         earlier = deque(mailbox.request for mailbox in self.mailboxes.copy())
         while earlier:
-            await self._call(listen_call(self.namespace, self._id, _take(earlier, JOINING_AT_ONCE), ()))
+            self._call(listen_call(self.namespace, self._id, _take(earlier, JOINING_AT_ONCE), ()))
         return inf
 
-    async def _stay_subscribed(self, connection: AsyncConnection, command: tuple[str, str]) -> None:
+    def _stay_subscribed(self, connection: Connection, command: tuple[str, str]) -> None:
         while not self.has_ended:
             try:
-                await connection.read(self.pool.options.block)  # the functions only count who gets their message
+                connection.read(self.pool.options.block)  # the functions only count who gets their message
             except redis.TimeoutError:
-                await connection.exchange(command, SERVER_GRACE)  # a firewall may have dropped the connection
+                connection.exchange(command, SERVER_GRACE)  # a firewall may have dropped the connection
 
 
 def _take(queue: deque[T], most: int) -> list[T]:

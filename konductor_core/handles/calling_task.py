@@ -9,17 +9,17 @@ from typing import Any, TypeVar, cast
 
 from konductor_core.settings.callers import asking_thread_or_task, on_behalf_of
 
-__all__ = ["for_asker"]
+__all__ = ["for_calling_task"]
 
 F = TypeVar("F", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 
-def for_asker(method: F) -> F:
+def for_calling_task(method: F) -> F:
     """Let a method find the leases of the task that calls it, whichever task runs its coroutine."""
-    return cast("F", update_wrapper(_ForAsker(method), method))
+    return cast("F", update_wrapper(_ForCallingTask(method), method))
 
 
-class _ForAsker(partial[Any]):
+class _ForCallingTask(partial[Any]):
     """The body of an `async def` starts too late to see its caller. A `partial` counts as a coroutine function."""
 
     def __get__(self, handle: object, _owner: type | None = None) -> object:
@@ -29,6 +29,6 @@ class _ForAsker(partial[Any]):
         return self._run(asking_thread_or_task(), partial(self.func, *args, **kwargs))
 
     @staticmethod
-    async def _run(asker: object, call: Callable[[], Coroutine[Any, Any, Any]]) -> object:
-        with on_behalf_of(asker):
+    async def _run(caller: object, call: Callable[[], Coroutine[Any, Any, Any]]) -> object:
+        with on_behalf_of(caller):
             return await call()

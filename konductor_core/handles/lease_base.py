@@ -14,7 +14,7 @@ from konductor_core.flows.acquisition.leases import ENDED, expiry_reason
 from konductor_core.flows.acquisition.permits import released
 from konductor_core.flows.acquisition.refusals import exceeded
 from konductor_core.flows.acquisition.release_retries import ReleaseRetry, is_worth_retrying
-from konductor_core.handles import habits
+from konductor_core.handles import lock_compat_hints
 from konductor_core.handles.caller import lease_ttl_ms
 from konductor_core.values import process
 from konductor_core.values.clock import boot_id, boottime
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from konductor_core.handles.shares import Share, Shares
     from konductor_core.values.durations import Duration
 
-__all__ = ["Holding", "Holdings", "Limited"]
+__all__ = ["LeaseBase", "LeasesBase", "Limited"]
 
 NO_PROCESS: Final = 0
 
@@ -39,7 +39,7 @@ class Limited(Protocol):
     limit: float
 
 
-class Holding:
+class LeaseBase:
     """The fields of a lease. Only the process that acquired it can renew or release it.
 
     A forked child, and a process that unpickles the lease, can read it and use its token.
@@ -47,7 +47,7 @@ class Holding:
 
     limit = inf
     _driver: Any
-    _hold: LeaseState
+    _state: LeaseState
     _early = 0.0
     _renewing = False
     _is_given_up = False
@@ -79,62 +79,62 @@ class Holding:
     @property
     def ref(self) -> str:
         """The object, like `semaphore/gpu`."""
-        return self._hold.keys.id
+        return self._state.keys.id
 
     @property
     def holder(self) -> str:
         """The holder's name."""
-        return self._hold.holder
+        return self._state.holder
 
     @property
     def permits(self) -> int:
         """The number of permits."""
-        return self._hold.permits
+        return self._state.permits
 
     @property
     def slots(self) -> tuple[str, ...]:
         """The names of its permits, if the semaphore has slots."""
-        return self._hold.slots
+        return self._state.slots
 
     @property
     def token(self) -> int:
         """The fencing token. The storage of a slot, or of an object with one holder, can refuse smaller ones."""
-        return self._hold.token
+        return self._state.token
 
     @property
     def ttl_ms(self) -> int:
         """The TTL in milliseconds; 0 for a lease without an end."""
-        return self._hold.ttl_ms
+        return self._state.ttl_ms
 
     @property
     def is_start(self) -> bool:
         """True if it counts as a start in a semaphore's window: it needs no renewal, and a release does nothing."""
-        return self._hold.is_start
+        return self._state.is_start
 
     @property
     def may_be_replaced(self) -> bool:
         """True if it is known to be of a mutex with `onConflict: Replace`."""
-        return self._hold.may_be_replaced
+        return self._state.may_be_replaced
 
     @property
     def may_be_stopped(self) -> bool:
         """True if it is known that `superseded` or `overdue` may be set."""
-        return self._hold.may_be_replaced or self._hold.is_limited
+        return self._state.may_be_replaced or self._state.is_limited
 
     @property
     def expires_in(self) -> float:
         """Seconds until the lease may expire, by the boot clock; 0 once released or lost, infinite without an end."""
-        return 0.0 if self._released else max(0.0, self._hold.deadline - boottime())
+        return 0.0 if self._released else max(0.0, self._state.deadline - boottime())
 
     @property
     def reason(self) -> str:
         """The reason why the lease was lost; empty while it is held."""
-        return self._hold.reason or (expiry_reason(self._hold) if self._has_lapsed else "")
+        return self._state.reason or (expiry_reason(self._state) if self._has_lapsed else "")
 
     @property
     def is_ours(self) -> bool:
         """True if this process acquired the lease itself, and did not get it by a fork or a pickle."""
-        return self._hold.process == os.getpid()
+        return self._state.process == os.getpid()
 
     def _new_ttl_ms(self, ttl: Duration | None) -> int | None:
         """Return the TTL for a renewal. It may be 0 in a pod, and for a lease that has no end already."""
@@ -144,10 +144,10 @@ class Holding:
 
     def _expire(self) -> None:
         """Set `lost`, because the deadline has passed."""
-        if self._is_given_up or self._hold.reason:
+        if self._is_given_up or self._state.reason:
             return
-        if self._renewing or self._hold.is_claim:
-            self._lose(expiry_reason(self._hold, self._early), tell=True)
+        if self._renewing or self._state.is_claim:
+            self._lose(expiry_reason(self._state, self._early), tell=True)
         else:
             self._has_lapsed = True
             self._set_lost()
@@ -163,7 +163,7 @@ class Holding:
 
     @property
     def _may_be_superseded(self) -> bool:
-        return self._hold.keys.kind is Kind.MUTEX and not self._is_given_up and self.is_ours
+        return self._state.keys.kind is Kind.MUTEX and not self._is_given_up and self.is_ours
 
     def _note_winner(self, winner: str, event: Any) -> None:  # noqa: ANN401 - of threads or of asyncio
         if winner:
@@ -182,7 +182,7 @@ class Holding:
         if self.exceeded_ms:
             raise exceeded(self.ref, self.holder, self.exceeded_ms)
         if was_lost:
-            raise LeaseLost(f"{self.ref} was lost while held: {self._hold.reason or ENDED}")
+            raise LeaseLost(f"{self.ref} was lost while held: {self._state.reason or ENDED}")
 
     def _unlist(self) -> None:
         """Let its handle forget it."""
@@ -200,7 +200,7 @@ class Holding:
         """Note the answer to a release, and return it."""
         self._unlist()
         if outcome.was_lost:
-            self._hold.deadline = -inf
+            self._state.deadline = -inf
         else:
             self._released = self._released_early = True
         return outcome
@@ -211,17 +211,17 @@ class Holding:
         `covered` are the acquires of its client that the call was meant to end too, as they were when it began.
         `request` is the ID of the call.
         """
-        hold = self._hold
+        state = self._state
         # Only a client's own acquires have `sharing`. An adopted lease is released by name, and a pod's lease is the
         # same member at each acquire. For both, a retry could end a later acquire.
-        is_own_acquire = hold.sharing is not None and not hold.is_start
+        is_own_acquire = state.sharing is not None and not state.is_start
         if self._retry or self._released or not is_own_acquire or not is_worth_retrying(error):
             return
         others = [lease for lease in covered if lease is not self and not lease._released]  # noqa: SLF001 - our own
         self._is_ended_by_retry = True
         for lease in others:
             lease._is_ended_by_retry = True  # noqa: SLF001 - our own
-        self._retry = ReleaseRetry(hold, [lease._hold for lease in others], request, boottime())  # noqa: SLF001 - our own
+        self._retry = ReleaseRetry(state, [lease._state for lease in others], request, boottime())  # noqa: SLF001 - our own
         self._run_in_background(self._retry.persist(), self._note_late_answer)
 
     def _run_in_background(self, flow: Flow[Answer | None], done: Callable[[Answer | None], object]) -> None:
@@ -235,20 +235,20 @@ class Holding:
         if answer is None:
             return
         if released(answer).was_lost:
-            self._hold.deadline = -inf
+            self._state.deadline = -inf
         else:
             self._released = True
 
     def _check_renewable(self) -> None:
         """Raise `NotHolder` in another process, and `LeaseLost` if a retry may end the lease just after a renewal."""
-        self._hold.check_process()
+        self._state.check_process()
         if self._is_ended_by_retry:
             raise LeaseLost(f"{self.ref} cannot be renewed after its release", hint="acquire it again")
 
     if not TYPE_CHECKING:  # a type checker would accept any attribute
 
         def __getattr__(self, name: str) -> object:
-            raise habits.no_attribute(self, name, habits.OF_LEASES)
+            raise lock_compat_hints.no_attribute(self, name, lock_compat_hints.OF_LEASES)
 
     def __repr__(self) -> str:
         left = self.expires_in
@@ -258,22 +258,22 @@ class Holding:
         return f"<{type(self).__name__} of {self.ref}, holder {self.holder}, token {self.token}, {state}>"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        hold = copy(self._hold)
-        hold.process, hold.confirmation = NO_PROCESS, None  # that has a connection
-        return _copy, (type(self), self._driver, hold, boot_id())
+        state = copy(self._state)
+        state.process, state.confirmation = NO_PROCESS, None  # that has a connection
+        return _copy, (type(self), self._driver, state, boot_id())
 
 
-def _copy(lease: Callable[[Any, LeaseState], Holding], driver: Any, hold: LeaseState, boot: str) -> Holding:  # noqa: ANN401
+def _copy(lease: Callable[[Any, LeaseState], LeaseBase], driver: Any, state: LeaseState, boot: str) -> LeaseBase:  # noqa: ANN401
     """Return a lease that can only be read. The boot clock of another machine says nothing about its deadline."""
-    if hold.ttl_ms and boot != boot_id():
-        hold.deadline = -inf
-    return lease(driver, hold)
+    if state.ttl_ms and boot != boot_id():
+        state.deadline = -inf
+    return lease(driver, state)
 
 
-H = TypeVar("H", bound=Holding)
+H = TypeVar("H", bound=LeaseBase)
 
 
-class Holdings(Sequence[H]):
+class LeasesBase(Sequence[H]):
     """A lease of each object that was acquired together, sorted by name."""
 
     limit = inf
@@ -312,7 +312,7 @@ class Holdings(Sequence[H]):
     def check_process(self) -> None:
         """Raise `NotHolder` in any process but the one that acquired the leases."""
         for lease in self:
-            lease._hold.check_process()  # noqa: SLF001 - our own
+            lease._state.check_process()  # noqa: SLF001 - our own
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {', '.join(map(repr, self))}>"

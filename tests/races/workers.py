@@ -19,7 +19,7 @@ from tests.support.servers import until
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["Crew", "Worker", "Zygote"]
+__all__ = ["Worker", "WorkerPool", "Zygote"]
 
 PATIENCE = 20.0
 """Seconds after which something that should happen within moments counts as never."""
@@ -134,7 +134,7 @@ class Zygote:
         self._listener.close()
 
 
-class Crew:
+class WorkerPool:
     """The workers of one test."""
 
     def __init__(self, zygote: Zygote, **common: Any) -> None:

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 import redis
 
-from konductor_core.drivers._async.listeners import AsyncListeners
-from konductor_core.drivers._async.turns import AsyncTurns
-from konductor_core.drivers._sync.turns import Turns
+from konductor_core.drivers._async.call_limiter import AsyncCallLimiter
+from konductor_core.drivers._async.multiplexer import AsyncWaitMultiplexer
+from konductor_core.drivers._sync.call_limiter import CallLimiter
 from konductor_core.drivers.asyncio_runtime import runtime as tasks
 from konductor_core.drivers.thread_runtime import runtime as threads
 from konductor_core.flows.protocol.steps import Block, Call, Lane
@@ -18,14 +18,14 @@ from konductor_core.values.clock import boottime
 
 @pytest.mark.parametrize("crowded", [Lane.JOINING, Lane.WAITING, Lane.LEAVING])
 def test_a_renewal_passes_a_crowded_lane_which_keeps_its_order(crowded):
-    turns, order = AsyncTurns(), []
+    call_limiter, order = AsyncCallLimiter(), []
 
     async def call(name, lane):
-        await turns.enter(name, lane, inf)
+        await call_limiter.enter(name, lane, inf)
         order.append(name)
-        assert len(turns.running) <= tasks.CALLS_AT_ONCE
+        assert len(call_limiter.running) <= tasks.CALLS_AT_ONCE
         await asyncio.sleep(0)
-        turns.leave(name)
+        call_limiter.leave(name)
 
     async def main():
         await asyncio.gather(*(call(number, crowded) for number in range(100)), call("renewal", Lane.ORDINARY))
@@ -36,19 +36,19 @@ def test_a_renewal_passes_a_crowded_lane_which_keeps_its_order(crowded):
 
 
 def test_a_long_lane_recovers_after_all_its_calls_have_run_out_of_time(monkeypatch):
-    turns, now = AsyncTurns(), [0]
-    monkeypatch.setattr("konductor_core.drivers._async.turns.boottime", lambda: now[0])
+    call_limiter, now = AsyncCallLimiter(), [0]
+    monkeypatch.setattr("konductor_core.drivers._async.call_limiter.boottime", lambda: now[0])
 
     async def call(number):
         try:
-            until = await turns.enter(number, Lane.JOINING, 100)
+            until = await call_limiter.enter(number, Lane.JOINING, 100)
             await asyncio.sleep(0)
             now[0] = 200  # the event loop was busy for so long
             if until > now[0]:
-                turns.answered_at = now[0]
+                call_limiter.answered_at = now[0]
             return until > now[0]
         finally:
-            turns.leave(number)
+            call_limiter.leave(number)
 
     async def main():
         return await asyncio.gather(*(call(number) for number in range(1200)), return_exceptions=True)
@@ -58,15 +58,17 @@ def test_a_long_lane_recovers_after_all_its_calls_have_run_out_of_time(monkeypat
 
 @pytest.mark.parametrize("is_queued", [False, True])
 def test_a_message_lets_its_waiters_heartbeat_pass_the_others(is_queued):
-    turns, order = AsyncTurns(), []
+    call_limiter, order = AsyncCallLimiter(), []
     calls = [Call("acquire", "key", (), lane=Lane.WAITING) for _ in range(100)]
-    mailbox = AsyncListeners(SimpleNamespace(place=None), turns).mailbox(Block("ns", "r", ("wake",), 1), print)
+    mailbox = AsyncWaitMultiplexer(SimpleNamespace(master_identity=None), call_limiter).mailbox(
+        Block("ns", "r", ("wake",), 1), print
+    )
 
     async def perform(call):
-        await turns.enter(call, call.lane, inf)
+        await call_limiter.enter(call, call.lane, inf)
         order.append(call)
         await asyncio.sleep(0)
-        turns.leave(call)
+        call_limiter.leave(call)
 
     async def main():
         mailbox.note_call(calls[-1])
@@ -81,22 +83,22 @@ def test_a_message_lets_its_waiters_heartbeat_pass_the_others(is_queued):
 
 
 def taken(until):
-    turns = Turns()
+    call_limiter = CallLimiter()
     for number in range(threads.CALLS_AT_ONCE):
-        turns.enter(number, Lane.ORDINARY, until)
-    return turns
+        call_limiter.enter(number, Lane.ORDINARY, until)
+    return call_limiter
 
 
 def test_a_call_that_has_given_up_gets_no_turn():
-    turns = taken(inf)
+    call_limiter = taken(inf)
     with pytest.raises(redis.TimeoutError):
-        turns.enter("late", Lane.ORDINARY, boottime() + 0.01)
-    turns.leave("late")
-    turns.leave(0)
-    assert "late" not in turns.running
+        call_limiter.enter("late", Lane.ORDINARY, boottime() + 0.01)
+    call_limiter.leave("late")
+    call_limiter.leave(0)
+    assert "late" not in call_limiter.running
 
 
 def test_turns_that_were_never_left_end_with_their_deadlines():
-    turns = taken(boottime() - 1)
-    turns.enter("next", Lane.ORDINARY, boottime() + 30)
-    assert list(turns.running) == ["next"]
+    call_limiter = taken(boottime() - 1)
+    call_limiter.enter("next", Lane.ORDINARY, boottime() + 30)
+    assert list(call_limiter.running) == ["next"]
