@@ -8,10 +8,10 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.check import check_alone
-from konductor_core.check.doubts import Doubt
+from konductor_core.check.documents import mapping_in
 from konductor_core.check.findings import Finding, finding
-from konductor_core.check.parts import mapping_in
 from konductor_core.check.templates import JOB_MAKERS, templates_in
+from konductor_core.check.warnings import CheckWarning
 from konductor_core.errors import InvalidInput
 from konductor_core.models.manifests import is_of_other_group
 from konductor_core.values.identity import API_VERSION
@@ -30,7 +30,7 @@ from konductor_webhook.validation.templates import (
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from konductor_core.check.parts import Json, Part
+    from konductor_core.check.documents import Document, Json
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.check.templates import PodTemplate
     from konductor_core.values.identity import ObjectRef
@@ -49,72 +49,74 @@ class Reviews:
     is_whole: bool = False
     """True if the manifests are a whole release."""
     refusals: list[Finding] = field(default_factory=list)
-    doubts: list[Doubt] = field(default_factory=list)
+    warnings: list[CheckWarning] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     """The warnings that are mistakes in a whole release. Unlike a refusal, they do not end the check."""
 
-    def warn(self, part: Part, warnings: Iterable[str], workload: Json | None = None) -> None:
+    def warn(self, document: Document, warnings: Iterable[str], workload: Json | None = None) -> None:
         """Add the webhook's warnings, except what it finds in a `workload` alone. The whole check says that better."""
         texts = [warning.removeprefix("konductor: ") for warning in warnings]
         alone = check_alone(workload) if texts and workload else []
         # A label that the workload lacks too stays a warning, because another webhook may give it to the pods.
-        own_labels = _labels_by_warning(part) if self.is_whole else {}
+        own_labels = _labels_by_warning(document) if self.is_whole else {}
         for text in texts:
             if text in own_labels:
-                self.findings.append(_misplaced_label_finding(part, own_labels[text]))
+                self.findings.append(_misplaced_label_finding(document, own_labels[text]))
             elif text not in self.known and text not in alone:
-                self.doubts.append(Doubt(part, part.word_in(text), f"{part.id}: {text}"))
+                self.warnings.append(CheckWarning(document, document.anchor_in(text), f"{document.id}: {text}"))
 
 
-def reviews_of(parts: Sequence[Part], pipeline: Pipeline) -> Reviews:
+def reviews_of(documents: Sequence[Document], pipeline: Pipeline) -> Reviews:
     """Review documents in their order, as a webhook with the default settings would."""
     reviews = Reviews({text for *_, text in pipeline.typos}, is_whole=pipeline.is_whole)
     gates: dict[ObjectRef, list[ObjectRef]] = {}
     defaults = _defaults(pipeline)
-    namespaces = {id(part): ref.namespace for ref, part in pipeline.definitions}
-    for part in parts:
-        settings = defaults.get(namespaces.get(id(part), ""), Defaults(image=""))
-        templates = [*templates_in(part.body)]
+    namespaces = {id(document): ref.namespace for ref, document in pipeline.definitions}
+    for document in documents:
+        settings = defaults.get(namespaces.get(id(document), ""), Defaults(image=""))
+        templates = [*templates_in(document.body)]
         verdict, place = (
-            review(part.body, settings, gates),
-            replace(part, template=templates[0].path if templates else ()),
+            review(document.body, settings, gates),
+            replace(document, template=templates[0].path if templates else ()),
         )
-        if refusal := _refused_name(part) or verdict.refusal:
-            reviews.refusals.append(finding(place, (part.word_in(refusal),), f"a cluster refuses {part.id}: {refusal}"))
-        elif _is_reviewed(part):
-            reviews.warn(place, verdict.warnings, part.body if templates else None)
+        if refusal := _refused_name(document) or verdict.refusal:
+            reviews.refusals.append(
+                finding(place, (document.anchor_in(refusal),), f"a cluster refuses {document.id}: {refusal}")
+            )
+        elif _is_reviewed(document):
+            reviews.warn(place, verdict.warnings, document.body if templates else None)
         else:
             reviews.warn(place, verdict.warnings)
             for template in templates:
-                _review_foreign(reviews, replace(part, template=template.path), template, settings, len(templates))
-        if is_of_other_group(part.body):
-            text = f"{part.id} is for LogicIQ's Konductor: write apiVersion: {API_VERSION}"
-            reviews.refusals.append(finding(part, ("apiVersion",), text))
+                _review_foreign(reviews, replace(document, template=template.path), template, settings, len(templates))
+        if is_of_other_group(document.body):
+            text = f"{document.id} is for LogicIQ's Konductor: write apiVersion: {API_VERSION}"
+            reviews.refusals.append(finding(document, ("apiVersion",), text))
     if not reviews.refusals:
         _warn_of_retries(reviews, pipeline)
     return reviews
 
 
-def _labels_by_warning(part: Part) -> dict[str, str]:
+def _labels_by_warning(document: Document) -> dict[str, str]:
     """Return the labels of a workload, each by the warning that the webhook gives if only its pod template lacks it."""
-    owners = part.body, mapping_in(part.spec, "jobTemplate")
+    owners = document.body, mapping_in(document.spec, "jobTemplate")
     labels = [label for owner in owners for label in mapping_in(mapping_in(owner, "metadata"), "labels")]
     return {missing_value_warning(f"label {label}"): label for label in labels}
 
 
-def _misplaced_label_finding(part: Part, label: str) -> Finding:
+def _misplaced_label_finding(document: Document, label: str) -> Finding:
     text = (
-        f"{part.id} has the label {label}, but its pod template does not, so every pod is refused: add the label to "
-        "the pod template, or replace the variable"
+        f"{document.id} has the label {label}, but its pod template does not, so every pod is refused: add the label "
+        "to the pod template, or replace the variable"
     )
-    return finding(part, (f"$(label:{label})",), text)
+    return finding(document, (f"$(label:{label})",), text)
 
 
 def _defaults(pipeline: Pipeline) -> dict[str, Defaults]:
     """Return the webhook's defaults for each namespace, with the Namespace and the limits that the manifests have."""
     limits: dict[tuple[str, str], list[Json]] = defaultdict(list)
-    for ref, part in pipeline.definitions:
-        limits[ref.namespace, ref.kind].append(part.body)
+    for ref, document in pipeline.definitions:
+        limits[ref.namespace, ref.kind].append(document.body)
     defaults = {}
     for name in {ref.namespace for ref, _ in pipeline.definitions}:
         namespace = mapping_in(pipeline.namespaces[name].body, "metadata") if name in pipeline.namespaces else {}
@@ -124,46 +126,50 @@ def _defaults(pipeline: Pipeline) -> dict[str, Defaults]:
     return defaults
 
 
-def _is_reviewed(part: Part) -> bool:
+def _is_reviewed(document: Document) -> bool:
     """Tell if the webhook sees the pod template of a document. Of other kinds it sees only the pods."""
-    kind = str(part.body.get("apiVersion")).rpartition("/")[0], str(part.body.get("kind"))
+    kind = str(document.body.get("apiVersion")).rpartition("/")[0], str(document.body.get("kind"))
     return kind in TEMPLATES or kind == ("", "Pod")
 
 
-def _review_foreign(reviews: Reviews, part: Part, template: PodTemplate, defaults: Defaults, count: int) -> None:
+def _review_foreign(
+    reviews: Reviews, document: Document, template: PodTemplate, defaults: Defaults, count: int
+) -> None:
     """Review one of the `count` templates of a custom resource. Its operator may change the pods, so only warn."""
-    kind, spec = str(part.body.get("kind")), mapping_in(template.body, "spec")
+    kind, spec = str(document.body.get("kind")), mapping_in(template.body, "spec")
     is_job = kind in JOB_MAKERS or not template.maker.keys().isdisjoint({"completions", "parallelism", "backoffLimit"})
     policy = template.maker.get("restartPolicy") or ("OnFailure" if is_job else "Always")
     pod = {**template.body, "spec": {"restartPolicy": policy, **spec}}
-    metadata = {"name": part.id.partition("/")[2], "annotations": part.annotations if count == 1 else {}}
+    metadata = {"name": document.id.partition("/")[2], "annotations": document.annotations if count == 1 else {}}
     where = Template("Job" if is_job else "Workload")
     maker = {**template.maker, "template": pod}
     if kind == "JobSet":
         maker.setdefault("completionMode", "Indexed")  # as JobSet's own webhook does
     workload = {"kind": where.kind, "metadata": metadata, "spec": maker}
     try:
-        reviews.warn(part, inspect(where, workload, {}, defaults), workload)
+        reviews.warn(document, inspect(where, workload, {}, defaults), workload)
     except InvalidInput as error:
-        reviews.warn(part, [f"its pods may be refused: {error.message.removeprefix('spec.template: ')}"])
+        reviews.warn(document, [f"its pods may be refused: {error.message.removeprefix('spec.template: ')}"])
 
 
 def _warn_of_retries(reviews: Reviews, pipeline: Pipeline) -> None:
     """Give the one warning for which the webhook looks up an object, and which no search of the check has."""
     for workload in pipeline.workloads:
-        for acquire in workload.requested.acquires if _is_reviewed(workload.part) else ():
+        for acquire in workload.requested.acquires if _is_reviewed(workload.document) else ():
             ref = acquire.ref(workload.ref.namespace).parent
             if getattr(pipeline.objects.get(ref), "on_conflict", "Queue") != "Queue":
-                reviews.warn(workload.part, filter(None, [superseded_warning(ref, workload.part.body)]))
+                reviews.warn(workload.document, filter(None, [superseded_warning(ref, workload.document.body)]))
                 break
 
 
-def _refused_name(part: Part) -> str:
+def _refused_name(document: Document) -> str:
     """Return why the API server refuses the name of an object or a workload, or nothing."""
-    metadata, kind = part.body.get("metadata"), str(part.body.get("kind"))
-    is_ours = part.body.get("apiVersion") == API_VERSION
+    metadata, kind = document.body.get("metadata"), str(document.body.get("kind"))
+    is_ours = document.body.get("apiVersion") == API_VERSION
     name = metadata.get("name") if isinstance(metadata, dict) else None
-    if name is None or not (is_ours or (kind in _NAME_LENGTHS and part.body.get("apiVersion") in _WORKLOAD_VERSIONS)):
+    if name is None or not (
+        is_ours or (kind in _NAME_LENGTHS and document.body.get("apiVersion") in _WORKLOAD_VERSIONS)
+    ):
         return ""
     try:
         check_name(name, "metadata.name")

@@ -14,8 +14,8 @@ from konductor_core.errors import InvalidInput
 
 if TYPE_CHECKING:
     from koncli.app import App
-    from konductor_core.check.check import Report
-    from konductor_core.check.parts import Part
+    from konductor_core.check.check import CheckReport
+    from konductor_core.check.documents import Document
 
 EXIT_CODES: Final = {"never": 6, "unknown": 4}
 _NO_MANIFEST: Final = "the input has no manifest: see whether the command that renders it has failed"
@@ -41,19 +41,19 @@ def check(app: App, paths: tuple[str, ...], files: tuple[str, ...], *, strict: b
 
     Exit codes: 0 nothing was found, 4 something may never finish, 6 something can never finish.
     """
-    from konductor_core.check.check import Report
+    from konductor_core.check.check import CheckReport
+    from konductor_core.check.documents import split_documents
     from konductor_core.check.findings import Finding
-    from konductor_core.check.parts import read_parts
 
     if not paths and not files:
         raise InvalidInput("no manifests given: name a file, a folder, or - for stdin", hint="see koncli check --help")
     texts = list(read_texts(paths + files))
-    parts = [part for source, text in texts for part in read_parts(text, source)]
-    if strict and not any(part.body.get("kind") for part in parts):
+    documents = [document for source, text in texts for document in split_documents(text, source)]
+    if strict and not any(document.body.get("kind") for document in documents):
         source = texts[0][0] if texts else (paths + files)[0]
-        report = Report((Finding(source, 1, _NO_MANIFEST),))
+        report = CheckReport((Finding(source, 1, _NO_MANIFEST),))
     else:
-        report = examine(parts, app.flags.namespace, is_whole=strict)
+        report = examine(documents, app.flags.namespace, is_whole=strict)
     for warning in report.warnings:
         message(warning)
     app.out.show(report.to_dict, lambda: "\n".join(map(str, report.findings)), [report.answer])
@@ -61,7 +61,7 @@ def check(app: App, paths: tuple[str, ...], files: tuple[str, ...], *, strict: b
         sys.exit(EXIT_CODES[report.answer])
 
 
-def examine(parts: list[Part], namespace: str | None = None, *, is_whole: bool = False) -> Report:
+def examine(documents: list[Document], namespace: str | None = None, *, is_whole: bool = False) -> CheckReport:
     """Return what the webhook would refuse of these documents, or else what can never finish; and all warnings.
 
     `namespace` is that of `-n`, and `is_whole` is `--strict`.
@@ -69,14 +69,14 @@ def examine(parts: list[Part], namespace: str | None = None, *, is_whole: bool =
     from dataclasses import replace
 
     from koncli.reviews import reviews_of
-    from konductor_core.check.check import Report, check
-    from konductor_core.check.doubts import once_per_cause
+    from konductor_core.check.check import CheckReport, check
     from konductor_core.check.reader import home_of, read_pipeline
+    from konductor_core.check.warnings import once_per_cause
 
-    pipeline = read_pipeline(parts, home_of(parts, namespace))
+    pipeline = read_pipeline(documents, home_of(documents, namespace))
     pipeline.is_whole = is_whole
-    reviews = reviews_of(parts, pipeline)
-    report = Report(tuple(reviews.refusals)) if reviews.refusals else check(pipeline)
+    reviews = reviews_of(documents, pipeline)
+    report = CheckReport(tuple(reviews.refusals)) if reviews.refusals else check(pipeline)
     if reviews.findings:
         report = replace(report, findings=tuple(sorted({*report.findings, *reviews.findings})), fine=False)
-    return replace(report, warnings=tuple(dict.fromkeys((*once_per_cause(reviews.doubts), *report.warnings))))
+    return replace(report, warnings=tuple(dict.fromkeys((*once_per_cause(reviews.warnings), *report.warnings))))

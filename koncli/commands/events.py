@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Event
 
 
-class Happened(NamedTuple):
+class ObjectEvent(NamedTuple):
     """An event and its object."""
 
     ref: ObjectRef
@@ -54,7 +54,7 @@ def events(app: App, objects: tuple[str, ...], *, follow: bool, limit: int, time
     )
 
 
-def _sorted(found: Iterable[Happened]) -> list[Happened]:
+def _sorted(found: Iterable[ObjectEvent]) -> list[ObjectEvent]:
     return sorted(found, key=lambda each: each.event.order)
 
 
@@ -66,14 +66,14 @@ class _Reader:
         self._limit = limit
         self._last: dict[ObjectRef, str] = {}
 
-    def read(self, ref: ObjectRef, target: ObjectRef) -> list[Happened]:
+    def read(self, ref: ObjectRef, target: ObjectRef) -> list[ObjectEvent]:
         """Return the new events of an object. Raises `NotFound` if `target` names it, and it never existed."""
         handle = self._app.handle(ref, whole=True)
-        found: list[Happened] = []
+        found: list[ObjectEvent] = []
         while True:
             last = self._last.get(ref)
             new = handle.events(limit=self._limit, since_id=last)
-            found += [Happened(ref._replace(key=event.key or ref.key), event) for event in new]
+            found += [ObjectEvent(ref._replace(key=event.key or ref.key), event) for event in new]
             if new:
                 self._last[ref] = new[-1].id
             elif last is None and target.name:
@@ -88,7 +88,7 @@ def _follow(app: App, targets: Sequence[ObjectRef], reader: _Reader, timeout: st
     from koncli.verbs.watch import tell_outage
 
     deadline = None if timeout is None else time.monotonic() + to_ms(timeout) / 1000
-    new: list[Happened] = []
+    new: list[ObjectEvent] = []
 
     def target_of(key: tuple[Kind, str]) -> ObjectRef | None:
         return next((each for each in targets if each.kind is key[0] and each.name in {"", key[1]}), None)
@@ -113,7 +113,7 @@ def _follow(app: App, targets: Sequence[ObjectRef], reader: _Reader, timeout: st
             return
 
 
-def _line(each: Happened) -> str:
+def _line(each: ObjectEvent) -> str:
     """`2026-01-02T03:04:05.678Z  semaphore/x  granted  holder=a permits=2 token=17… until=…`."""
     ref, event = each
     facts = [f"holder={event.who}" if event.who else "", *event_facts(ref, event)]
@@ -121,7 +121,7 @@ def _line(each: Happened) -> str:
     return unbroken("  ".join(filter(None, parts)))
 
 
-def _document(each: Happened) -> dict[str, object]:
+def _document(each: ObjectEvent) -> dict[str, object]:
     ref, event = each
     fields = {
         "at": rfc3339(event.at_ms),

@@ -18,7 +18,7 @@ from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from koncli.app import App
-    from konductor_core.explain.past.lease_history import LeaseHistory, Spread
+    from konductor_core.explain.past.lease_history import LeaseHistory, Percentiles
     from konductor_core.explain.past.leases import PastLease
 
 
@@ -109,7 +109,7 @@ def _lease(past: LeaseHistory, lease: PastLease) -> dict[str, object]:
     return {name: value for name, value in fields.items() if value not in (None, "", [])}
 
 
-def _spread(spread: Spread | None) -> dict[str, int]:
+def _spread(spread: Percentiles | None) -> dict[str, int]:
     if spread is None:
         return {"leases": 0}
     return {"leases": spread.leases, "medianMs": spread.median_ms, "p95Ms": spread.p95_ms}

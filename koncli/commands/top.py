@@ -13,7 +13,7 @@ from konductor_core.errors import InvalidInput, install
 if TYPE_CHECKING:
     from koncli.app import App
     from koncli.output.formats import Document
-    from koncli.screen.board import Picture
+    from koncli.screen.board import Frame
 
 PLAIN_WIDTH = 120
 """Columns of the plain text, which has no terminal to ask for its width."""
@@ -54,18 +54,18 @@ def _print_once(app: App) -> None:
 
     board = Board(app.client(whole=True), app.flags, app.cluster)
     board.follower.read_all()
-    picture, now = board.picture(), time.monotonic()
+    frame, now = board.frame(), time.monotonic()
     app.out.show(
-        lambda: _document(picture),
-        lambda: plain(page(head(picture, now), sections(picture, now), PLAIN_WIDTH, None)),
-        [seen.status.ref.id for seen in picture.objects],
+        lambda: _document(frame),
+        lambda: plain(page(head(frame, now), sections(frame, now), PLAIN_WIDTH, None)),
+        [seen.status.ref.id for seen in frame.objects],
     )
 
 
-def _document(picture: Picture) -> Document:
+def _document(frame: Frame) -> Document:
     return {
-        "namespace": picture.namespace,
-        "causes": [cause.to_dict() for cause in picture.causes],
-        "objects": [seen.status.to_dict() for seen in picture.objects],
-        "events": [{**each.ref.to_dict(), **each.event.to_dict()} for each in reversed(picture.events)],
+        "namespace": frame.namespace,
+        "causes": [cause.to_dict() for cause in frame.causes],
+        "objects": [seen.status.to_dict() for seen in frame.objects],
+        "events": [{**each.ref.to_dict(), **each.event.to_dict()} for each in reversed(frame.events)],
     }

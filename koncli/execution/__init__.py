@@ -1,1 +1,1 @@
-"""Commands that run under leases: the keeper renews, the guardian ends the command before its leases end."""
+"""Commands that run under leases: the supervisor renews, the guardian ends the command before its leases end."""

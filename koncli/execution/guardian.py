@@ -62,14 +62,14 @@ _MAIN = (
 
 
 def boottime() -> float:
-    """Return the time by the clock of `konductor_core.values.clock`, in which the keeper gives the end of a lease."""
+    """Return the time by the clock of `konductor_core.values.clock`, in which the supervisor gives deadlines."""
     return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
 class Channel:
-    """One end of the socket between the keeper and the guardian: one JSON object a line. Its end means an exit.
+    """One end of the socket between the supervisor and the guardian: one JSON object a line. Its end means an exit.
 
-    The keeper sends
+    The supervisor sends
         {"start": {variables}, "until": moment, "grace": s, "margin": s, "terminal": bool}
         {"until": moment}      the lease was renewed: its end by the boot clock, null without end
         {"signal": number}     koncli got this signal
@@ -120,7 +120,7 @@ class Guardian:
     def __init__(self, channel: Channel, command: Program) -> None:
         self.channel = channel
         self.command = command
-        self.keeper = os.getppid()
+        self.supervisor = os.getppid()
         self.terminal = False
         """True if koncli stops and continues together with the command, for a shell to see."""
         self.until = math.inf
@@ -285,10 +285,10 @@ class Guardian:
 
     def _mirror(self, stopped: bool) -> None:  # noqa: FBT001 - a callback
         """On a terminal, stop koncli with the command, for the shell to see, and continue it with the command."""
-        if self.terminal and os.getppid() == self.keeper:
+        if self.terminal and os.getppid() == self.supervisor:
             if signal.SIGTSTP in self.own_signals:  # koncli may report Ctrl-Z only when it continues
                 self.own_signals[signal.SIGTSTP] = math.inf if stopped else boottime()
-            processes.send(self.keeper, signal.SIGSTOP if stopped else signal.SIGCONT)
+            processes.send(self.supervisor, signal.SIGSTOP if stopped else signal.SIGCONT)
 
     # ---- signals
 

@@ -15,7 +15,7 @@ from konductor_core.values.names import TEXT_MAX
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED, Result
 
 if TYPE_CHECKING:
-    from koncli.execution.keeper import Ended
+    from koncli.execution.supervisor import Ended
     from konductor_core.handles._sync.once import Run
 
 TIMEOUT = 10.0

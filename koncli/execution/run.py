@@ -12,8 +12,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 import koncli.output.failures  # noqa: F401 - main needs it at the end, when this process may be unable to open a file
-from koncli.execution.keeper import Keeper
 from koncli.execution.program import find_program, not_started
+from koncli.execution.supervisor import Supervisor
 from koncli.output.formats import message, print_error
 from koncli.output.progress import Waiting
 from konductor_core.errors import Denied, InvalidInput, KonductorError, LeaseLost, Superseded
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from koncli.app import App
-    from koncli.execution.keeper import Ended
     from koncli.execution.release import FinalCall
+    from koncli.execution.supervisor import Ended
     from konductor_core.handles._sync.leases import Leases
 
 GRACE_MS = 10_000
@@ -50,12 +50,12 @@ def run_holding(
     """Run the command while holding all of `amounts`, and exit as it did."""
     label = ", ".join(sorted(amounts))
     path = _check(app, command, grace, ttl)
-    with Keeper.of(path, command, lambda text: message(f"{label}: {text}")) as keeper:
+    with Supervisor.of(path, command, lambda text: message(f"{label}: {text}")) as supervisor:
         from koncli.execution.release import Release
 
         ask |= {"amounts": amounts, "ttl": ttl, "timeout": app.limit(timeout)}
         try:
-            release = _begin(label, keeper, partial(app.client().acquire_all, **ask), Release)
+            release = _begin(label, supervisor, partial(app.client().acquire_all, **ask), Release)
         except (Denied, Superseded) as error:
             if conflict_exit_code is None:
                 raise
@@ -64,10 +64,10 @@ def run_holding(
         leases = release.leases
         try:
             variables = variables_of(app, leases, ask["holder"])
-            ended = keeper.run(leases, variables, grace_of(grace, leases, label), kill_replaced=grace is not None)
+            ended = supervisor.run(leases, variables, grace_of(grace, leases, label), kill_replaced=grace is not None)
             release.note_result(ended)
         finally:
-            keeper.close()
+            supervisor.close()
             release.perform()
     _exit_as(app, ended, release, path)
 
@@ -87,18 +87,18 @@ def run_once(
     ref = app.target(Kind.ONCE, name)
     label = ref.id
     path = _check(app, command, grace, ttl)
-    with Keeper.of(path, command, lambda text: message(f"{label}: {text}")) as keeper:
+    with Supervisor.of(path, command, lambda text: message(f"{label}: {text}")) as supervisor:
         from koncli.execution.release import Completion
 
         ask |= {"ttl": ttl, "timeout": app.limit(timeout)}
         begin = partial(app.client().once(**app.named(ref)).begin, **ask)
-        completion = _begin(label, keeper, begin, partial(Completion, result=result))
+        completion = _begin(label, supervisor, begin, partial(Completion, result=result))
         leases = completion.leases
         try:
             variables = variables_of(app, leases, ask["holder"])
-            completion.ended = keeper.run(leases, variables, grace_of(grace, leases, label))
+            completion.ended = supervisor.run(leases, variables, grace_of(grace, leases, label))
         finally:
-            keeper.close()
+            supervisor.close()
             completion.perform()
     completion.check()
     _exit_as(app, completion.ended, completion, path)
@@ -111,7 +111,7 @@ def _check(app: App, command: tuple[str, ...], grace: str | None, ttl: str | Non
     return find_program(command[0], app.env)
 
 
-def _begin(label: str, keeper: Keeper, acquire: Callable[..., H], end: Callable[[H], F]) -> F:
+def _begin(label: str, supervisor: Supervisor, acquire: Callable[..., H], end: Callable[[H], F]) -> F:
     """Acquire, and return the call that ends what is held. A signal that comes before that ends it, too.
 
     On a terminal, Ctrl-C ends koncli by the signal itself.
@@ -119,12 +119,12 @@ def _begin(label: str, keeper: Keeper, acquire: Callable[..., H], end: Callable[
     held: H | None = None
     try:
         with Waiting(label) as progress:
-            held = acquire(renew=True, on_progress=progress, on_lost=keeper.note_loss)
+            held = acquire(renew=True, on_progress=progress, on_lost=supervisor.note_loss)
         return end(held)
     except BaseException as error:
         if held is not None:
             end(held).perform()
-        if isinstance(error, KeyboardInterrupt) and keeper.has_terminal:
+        if isinstance(error, KeyboardInterrupt) and supervisor.has_terminal:
             message("interrupted")
             _die_of_interrupt()
         raise

@@ -10,7 +10,7 @@ from konductor_core.values.durations import about, date_time, to_text
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from konductor_core.explain.past.lease_history import LeaseHistory, Spread
+    from konductor_core.explain.past.lease_history import LeaseHistory, Percentiles
     from konductor_core.explain.past.leases import PastLease
 
 __all__ = ["cells", "max_hold_ms", "mode", "summary"]
@@ -89,7 +89,7 @@ def summary(history: LeaseHistory) -> list[tuple[str, str]]:
     return [(label, text) for label, text in lines if text]
 
 
-def _spread(spread: Spread | None, noun: str) -> str:
+def _spread(spread: Percentiles | None, noun: str) -> str:
     if spread is None:
         return ""
     return f"median {about(spread.median_ms)}, 95th percentile {about(spread.p95_ms)} ({counted(spread.leases, noun)})"

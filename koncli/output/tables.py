@@ -33,7 +33,7 @@ class Column:
 
 
 @dataclass(frozen=True, slots=True)
-class View:
+class TableLayout:
     """A kind's columns (after NAME), the fields of its status page and the tables below them."""
 
     columns: tuple[Column, ...]

@@ -12,7 +12,7 @@ from koncli.output.tables import (
     TTL,
     WAITING,
     Column,
-    View,
+    TableLayout,
     expiry_text,
     holder_tables,
     listed,
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     )
 
 
-def view_of(kind: Kind) -> View:
+def view_of(kind: Kind) -> TableLayout:
     """Return the view of a kind."""
     return VIEWS[kind]
 
@@ -271,7 +271,7 @@ def _wanted(each: Any) -> str:  # noqa: ANN401 - a Check or a Condition
 
 
 VIEWS: Final = {
-    Kind.BARRIER: View(
+    Kind.BARRIER: TableLayout(
         columns=(
             Column("ARRIVED", _arrived),
             WAITING,
@@ -283,7 +283,7 @@ VIEWS: Final = {
         fields=_barrier_fields,
         tables=_barrier_tables,
     ),
-    Kind.SEMAPHORE: View(
+    Kind.SEMAPHORE: TableLayout(
         columns=(
             Column("PERMITS", lambda status: str(status.spec.permits)),
             Column("IN-USE", lambda status: str(status.in_use)),
@@ -296,7 +296,7 @@ VIEWS: Final = {
         fields=_semaphore_fields,
         tables=holder_tables,
     ),
-    Kind.LEASE: View(
+    Kind.LEASE: TableLayout(
         columns=(
             HOLDER,
             Column("EXPIRES", lambda status: expiry_text(status, status.first) if status.first else "-"),
@@ -309,8 +309,8 @@ VIEWS: Final = {
         fields=_lease_fields,
         tables=holder_tables,
     ),
-    Kind.MUTEX: View(columns=(HOLDER, WAITING, PHASE, TTL), fields=_mutex_fields, tables=holder_tables),
-    Kind.RWMUTEX: View(
+    Kind.MUTEX: TableLayout(columns=(HOLDER, WAITING, PHASE, TTL), fields=_mutex_fields, tables=holder_tables),
+    Kind.RWMUTEX: TableLayout(
         columns=(
             Column("WRITER", lambda status: status.writer or "-"),
             Column("READERS", lambda status: str(status.readers)),
@@ -321,7 +321,7 @@ VIEWS: Final = {
         fields=_rwmutex_fields,
         tables=holder_tables,
     ),
-    Kind.ONCE: View(
+    Kind.ONCE: TableLayout(
         columns=(
             Column("EXECUTOR", lambda status: status.executor or "-"),
             PHASE,
@@ -332,7 +332,7 @@ VIEWS: Final = {
         fields=_once_fields,
         tables=_once_tables,
     ),
-    Kind.WAITGROUP: View(
+    Kind.WAITGROUP: TableLayout(
         columns=(
             Column("COUNTER", lambda status: str(status.counter)),
             WAITING,
@@ -343,7 +343,7 @@ VIEWS: Final = {
         fields=_waitgroup_fields,
         tables=_waitgroup_tables,
     ),
-    Kind.GATE: View(
+    Kind.GATE: TableLayout(
         columns=(
             Column("MET", _met),
             WAITING,

@@ -9,7 +9,7 @@ from koncli.rerun.holds import Restart, RunHold
 from koncli.rerun.plan import ROLLBACK
 from koncli.rerun.victims import was_superseded
 from konductor_core.errors import Denied
-from konductor_core.explain.live.reruns import Work, may_run_again
+from konductor_core.explain.live.reruns import RerunTarget, may_run_again
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -22,9 +22,9 @@ def is_superseded(namespace: Namespace, hold: RunHold) -> bool:
     return may_run_again(_work_of(namespace, hold)) == "superseded"
 
 
-def _work_of(namespace: Namespace, hold: RunHold) -> Work:
+def _work_of(namespace: Namespace, hold: RunHold) -> RerunTarget:
     jobs = hold.members(job for job in namespace.jobs.values() if job.is_due)
-    return Work(
+    return RerunTarget(
         namespace=hold.barrier.namespace,
         was_superseded=any(was_superseded(job, lambda ref: namespace.read(ref, "")) for job in jobs),
         locks=[namespace.read(hold.lock, "")],

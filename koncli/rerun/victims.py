@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.check.commands import steps_of
 from konductor_core.errors import Failed, Superseded, WaitTimeout
-from konductor_core.explain.live.reruns import Verdict, Work, may_run_again
+from konductor_core.explain.live.reruns import RerunTarget, Verdict, may_run_again
 from konductor_core.models import MutexStatus
 from konductor_core.pods.annotations import ACQUIRER, INIT_DONE, RELEASER, SCHEDULING_GATE
 from konductor_core.rules.arrivals.attempts import called, exit_of, is_superseded
@@ -107,7 +107,7 @@ def is_gated(pod: KubePod) -> bool:
 def verdict_on(job: PipelineJob, read: Callable[[ObjectRef], Status | None]) -> Verdict:
     """Tell if a Job may run again. `restarts` asks about its hold, once the plan has all Jobs."""
     moment = scheduled_time(job.metadata, job.cron_job)
-    work = Work(
+    work = RerunTarget(
         namespace=job.namespace,
         was_superseded=_has_lost(job, read),
         is_managed=bool(job.manager) or not job.is_last_try,

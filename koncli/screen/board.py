@@ -1,6 +1,6 @@
 """The data behind the screen: each object's last status and newest events, and whether Redis answers.
 
-A thread reads it and another draws it. Both share a `Board`; each drawing shows one `Picture`.
+A thread reads it and another draws it. Both share a `Board`; each drawing shows one `Frame`.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class Seen:
 
 
 @dataclass(frozen=True, slots=True)
-class Happened:
+class ObjectEvent:
     """One event and its object."""
 
     ref: ObjectRef
@@ -65,13 +65,13 @@ class Happened:
 
 
 @dataclass(frozen=True, slots=True)
-class Picture:
+class Frame:
     """The content of one drawing; `outage` says why Redis is away since `outage_at`, monotonic."""
 
     namespace: str
     where: str
     objects: tuple[Seen, ...] = ()
-    events: tuple[Happened, ...] = ()
+    events: tuple[ObjectEvent, ...] = ()
     outage: str = ""
     outage_at: float = 0.0
     causes: tuple[Cause, ...] = ()
@@ -93,7 +93,7 @@ class Board:
         self._seen: dict[tuple[Kind, str], list[Seen]] = {}
         self._events: dict[ObjectRef, list[Event]] = {}
         self._outage = ("", 0.0)
-        self._newest: tuple[Happened, ...] | None = None
+        self._newest: tuple[ObjectEvent, ...] | None = None
         self._diagnosed: NamespaceSnapshot | None = None
         self._causes: tuple[Cause, ...] = ()
 
@@ -122,14 +122,14 @@ class Board:
         with self._lock:
             self._outage = ("", 0.0)
 
-    def picture(self) -> Picture:
+    def frame(self) -> Frame:
         """Return the present data: objects by kind and name, the newest events first."""
         settings = self._client.settings
         with self._lock:
             objects = tuple(seen for key in sorted(self._seen) for seen in self._seen[key])
             if self._newest is None:
                 every = (
-                    Happened(ref._replace(key=event.key or ""), event)
+                    ObjectEvent(ref._replace(key=event.key or ""), event)
                     for ref, events in self._events.items()
                     for event in events
                 )
@@ -140,7 +140,7 @@ class Board:
                     with_options(Diagnosis(WaitGraph(snapshot)).causes(), self._flags),
                 )
             where = settings.redis.display
-            return Picture(
+            return Frame(
                 settings.namespace,
                 where,
                 objects,

@@ -22,7 +22,7 @@ from konductor_core.errors import KonductorError
 
 if TYPE_CHECKING:
     from koncli.app import App
-    from koncli.screen.board import Picture
+    from koncli.screen.board import Frame
     from koncli.screen.layout import Line
     from konductor_core.errors import Unavailable
 
@@ -70,7 +70,7 @@ def _show(board: Board, feeder: Feeder, waker: Waker, *, color: bool) -> int | N
             while terminal.signum is None and feeder.error is None:
                 now = time.monotonic()
                 if now >= drawn + FRAME:
-                    _draw(live, board.picture(), now)
+                    _draw(live, board.frame(), now)
                     drawn, pause = now, TICK
                 else:
                     pause = drawn + FRAME - now
@@ -81,14 +81,14 @@ def _show(board: Board, feeder: Feeder, waker: Waker, *, color: bool) -> int | N
         raise KonductorError(f"cannot use the terminal: {error.strerror or error}") from error
 
 
-def _draw(live: Live, picture: Picture, now: float) -> None:
+def _draw(live: Live, frame: Frame, now: float) -> None:
     columns, rows = os.get_terminal_size(sys.stdout.fileno())
     size = ConsoleDimensions(columns or 80, rows or 24)
     live.console.size = size  # not COLUMNS and LINES, which don't follow the terminal
-    above = head(picture, now)
+    above = head(frame, now)
     *counts, where = above[0]
     above[0] = (*counts, Span("  q ends", DIM), where)  # a long URL is what the edge may cut
-    lines = page(above, sections(picture, now), size.width, size.height)
+    lines = page(above, sections(frame, now), size.width, size.height)
     live.update(Group(*(as_text(line) for line in lines)), refresh=True)
 
 

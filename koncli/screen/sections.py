@@ -18,7 +18,7 @@ from konductor_core.models import PermitStatus, Waiter
 from konductor_core.values.durations import MINUTE, SECOND, about, rfc3339
 
 if TYPE_CHECKING:
-    from koncli.screen.board import Happened, Picture
+    from koncli.screen.board import Frame, ObjectEvent
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
@@ -40,25 +40,25 @@ _FULL = frozenset({"Full", "Held", "Locked", "Paused", "ReadLocked", "Running", 
 """Phases in which an object grants nothing, or not to every request."""
 
 
-def head(picture: Picture, now: float) -> list[Line]:
+def head(frame: Frame, now: float) -> list[Line]:
     """Return the header: namespace, counts, server time and address; in red, the time since Redis is away."""
-    leases = [seen.status for seen in picture.objects if isinstance(seen.status, PermitStatus)]
+    leases = [seen.status for seen in frame.objects if isinstance(seen.status, PermitStatus)]
     counts = ", ".join(
         _count(number, what)
         for number, what in (
-            (len(picture.objects), "object"),
+            (len(frame.objects), "object"),
             (sum(status.holders_total for status in leases), "holder"),
-            (sum(_waiting(seen.status) for seen in picture.objects) + picture.gated, "waiter"),
+            (sum(_waiting(seen.status) for seen in frame.objects) + frame.gated, "waiter"),
         )
     )
-    newest = max(picture.objects, key=lambda seen: seen.at, default=None)
-    clock = "" if newest is None or picture.outage else f"  {rfc3339(newest.now_ms(now))[11:19]} UTC"
+    newest = max(frame.objects, key=lambda seen: seen.at, default=None)
+    clock = "" if newest is None or frame.outage else f"  {rfc3339(newest.now_ms(now))[11:19]} UTC"
     lines: list[Line] = [
-        (Span(picture.namespace, HEADER), Span(f"  {counts}{clock}"), Span(f"  {picture.where}", DIM)),
+        (Span(frame.namespace, HEADER), Span(f"  {counts}{clock}"), Span(f"  {frame.where}", DIM)),
     ]
-    if picture.outage:
-        ago = about(int((now - picture.outage_at) * 1000) // SECOND * SECOND)
-        lines.append((Span(f"NO CONNECTION for {ago}, showing the last known state: {picture.outage}", ALERT),))
+    if frame.outage:
+        ago = about(int((now - frame.outage_at) * 1000) // SECOND * SECOND)
+        lines.append((Span(f"NO CONNECTION for {ago}, showing the last known state: {frame.outage}", ALERT),))
     return lines
 
 
@@ -77,23 +77,23 @@ def urgency(status: Status) -> int:
     return 2 * (_waiting(status) == 0) + (not is_full)
 
 
-def sections(picture: Picture, now: float) -> list[Section]:
+def sections(frame: Frame, now: float) -> list[Section]:
     """Return the tables that have rows, the most important first. All list the most urgent objects first."""
-    picture = replace(picture, objects=tuple(sorted(picture.objects, key=lambda seen: urgency(seen.status))))
+    frame = replace(frame, objects=tuple(sorted(frame.objects, key=lambda seen: urgency(seen.status))))
     made = (
-        _causes(picture, now),
-        _objects(picture, now),
-        _holders(picture, now),
-        _waiters(picture, now),
-        _events(picture),
+        _causes(frame, now),
+        _objects(frame, now),
+        _holders(frame, now),
+        _waiters(frame, now),
+        _events(frame),
     )
     return [section for section in made if section.total]
 
 
-def _objects(picture: Picture, now: float) -> Section:
+def _objects(frame: Frame, now: float) -> Section:
     columns = (Column("OBJECT", flexible=True), Column("PHASE"), Column("COUNTS", flexible=True), Column("AGE", drop=1))
     rows = []
-    for seen in picture.objects:
+    for seen in frame.objects:
         columns_shown = (column for column in view_of(seen.status.kind).columns if not column.wide)
         cells = {column.header: column.text(seen.status) for column in columns_shown}
         phase = cells.pop("PHASE", "")
@@ -105,17 +105,17 @@ def _objects(picture: Picture, now: float) -> Section:
     return Section(columns, rows, len(rows))
 
 
-def _causes(picture: Picture, now: float) -> Section:
+def _causes(frame: Frame, now: float) -> Section:
     """Return the causes that need action, each with what it blocks and its first remedies."""
-    now_ms = max((seen.now_ms(now) for seen in picture.objects), default=int(now * SECOND + picture.ahead_ms))
-    cards = without_repeats(cause.rows(now_ms // SECOND * SECOND) for cause in picture.causes if cause.needs_action)
+    now_ms = max((seen.now_ms(now) for seen in frame.objects), default=int(now * SECOND + frame.ahead_ms))
+    cards = without_repeats(cause.rows(now_ms // SECOND * SECOND) for cause in frame.causes if cause.needs_action)
     rows = [
         (Span(label), Span(one_line(text), "red" if label == "Cause" else "")) for card in cards for label, text in card
     ]
     return Section((Column("STUCK"), Column("", flexible=True)), rows, len(rows), wraps=True)
 
 
-def _holders(picture: Picture, now: float) -> Section:
+def _holders(frame: Frame, now: float) -> Section:
     columns = (
         Column("HOLDER", flexible=True),
         Column("OBJECT", flexible=True),
@@ -124,7 +124,7 @@ def _holders(picture: Picture, now: float) -> Section:
         Column("EXPIRES IN"),
     )
     rows, total = [], 0
-    for seen in picture.objects:
+    for seen in frame.objects:
         if not isinstance(seen.status, PermitStatus):
             continue
         total += seen.status.holders_total
@@ -150,7 +150,7 @@ def _holders(picture: Picture, now: float) -> Section:
     return Section(columns, rows, total)
 
 
-def _waiters(picture: Picture, now: float) -> Section:
+def _waiters(frame: Frame, now: float) -> Section:
     columns = (
         Column("WAITER", flexible=True),
         Column("OBJECT", flexible=True),
@@ -160,13 +160,13 @@ def _waiters(picture: Picture, now: float) -> Section:
         Column("SINCE"),
     )
     rows = []
-    for seen in picture.objects:
+    for seen in frame.objects:
         at_ms = seen.now_ms(now)
         for each in (*getattr(seen.status, "waiters", ()), *getattr(seen.status, "listeners", ())):
             facts = (each.position, each.mode or each.permits, each.priority) if isinstance(each, Waiter) else "---"
             numbers = (Span(str(fact)) for fact in facts)
             rows.append((Span(each.holder), Span(seen.status.ref.id), *numbers, Span(_round(at_ms - each.since_ms))))
-    return Section(columns, rows, sum(_waiting(seen.status) for seen in picture.objects))
+    return Section(columns, rows, sum(_waiting(seen.status) for seen in frame.objects))
 
 
 def _waiting(status: Status) -> int:
@@ -174,7 +174,7 @@ def _waiting(status: Status) -> int:
     return int(getattr(status, "waiting", 0)) + int(getattr(status, "listening", 0))
 
 
-def _events(picture: Picture) -> Section:
+def _events(frame: Frame) -> Section:
     columns = (
         Column("TIME (UTC)"),
         Column("EVENT"),
@@ -182,7 +182,7 @@ def _events(picture: Picture) -> Section:
         Column("HOLDER", drop=1, flexible=True),
         Column("DETAIL", drop=2, flexible=True),
     )
-    superseded = _superseded(picture)
+    superseded = _superseded(frame)
     rows = [
         (
             Span(rfc3339(each.event.at_ms)[11:19], DIM),
@@ -191,17 +191,17 @@ def _events(picture: Picture) -> Section:
             Span(each.event.who),
             Span(_detail(each), DIM),
         )
-        for each in picture.events
+        for each in frame.events
     ]
     return Section(columns, rows, len(rows), rest="earlier")
 
 
-def _superseded(picture: Picture) -> set[tuple[ObjectRef, str]]:
+def _superseded(frame: Frame) -> set[tuple[ObjectRef, str]]:
     """Return object and ID of the events that report superseded work as a failure."""
-    statuses = {seen.status.ref: seen.status for seen in picture.objects}
+    statuses = {seen.status.ref: seen.status for seen in frame.objects}
     marked = set()
-    for ref in {happened.ref for happened in picture.events}:
-        history = [happened.event for happened in reversed(picture.events) if happened.ref == ref]
+    for ref in {happened.ref for happened in frame.events}:
+        history = [happened.event for happened in reversed(frame.events) if happened.ref == ref]
         marked |= {(ref, event.id) for event in superseded_events(statuses.get(ref), history)}
     return marked
 
@@ -210,7 +210,7 @@ def _event_type(name: str) -> Span:
     return Span(one_line(name), EVENT_COLORS.get(name, ""))
 
 
-def _detail(each: Happened) -> str:
+def _detail(each: ObjectEvent) -> str:
     until, since = each.event.until_ms, each.event.since_ms
     if until is not None:
         return f"until {rfc3339(until)[11:19]}"

@@ -19,10 +19,10 @@ from konductor_core.check import (
     start_in_turn,
     wait_for,
 )
-from konductor_core.check.doubts import once_per_cause
+from konductor_core.check.documents import Document
 from konductor_core.check.findings import TRIALS, Search
-from konductor_core.check.parts import Part
 from konductor_core.check.reader import read_pipeline
+from konductor_core.check.warnings import once_per_cause
 from konductor_core.values.durations import MINUTE
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from konductor_core.check.findings import Finding
     from konductor_core.check.pipeline import Pipeline
 
-__all__ = ["Report", "check", "check_alone"]
+__all__ = ["CheckReport", "check", "check_alone"]
 
 _CAUSES: Final = (
     latches.refused,
@@ -61,7 +61,7 @@ _CAUSES: Final = (
 )
 """The searches, simple causes first: their objects are left out of the later ones."""
 
-_DOUBTS: Final = (
+_WARNING_SEARCHES: Final = (
     conditions.doubtful,
     conditions.contradictory,
     runs.unkeyed,
@@ -88,7 +88,7 @@ _SHORT: Final = MINUTE
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class CheckReport:
     """The findings in the order of the files. Without any, `fine` is true if every workload surely finishes."""
 
     findings: tuple[Finding, ...]
@@ -108,20 +108,22 @@ class Report:
         return {"answer": self.answer, "findings": [each.to_dict() for each in self.findings], **warnings}
 
 
-def check(pipeline: Pipeline) -> Report:
+def check(pipeline: Pipeline) -> CheckReport:
     """Check workloads that start at the same time. Programs are assumed to succeed."""
     search = Search(pipeline)
     findings: Iterable[Finding] = [each for cause in _CAUSES for each in cause(search)]
     findings = tuple(sorted(set(findings)))
-    for doubt in _DOUBTS:
-        doubt(search)
-    warnings = once_per_cause(pipeline.doubts)
+    for add_warnings in _WARNING_SEARCHES:
+        add_warnings(search)
+    warnings = once_per_cause(pipeline.warnings)
     if (untried := search.trials - TRIALS) > 0:
         warnings.append(
             f"warning: the limit of {TRIALS} orders of events was reached, so {untried} more were not tried, and "
             "deadlocks over locks may be missing: correct what was found, or check fewer workloads together"
         )
-    return Report(findings, fine=not findings and untried <= 0 and _surely_finishes(search), warnings=tuple(warnings))
+    return CheckReport(
+        findings, fine=not findings and untried <= 0 and _surely_finishes(search), warnings=tuple(warnings)
+    )
 
 
 def check_alone(body: Mapping[str, Any], known: Iterable[Mapping[str, Any]] = ()) -> list[str]:
@@ -129,7 +131,7 @@ def check_alone(body: Mapping[str, Any], known: Iterable[Mapping[str, Any]] = ()
 
     `known` are documents of its objects, those of a shared namespace with its name. The others may have any spec.
     """
-    pipeline = read_pipeline([Part(each, "", 1) for each in (body, *known)])
+    pipeline = read_pipeline([Document(each, "", 1) for each in (body, *known)])
     named = dict.fromkeys(ref for each in pipeline.workloads for step in each.steps for ref in step.objects)
     pipeline.objects = named | pipeline.objects
     warnings = [text for *_, text in (*conflicts.competing_replicas(pipeline), *locks.standby_replicas(pipeline))]

@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.koncli_options import FLAGS, LONG_NAMES, OPTIONS_FIRST
-from konductor_core.check.steps import Step
+from konductor_core.check.steps import PodStep
 from konductor_core.errors import InvalidInput
 from konductor_core.values.amounts import LEASED, MODE_PERMITS, parse_amount
 from konductor_core.values.durations import to_ms
@@ -56,21 +56,21 @@ def unseen(words: Sequence[str]) -> str:
         rest = _CALL.sub("", _joined(script))
         return "" if all(_base(each) in _HARMLESS for each in _COMMAND.findall(rest)) else rest
     if _base(words[0]) == PROGRAM:
-        command = _Words(words[1:]).command
+        command = _Arguments(words[1:]).command
         return unseen(command) if command else ""
     return "" if _base(words[0]) in _HARMLESS else " ".join(words)
 
 
-def steps_of(words: Sequence[str], namespace: str, *, sure: bool = True) -> Iterator[Step]:
+def steps_of(words: Sequence[str], namespace: str, *, is_unconditional: bool = True) -> Iterator[PodStep]:
     """Yield the steps of one command line."""
     if not words:
         return
     script = _script(words)
     if script is not None:
         for match in _CALL.finditer(_joined(script)):
-            yield from _call(_split(match[1]), namespace, sure=False)
+            yield from _call(_split(match[1]), namespace, is_unconditional=False)
     elif _base(words[0]) == PROGRAM:
-        yield from _call(words[1:], namespace, sure=sure)
+        yield from _call(words[1:], namespace, is_unconditional=is_unconditional)
 
 
 def _base(program: str) -> str:
@@ -99,7 +99,7 @@ def _split(text: str) -> list[str]:
         return text.split()
 
 
-class _Words:
+class _Arguments:
     """The arguments of one call, split as click does: the options, and the `plain` words.
 
     click itself would refuse a variable as a value, and an option of another release.
@@ -155,9 +155,9 @@ class _Words:
             return None
 
 
-def _call(given: Sequence[str], namespace: str, *, sure: bool) -> Iterator[Step]:
+def _call(given: Sequence[str], namespace: str, *, is_unconditional: bool) -> Iterator[PodStep]:
     """Yield the steps of `koncli` with these arguments; none for a call that names no object."""
-    words = _Words(given)
+    words = _Arguments(given)
     namespace = words.get("--namespace") or namespace
     if not words.plain or words.get("--help") is not None or words.get("--version") is not None:
         return
@@ -165,34 +165,36 @@ def _call(given: Sequence[str], namespace: str, *, sure: bool) -> Iterator[Step]
     try:
         if first == "exec":
             amounts = [f"{_HOLDING[name]}/{value}" for name, value in words.options if name in _HOLDING]
-            yield from _slips(amounts, amount_doubt, sure=sure)
-            acquire = _acquire(amounts, namespace, words, None, sure=sure)
-            yield from _around(acquire, words.command, namespace, sure=sure)
+            yield from _slips(amounts, amount_doubt, is_unconditional=is_unconditional)
+            acquire = _acquire(amounts, namespace, words, None, is_unconditional=is_unconditional)
+            yield from _around(acquire, words.command, namespace, is_unconditional=is_unconditional)
         elif first == "acquire" and rest:
-            yield from _slips(rest, amount_doubt, sure=sure)
-            yield _acquire(rest, namespace, words, _tries_once(words), sure=sure)
+            yield from _slips(rest, amount_doubt, is_unconditional=is_unconditional)
+            yield _acquire(rest, namespace, words, _tries_once(words), is_unconditional=is_unconditional)
         elif first == "release" and rest:
-            yield Step("release", dict.fromkeys(_amounts(rest, namespace), 0), PROGRAM, sure)
+            yield PodStep("release", dict.fromkeys(_amounts(rest, namespace), 0), PROGRAM, is_unconditional)
         elif len(rest) >= 2:
-            yield from _slips([f"{first}/{rest[1]}"], target_doubt, sure=sure)
+            yield from _slips([f"{first}/{rest[1]}"], target_doubt, is_unconditional=is_unconditional)
             ref = ObjectRef(Kind.parse(first), namespace, *split_key(rest[1]))
-            yield from _verb(ref, rest[0], rest[2:], words, sure=sure)
+            yield from _verb(ref, rest[0], rest[2:], words, is_unconditional=is_unconditional)
     except ForeignObjectError as error:
-        yield Step("refused", {}, f"{error.message}: {error.hint}", sure)
+        yield PodStep("refused", {}, "", is_unconditional, reason=f"{error.message}: {error.hint}")
     except InvalidInput:
         return  # not a call for an object, or its name is in a variable
 
 
-def _slips(objects: Sequence[str], doubt: Callable[[Kind, str], str], *, sure: bool) -> Iterator[Step]:
+def _slips(
+    objects: Sequence[str], warning_of: Callable[[Kind, str], str], *, is_unconditional: bool
+) -> Iterator[PodStep]:
     """Yield a step for each key that koncli warns of. Those with a variable are not known here."""
     for text in objects:
         kind, _, entry = text.partition("/")
         with suppress(InvalidInput):
-            if "$" not in text and (warning := doubt(Kind.parse(kind), entry)):
-                yield Step("doubted", {}, warning, sure)
+            if "$" not in text and (warning := warning_of(Kind.parse(kind), entry)):
+                yield PodStep("warned", {}, "", is_unconditional, reason=warning)
 
 
-def _tries_once(words: _Words) -> int | None:
+def _tries_once(words: _Arguments) -> int | None:
     return None if words.get("--wait") is not None else 0
 
 
@@ -204,45 +206,53 @@ def _amounts(texts: Sequence[str], namespace: str) -> dict[ObjectRef, int]:
     return found
 
 
-def _acquire(texts: Sequence[str], namespace: str, words: _Words, otherwise: int | None, *, sure: bool) -> Step:
-    return Step("acquire", _amounts(texts, namespace), PROGRAM, sure, words.timeout_ms(otherwise))
+def _acquire(
+    texts: Sequence[str], namespace: str, words: _Arguments, otherwise: int | None, *, is_unconditional: bool
+) -> PodStep:
+    return PodStep("acquire", _amounts(texts, namespace), PROGRAM, is_unconditional, words.timeout_ms(otherwise))
 
 
-def _around(acquire: Step, command: Sequence[str], namespace: str, *, sure: bool) -> Iterator[Step]:
+def _around(acquire: PodStep, command: Sequence[str], namespace: str, *, is_unconditional: bool) -> Iterator[PodStep]:
     """Yield the steps of a command that runs while it holds permits."""
     if acquire.objects:
         yield acquire
-    yield from steps_of(command, namespace, sure=sure)
+    yield from steps_of(command, namespace, is_unconditional=is_unconditional)
     if acquire.objects:
-        yield Step("release", dict.fromkeys(acquire.objects, 0), PROGRAM, sure)
+        yield PodStep("release", dict.fromkeys(acquire.objects, 0), PROGRAM, is_unconditional)
 
 
-def _verb(ref: ObjectRef, verb: str, more: Sequence[str], words: _Words, *, sure: bool) -> Iterator[Step]:
+def _verb(
+    ref: ObjectRef, verb: str, more: Sequence[str], words: _Arguments, *, is_unconditional: bool
+) -> Iterator[PodStep]:
     """Yield the steps of `koncli KIND VERB NAME`."""
     name = ref.name
     if verb == "create":
-        yield Step("define", {ref: 0}, name, sure)
+        yield PodStep("define", {ref: 0}, name, is_unconditional)
     elif verb in {"arrive", "done"}:
         own = next(iter(more), "") or words.get("--arrival-id") or words.get("--holder") or words.get("--member") or ""
         arrival = "*" if "$" in own or "`" in own else own  # only the pod knows the value of a variable
-        yield Step("arrive", {ref: 1}, name, sure, arrival=arrival, run=words.get("--run") or "")
+        yield PodStep("arrive", {ref: 1}, name, is_unconditional, arrival=arrival, run=words.get("--run") or "")
         if words.get("--wait") is not None:
-            yield Step("wait", {ref: 0}, name, sure, words.timeout_ms(None))
+            yield PodStep("wait", {ref: 0}, name, is_unconditional, words.timeout_ms(None))
     elif verb == "wait":
-        yield Step("wait", {ref: 0}, name, sure, words.timeout_ms(None))
+        yield PodStep("wait", {ref: 0}, name, is_unconditional, words.timeout_ms(None))
     elif verb == "run":
-        yield from steps_of(words.command, ref.namespace, sure=sure)
-        yield Step("open", {ref: 0}, name, sure)
+        yield from steps_of(words.command, ref.namespace, is_unconditional=is_unconditional)
+        yield PodStep("open", {ref: 0}, name, is_unconditional)
     elif verb in _OPENING:
-        yield Step("open", {ref: 0}, name, sure)
+        yield PodStep("open", {ref: 0}, name, is_unconditional)
     elif verb in _OWN_STEPS:
         is_partial = words.get("--for") or words.get("--slot")  # it neither stops all grants for good, nor ends that
-        yield Step("delay" if is_partial else _OWN_STEPS[verb], {ref: 0}, name, sure)
+        yield PodStep("delay" if is_partial else _OWN_STEPS[verb], {ref: 0}, name, is_unconditional)
     elif verb in _TAKING and ref.kind in LEASED:
         permits = words.get("--permits") or "1"
         amount = int(permits) if permits.isascii() and permits.isdigit() else 1
         if ref.kind == Kind.RWMUTEX:
             amount = MODE_PERMITS["read" if verb == "rlock" else "write"]
-        yield Step(
-            "acquire", {ref: amount}, name, sure, words.timeout_ms(_tries_once(words) if verb == "acquire" else None)
+        yield PodStep(
+            "acquire",
+            {ref: amount},
+            name,
+            is_unconditional,
+            words.timeout_ms(_tries_once(words) if verb == "acquire" else None),
         )

@@ -19,8 +19,8 @@ from konductor_core.values.identity import Kind
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
+    from konductor_core.check.documents import Document
     from konductor_core.check.findings import Finding, Search
-    from konductor_core.check.parts import Part
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
@@ -32,11 +32,11 @@ _STATES_OF_USE: Final = frozenset({"Held", "Locked", "ReadLocked", "WriteLocked"
 
 
 class _Wanted(NamedTuple):
-    """A condition on `ref`. The `waiter` is a workload or a gate, and has the condition in `part` at these `words`."""
+    """A condition on `ref`. The `waiter`, a workload or a gate, has it in `document` at these `anchors`."""
 
     waiter: ObjectRef
-    part: Part
-    words: tuple[str, ...]
+    document: Document
+    anchors: tuple[str, ...]
     ref: ObjectRef
     condition: Condition
     is_placed: bool
@@ -57,10 +57,10 @@ def keys_of_unkeyed(search: Search) -> Iterator[Finding]:
                     search.explained.add(ref)
                     text = f"{workload.ref.id} {VERBS[step.verb]} {workload.name_of(ref)}, but {why}"
                     # A script may never get to its call, and a refused arrival at the end does not fail the pod.
-                    if step.sure and not step.on:
-                        yield finding(workload.part, step.words_for(ref), text)
+                    if step.is_unconditional and not step.on:
+                        yield finding(workload.document, step.anchors_for(ref), text)
                     else:
-                        pipeline.warn(workload.part, step.words_for(ref)[0], [text])
+                        pipeline.warn(workload.document, step.anchors_for(ref)[0], [text])
 
 
 def impossible(search: Search) -> Iterator[Finding]:
@@ -73,9 +73,9 @@ def impossible(search: Search) -> Iterator[Finding]:
             search.explained.add(wanted.ref)
             text = f"{wanted.waiter.id} waits for {wanted.name}, but {why}"
             if wanted.waiter.kind != Kind.GATE or wanted.waiter in needed:
-                yield finding(wanted.part, wanted.words, text)
+                yield finding(wanted.document, wanted.anchors, text)
             else:
-                pipeline.warn(wanted.part, wanted.words[-1], [text])
+                pipeline.warn(wanted.document, wanted.anchors[-1], [text])
 
 
 def doubtful(search: Search) -> None:
@@ -89,10 +89,12 @@ def doubtful(search: Search) -> None:
         if wanted.waiter.kind != Kind.GATE and kind_doubt(wanted.condition):
             continue  # the webhook's review has the remedy
         if why := _obstacle(pipeline, wanted, used):
-            pipeline.warn(wanted.part, wanted.words[-1], [f"{wanted.waiter.id} waits for {wanted.name}, but {why}"])
+            pipeline.warn(
+                wanted.document, wanted.anchors[-1], [f"{wanted.waiter.id} waits for {wanted.name}, but {why}"]
+            )
         elif why := _why_unjudged(pipeline, wanted):
             text = f"cannot judge {wanted.name}, for which {wanted.waiter.id} waits: {why}"
-            pipeline.warn(wanted.part, wanted.words[-1], [text])
+            pipeline.warn(wanted.document, wanted.anchors[-1], [text])
 
 
 def contradictory(search: Search) -> None:
@@ -100,7 +102,7 @@ def contradictory(search: Search) -> None:
     earlier: dict[tuple[int, ObjectRef], list[Condition]] = defaultdict(list)
     for wanted in _conditions(search.pipeline):
         # The waiter's name would not do: two hooks may share a name, as do the templates of a custom resource.
-        others = earlier[id(wanted.part), wanted.ref]
+        others = earlier[id(wanted.document), wanted.ref]
         for other in others:
             if exclude_each_other(other, wanted.condition):
                 text = (
@@ -109,7 +111,7 @@ def contradictory(search: Search) -> None:
                 )
                 if wanted.ref.kind == "Job" and wanted.waiter.kind != Kind.GATE:
                     text += f", or write ={FINISHED} for any end"
-                search.pipeline.warn(wanted.part, wanted.words[-1], [text])
+                search.pipeline.warn(wanted.document, wanted.anchors[-1], [text])
         others.append(wanted.condition)
 
 
@@ -117,11 +119,11 @@ def _conditions(pipeline: Pipeline) -> Iterator[_Wanted]:
     for gate, spec in pipeline.objects.items():
         for condition in spec.conditions if isinstance(spec, GateSpec) and not gate.key else ():
             ref = reference_of(condition, gate.namespace)
-            part = pipeline.parts[gate]
-            yield _Wanted(gate, part, ("name", ref.name), ref, condition, bool(part.namespace))
+            document = pipeline.documents[gate]
+            yield _Wanted(gate, document, ("name", ref.name), ref, condition, bool(document.namespace))
     for workload in pipeline.workloads:
         for ref, condition in workload.conditions:
-            yield _Wanted(workload.ref, workload.part, (Annotation.WAIT_FOR,), ref, condition, workload.placed)
+            yield _Wanted(workload.ref, workload.document, (Annotation.WAIT_FOR,), ref, condition, workload.placed)
 
 
 def _flaw(pipeline: Pipeline, wanted: _Wanted, numbers: Mapping[ObjectRef, list[int]]) -> str:
@@ -136,7 +138,7 @@ def _flaw(pipeline: Pipeline, wanted: _Wanted, numbers: Mapping[ObjectRef, list[
     workloads = [pipeline.workloads[at] for at in numbers.get(ref, ()) if ref.kind != "Service"]
     if not workloads:
         return ""
-    if all(each.part.is_generated for each in workloads):
+    if all(each.document.is_generated for each in workloads):
         return generated_name(ref)
     if ref.kind == "Job" and (most := max(each.pods for each in workloads)) < (condition.value or 0):
         return f"that has {counted(most, 'completion')}, not {condition.value}: lower the number, or leave it out"

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
     from konductor_core.check.findings import Search
     from konductor_core.check.pipeline import Pipeline
-    from konductor_core.check.steps import Step
+    from konductor_core.check.steps import PodStep
     from konductor_core.check.workloads import Workload
     from konductor_core.values.identity import ObjectRef
 
@@ -23,10 +23,10 @@ __all__ = ["competing_replicas", "replaced_forever", "skipped_arrivals"]
 def replaced_forever(search: Search) -> None:
     """Warn of `competing_replicas`."""
     for workload, step, text in competing_replicas(search.pipeline):
-        search.pipeline.warn(workload.part, step.word, [text])
+        search.pipeline.warn(workload.document, step.anchor, [text])
 
 
-def competing_replicas(pipeline: Pipeline) -> Iterator[tuple[Workload, Step, str]]:
+def competing_replicas(pipeline: Pipeline) -> Iterator[tuple[Workload, PodStep, str]]:
     """Find a workload such as a Deployment whose own pods supersede each other. Yield its step and a warning."""
     for workload in pipeline.workloads:
         if not workload.endless or workload.ref.kind == "Pod":
@@ -68,10 +68,10 @@ def skipped_arrivals(search: Search) -> None:
                 f"{workload.name_of(latch)} needs {workload.ref.id}, which never arrives if it finds "
                 f"{workload.name_of(mutex)} held, whose onConflict is Skip: use Queue, or do not count this work there"
             )
-            pipeline.warn(workload.part, step.word, [text])
+            pipeline.warn(workload.document, step.anchor, [text])
 
 
-def _first_lock(pipeline: Pipeline, steps: Iterable[Step], on_conflict: str) -> tuple[Step, ObjectRef] | None:
+def _first_lock(pipeline: Pipeline, steps: Iterable[PodStep], on_conflict: str) -> tuple[PodStep, ObjectRef] | None:
     """Return the first step that locks a mutex with this `onConflict`, and the mutex."""
     for step in steps:
         for ref in step.objects:

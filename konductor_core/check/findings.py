@@ -9,13 +9,13 @@ from graphlib import CycleError, TopologicalSorter
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.check.reach import Assumed, Reach
+from konductor_core.check.reach import Assumptions, Reach
 from konductor_core.conditions.cycles import CycleSearch
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from konductor_core.check.parts import Part
+    from konductor_core.check.documents import Document
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.values.identity import ObjectRef
 
@@ -42,9 +42,9 @@ class Finding:
         return {"source": self.source, "line": self.line, "text": self.text, "certain": self.certain}
 
 
-def finding(part: Part, words: Sequence[str], text: str, *, certain: bool = True) -> Finding:
-    """Return a finding at the line of a document that has these words."""
-    return Finding(part.source, part.line_of(*words), text, certain)
+def finding(document: Document, anchors: Sequence[str], text: str, *, certain: bool = True) -> Finding:
+    """Return a finding at the line of a document that has these texts."""
+    return Finding(document.source, document.line_of(*anchors), text, certain)
 
 
 @dataclass(slots=True)
@@ -68,10 +68,10 @@ class Search:
             self._unhindered = len(self.explained), self.reach()
         return self._unhindered[1]
 
-    def trial(self, **assumed: Any) -> Reach:  # noqa: ANN401 - the fields of Assumed
+    def trial(self, **assumptions: Any) -> Reach:  # noqa: ANN401 - the fields of Assumed
         """Return how far the workloads get in one order of events; after `TRIALS` of them, in the best one."""
         self.trials += 1
-        return self.reach(**assumed) if self.trials <= TRIALS else self.unhindered
+        return self.reach(**assumptions) if self.trials <= TRIALS else self.unhindered
 
     def dependents(self, at: int) -> set[int | ObjectRef]:
         """Return the latches and workloads that may have to wait for a workload, directly or not."""
@@ -79,9 +79,11 @@ class Search:
             self._dependents[at] = self.unhindered.affected_by([at])
         return self._dependents[at]
 
-    def reach(self, **assumed: Any) -> Reach:  # noqa: ANN401 - the fields of Assumed
+    def reach(self, **assumptions: Any) -> Reach:  # noqa: ANN401 - the fields of Assumed
         """Return how far the workloads get, apart from what is explained already."""
-        return Reach(self.pipeline, Assumed(opened={*self.explained, *assumed.pop("opened", ())}, **assumed))
+        return Reach(
+            self.pipeline, Assumptions(opened={*self.explained, *assumptions.pop("opened", ())}, **assumptions)
+        )
 
 
 def cycle_from(start: ObjectRef, graph: Mapping[ObjectRef, Sequence[ObjectRef]]) -> CycleSearch:

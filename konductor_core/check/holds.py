@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from konductor_core.check.findings import Finding, Search
     from konductor_core.check.pipeline import Pipeline
-    from konductor_core.check.steps import Step
+    from konductor_core.check.steps import PodStep
     from konductor_core.check.workloads import Workload
     from konductor_core.values.identity import ObjectRef
 
@@ -32,9 +32,9 @@ __all__ = [
 ]
 
 
-def members_of_holds(pipeline: Pipeline) -> dict[ObjectRef, dict[int, tuple[int, Step]]]:
+def members_of_holds(pipeline: Pipeline) -> dict[ObjectRef, dict[int, tuple[int, PodStep]]]:
     """Return for each barrier that ends a hold its workloads, each with its acquire and the number of that step."""
-    found: dict[ObjectRef, dict[int, tuple[int, Step]]] = defaultdict(dict)
+    found: dict[ObjectRef, dict[int, tuple[int, PodStep]]] = defaultdict(dict)
     for at, workload in enumerate(pipeline.workloads):
         for number, step in enumerate(workload.steps):
             if step.until:
@@ -52,7 +52,7 @@ def endless_holds(search: Search) -> Iterator[Finding]:
             flaw = "is defined by no manifest"
         for workload in (pipeline.workloads[at] for at in members if flaw):
             text = f"{workload.ref.id} holds until {barrier.parent.id}, which {flaw}"
-            yield finding(workload.part, (Annotation.HOLD_UNTIL,), text)
+            yield finding(workload.document, (Annotation.HOLD_UNTIL,), text)
 
 
 def held_across_waits(search: Search) -> Iterator[Finding]:
@@ -82,10 +82,10 @@ def held_across_waits(search: Search) -> Iterator[Finding]:
                 f"{pipeline.workloads[(stopped or [first])[0]].ref.id} cannot arrive meanwhile: give the same "
                 f"{Annotation.HOLD_UNTIL} to all that need it before"
             )
-            yield finding(workload.part, (Annotation.HOLD_UNTIL,), text, certain=False)
+            yield finding(workload.document, (Annotation.HOLD_UNTIL,), text, certain=False)
 
 
-def orders_in_holds(search: Search) -> Iterator[tuple[int, Step, dict[ObjectRef, int]]]:
+def orders_in_holds(search: Search) -> Iterator[tuple[int, PodStep, dict[ObjectRef, int]]]:
     """Yield each workload and step that adds objects to a hold, with those that an earlier member has acquired."""
     for members in members_of_holds(search.pipeline).values():
         if len({frozenset(step.objects) for _, step in members.values()}) == 1:
@@ -108,7 +108,7 @@ def without_arrivals(search: Search) -> Iterator[Finding]:
             f"{workload.ref.id} holds until {barrier.id}, and none of these manifests arrives there, so only the "
             f"timeout ends the hold: give its last step {ARRIVES[Kind.BARRIER]}: {barrier.name}"
         )
-        yield finding(workload.part, (Annotation.HOLD_UNTIL,), text, certain=False)
+        yield finding(workload.document, (Annotation.HOLD_UNTIL,), text, certain=False)
 
 
 def timeout_in_queue(search: Search) -> None:
@@ -124,7 +124,7 @@ def timeout_in_queue(search: Search) -> None:
         if not barrier.key:
             remedy = f"set keyed: true, and give the pods a {Annotation.RUN}"
             text = f"the timeout of {barrier.id} begins at its creation or reset, {effect}: {remedy}"
-            pipeline.warn(pipeline.parts[barrier], "timeout", [text])
+            pipeline.warn(pipeline.documents[barrier], "timeout", [text])
             continue
         after_grant = search.unhindered.affected_by(members)
         for workload, number in users[barrier]:
@@ -133,7 +133,7 @@ def timeout_in_queue(search: Search) -> None:
                 continue
             remedy = "let it first wait for a step of the hold"
             text = f"{workload.ref.id} can start the timeout of {barrier.id} before the grant, {effect}: {remedy}"
-            pipeline.warn(workload.part, workload.steps[number].word, [text])
+            pipeline.warn(workload.document, workload.steps[number].anchor, [text])
 
 
 def behind_own_hold(search: Search) -> None:
@@ -148,7 +148,7 @@ def behind_own_hold(search: Search) -> None:
                         f"a command of {workload.ref.id} asks for {workload.name_of(ref)}, which its own hold has: "
                         "leave that call out"
                     )
-                    pipeline.warn(workload.part, PROGRAM, [text])
+                    pipeline.warn(workload.document, PROGRAM, [text])
             if step.is_hold:
                 held = step.objects
 

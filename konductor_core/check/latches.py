@@ -51,12 +51,12 @@ _GUESSES = 20
 
 def refused(search: Search) -> Iterator[Finding]:
     """Find calls that koncli refuses, and keys with a typo."""
-    yield from (finding(part, (word,), text) for part, word, text in search.pipeline.typos)
+    yield from (finding(document, (anchor,), text) for document, anchor, text in search.pipeline.typos)
     for workload in search.pipeline.workloads:
         for step in workload.steps:
             if step.verb == "refused":
-                text = f"koncli refuses a call of {workload.ref.id}: {step.word}"
-                yield finding(workload.part, (PROGRAM,), text, certain=step.sure)
+                text = f"koncli refuses a call of {workload.ref.id}: {step.reason}"
+                yield finding(workload.document, (PROGRAM,), text, certain=step.is_unconditional)
 
 
 def undefined(search: Search) -> Iterator[Finding]:
@@ -65,7 +65,7 @@ def undefined(search: Search) -> Iterator[Finding]:
     known, spanning = pipeline.known, set(search.explained)
     namespaces, awaited = {ref.namespace for ref in known}, awaited_objects(pipeline)
     known |= pipeline.services.keys()
-    generated = {each.ref for each in pipeline.workloads if each.part.is_generated}
+    generated = {each.ref for each in pipeline.workloads if each.document.is_generated}
 
     def unknown(ref: ObjectRef, home: str, *, is_acquired: bool = False) -> str:
         if is_acquired and (hosts := [each for each in namespaces if ref.parent._replace(namespace=each) in known]):
@@ -79,14 +79,16 @@ def undefined(search: Search) -> Iterator[Finding]:
                     search.explained.add(ref)
                     what = unknown(ref, workload.ref.namespace, is_acquired=step.verb == "acquire")
                     text = f"{workload.ref.id} {VERBS[step.verb]} {what}"
-                    yield finding(workload.part, step.words_for(ref), text, certain=step.sure and not step.on)
+                    yield finding(
+                        workload.document, step.anchors_for(ref), text, certain=step.is_unconditional and not step.on
+                    )
     for gate, spec in pipeline.objects.items():
         for ref in references(spec, gate.namespace) if isinstance(spec, GateSpec) else ():
             # A Job's pods get random names.
             if _is_missing(pipeline, ref, known, namespaces) and ref.kind != "Pod":
                 search.explained |= {ref, gate}
                 text = f"{gate.id} waits for {unknown(ref, gate.namespace)}"
-                yield finding(pipeline.parts[gate], ("name", ref.name), text, certain=gate in awaited)
+                yield finding(pipeline.documents[gate], ("name", ref.name), text, certain=gate in awaited)
 
 
 def generated_name(ref: ObjectRef) -> str:
@@ -152,7 +154,7 @@ def too_few_arrivals(search: Search) -> Iterator[Finding]:
             yield found
             continue
         yield finding(
-            pipeline.parts[ref],
+            pipeline.documents[ref],
             ("expected",),
             f"{ref.id} expects {counted(spec.needed, 'arrival')}, and {brought}",
             certain=certain,
@@ -167,7 +169,7 @@ def _unused_key(pipeline: Pipeline, ref: ObjectRef, *, certain: bool) -> Finding
             if step.verb == "wait" and step.ref == ref:
                 text = f"{workload.ref.id} waits for {workload.name_of(ref)}, and none of these manifests arrives there"
                 text += f": they arrive at {named(others)}"
-                return finding(workload.part, step.words_for(ref), text, certain=certain)
+                return finding(workload.document, step.anchors_for(ref), text, certain=certain)
     return None
 
 
@@ -184,7 +186,7 @@ def unopened(search: Search) -> Iterator[Finding]:
                 search.explained.add(step.ref)
                 what = "runs it" if step.ref.kind == Kind.ONCE else "adds a member to it"
                 text = f"{workload.ref.id} waits for {workload.name_of(step.ref)}, and none of these manifests {what}"
-                yield finding(workload.part, (step.word,), text, certain=step.sure)
+                yield finding(workload.document, (step.anchor,), text, certain=step.is_unconditional)
 
 
 def cycles(search: Search) -> Iterator[Finding]:
@@ -207,7 +209,7 @@ def cycles(search: Search) -> Iterator[Finding]:
             most = f"{reach.arrivals(step.ref)} can arrive before it opens: {workload.ref.id} waits for it itself"
             text = f"{workload.name_of(step.ref)} expects {counted(spec.needed, 'arrival')}, and {most}"
             text += _capped(search.pipeline, workload, reach.done[at])
-        yield finding(workload.part, (step.word,), text)
+        yield finding(workload.document, (step.anchor,), text)
 
 
 def _capped(pipeline: Pipeline, workload: Workload, number: int) -> str:

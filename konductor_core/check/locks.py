@@ -6,9 +6,9 @@ from collections import defaultdict
 from functools import cache
 from typing import TYPE_CHECKING
 
+from konductor_core.check.documents import items_in
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
 from konductor_core.check.holds import members_of_holds, orders_in_holds
-from konductor_core.check.parts import items_in
 from konductor_core.check.reach import cap, capacity, largest, share
 from konductor_core.explain.live.sentences import named
 from konductor_core.models import SemaphoreSpec
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from konductor_core.check.findings import Finding, Search
     from konductor_core.check.pipeline import Pipeline
-    from konductor_core.check.steps import Step
+    from konductor_core.check.steps import PodStep
     from konductor_core.check.workloads import Workload
     from konductor_core.values.identity import ObjectRef
 
@@ -51,7 +51,7 @@ def too_few_permits(search: Search) -> Iterator[Finding]:
                     has += " for each namespace: ask for fewer, or raise maxPerNamespace"
                 wants = f"{permits} permits" if permits > 1 else "a permit"
                 text = f"{workload.ref.id} asks for {wants} of {workload.name_of(ref)}, which {has}"
-                yield finding(workload.part, step.words_for(ref), text, certain=step.sure)
+                yield finding(workload.document, step.anchors_for(ref), text, certain=step.is_unconditional)
 
 
 def never_resumed(search: Search) -> Iterator[Finding]:
@@ -64,10 +64,10 @@ def never_resumed(search: Search) -> Iterator[Finding]:
     for workload, step in steps:
         if step.ref in needed:
             text = f"{workload.ref.id} pauses {workload.name_of(step.ref)}, and no pod resumes it: add --for"
-            yield finding(workload.part, ("pause",), text, certain=False)
+            yield finding(workload.document, ("pause",), text, certain=False)
 
 
-def _acquires(workload: Workload) -> Iterator[tuple[int, Step, ObjectRef, int]]:
+def _acquires(workload: Workload) -> Iterator[tuple[int, PodStep, ObjectRef, int]]:
     """Yield each object that the pods acquire, with the step, its number and the permits."""
     for number, step in enumerate(workload.steps):
         for ref, permits in step.objects.items() if step.verb == "acquire" else ():
@@ -80,7 +80,12 @@ def held_forever(search: Search) -> Iterator[Finding]:
     workloads = search.pipeline.workloads
     for at, workload in enumerate(workloads):
         for number, step, ref, permits in _acquires(workload):
-            if workload.keeps(ref, number) and step.sure and not step.shared and ref not in search.explained:
+            if (
+                workload.keeps(ref, number)
+                and step.is_unconditional
+                and not step.shared
+                and ref not in search.explained
+            ):
                 users[ref].append((at, number, permits))
     for ref, holders in users.items():
         needed = {at: permits for at, number, permits in holders if number < workloads[at].ready}
@@ -113,14 +118,14 @@ def _too_many(search: Search, ref: ObjectRef, needed: Mapping[int, int]) -> Iter
             if ref.kind == Kind.LEASE:
                 text += f"; to elect a leader, {_exec_remedy(ref)}"
             yield finding(
-                first.part, first.words_for(ref), text + _scope_remedy(ref, *(workload for workload, _ in group))
+                first.document, first.anchors_for(ref), text + _scope_remedy(ref, *(workload for workload, _ in group))
             )
 
 
 def unfinished_rollouts(search: Search) -> None:
     """Warn of `standby_replicas`."""
     for workload, step, text in standby_replicas(search.pipeline):
-        search.pipeline.warn(workload.part, step.word, [text])
+        search.pipeline.warn(workload.document, step.anchor, [text])
 
 
 def unlimited_starts(search: Search) -> None:
@@ -136,17 +141,17 @@ def unlimited_starts(search: Search) -> None:
                     f"{workload.ref.id} holds {workload.name_of(ref)} until it is ready, so a pod that hangs keeps "
                     f"others from starting: give {workload.name_of(ref)} a maxHold"
                 )
-                search.pipeline.warn(workload.part, Annotation.EARLY_RELEASE, [text])
+                search.pipeline.warn(workload.document, Annotation.EARLY_RELEASE, [text])
 
 
-def standby_replicas(pipeline: Pipeline) -> Iterator[tuple[Workload, Step, str]]:
+def standby_replicas(pipeline: Pipeline) -> Iterator[tuple[Workload, PodStep, str]]:
     """Find a Deployment that is available although some replicas wait for ever. Yield its step and a warning.
 
     `held_forever` reports a Deployment that does not even become available.
     """
     for workload in pipeline.workloads:
         for number, step, ref, permits in _acquires(workload):
-            if number >= workload.ready or not workload.keeps(ref, number) or not step.sure or step.shared:
+            if number >= workload.ready or not workload.keeps(ref, number) or not step.is_unconditional or step.shared:
                 continue
             together = share(pipeline, ref) // permits
             if workload.ref.kind == "Deployment" and together and workload.needed <= together < workload.pods:
@@ -189,7 +194,7 @@ def _kept_from_new_pods(search: Search, ref: ObjectRef, workload: Workload, perm
             f"{workload.ref.id} cannot be updated: its new pods wait for {workload.name_of(ref)}, which the old ones "
             f"hold until new ones are ready: set maxUnavailable to {workload.pods - together + 1}"
         )
-        yield finding(workload.part, workload.words_for(ref), text + _scope_remedy(ref, workload), certain=False)
+        yield finding(workload.document, workload.anchors_for(ref), text + _scope_remedy(ref, workload), certain=False)
 
 
 def _kept_from_others(search: Search, ref: ObjectRef, at: int, number: int, permits: int) -> Iterator[Finding]:
@@ -212,14 +217,17 @@ def _kept_from_others(search: Search, ref: ObjectRef, at: int, number: int, perm
             if amount > room - permits and _stops_before(search, other, place, at, (number, 0)):
                 text = f"{holds(workload)}, and {workload.ref.id} needs it after that has started"
                 yield finding(
-                    workload.part, workload.words_for(ref), text + _scope_remedy(ref, holder), certain=step.sure
+                    workload.document,
+                    workload.anchors_for(ref),
+                    text + _scope_remedy(ref, holder),
+                    certain=step.is_unconditional,
                 )
             else:
                 late.append(workload)
     if late:
         ids = list(dict.fromkeys(late[0].name_of(each.ref) for each in late))
         text = f"{holds(late[0])}, and {named(ids)} {'needs' if len(ids) == 1 else 'need'} it, too"
-        yield finding(late[0].part, late[0].words_for(ref), text + _scope_remedy(ref, holder), certain=False)
+        yield finding(late[0].document, late[0].anchors_for(ref), text + _scope_remedy(ref, holder), certain=False)
 
 
 def _stops_before(search: Search, at: int, number: int, other: int, passing: tuple[int, int]) -> bool:
@@ -253,13 +261,13 @@ def held_while_waiting(search: Search) -> Iterator[Finding]:
                 names = " and ".join(map(workload.name_of, held))
                 awaited = workload.name_of(step.ref)
                 text = f"{workload.ref.id} holds {names} while it waits for {awaited}, for which others need it"
-                yield finding(workload.part, (step.word,), text, certain=False)
+                yield finding(workload.document, (step.anchor,), text, certain=False)
 
 
 def held_in_other_orders(search: Search) -> Iterator[Finding]:
     """Find locks that workloads acquire one after the other, in different orders."""
     orders: dict[ObjectRef, list[ObjectRef]] = defaultdict(list)
-    places: dict[ObjectRef, tuple[Workload, Step]] = {}
+    places: dict[ObjectRef, tuple[Workload, PodStep]] = {}
     workloads = search.pipeline.workloads
     in_pods = ((at, step, held) for at, each in enumerate(workloads) for _, step, held in _holding(each))
     for at, step, held in (*in_pods, *orders_in_holds(search)):
@@ -273,16 +281,16 @@ def held_in_other_orders(search: Search) -> Iterator[Finding]:
             reported |= {*found.cycle}
             names = ", then ".join(map(workload.name_of, found.cycle[:-1]))
             text = f"{workload.ref.id} acquires {names}, and another workload does so in another order"
-            yield finding(workload.part, (step.word,), text, certain=False)
+            yield finding(workload.document, (step.anchor,), text, certain=False)
 
 
-def _holding(workload: Workload) -> Iterator[tuple[int, Step, dict[ObjectRef, int]]]:
+def _holding(workload: Workload) -> Iterator[tuple[int, PodStep, dict[ObjectRef, int]]]:
     """Yield each step that may block while the pod holds permits, with its number and these permits."""
     held: dict[ObjectRef, int] = {}
     for number, step in enumerate(workload.steps[: workload.ready]):
         if step.verb == "release":
             held = {ref: permits for ref, permits in held.items() if ref not in step.objects}
-        elif step.blocks and step.sure:
+        elif step.blocks and step.is_unconditional:
             if held:
                 yield number, step, held
             if step.verb == "acquire":
@@ -292,7 +300,11 @@ def _holding(workload: Workload) -> Iterator[tuple[int, Step, dict[ObjectRef, in
 def cut_short(search: Search) -> Iterator[Finding]:
     """Find timeouts that are longer than the deadline of the pod or its Job."""
     for workload in search.pipeline.workloads:
-        waits = [step for step in workload.steps[: workload.ready] if step.blocks and step.sure and step.timeout_ms]
+        waits = [
+            step
+            for step in workload.steps[: workload.ready]
+            if step.blocks and step.is_unconditional and step.timeout_ms
+        ]
         # A pod's deadline does not run during `wait-for`, and that timeout ends few waits.
         waits = [step for step in waits if not step.condition]
         total = sum(step.timeout_ms or 0 for step in waits)
@@ -300,4 +312,4 @@ def cut_short(search: Search) -> Iterator[Finding]:
             names = ", ".join(workload.name_of(ref) for step in waits for ref in step.objects)
             limit = f"activeDeadlineSeconds ends it after {to_text(workload.deadline_ms)}"
             text = f"{workload.ref.id} may wait {to_text(total)} for {names}, but {limit}"
-            yield finding(workload.part, ("activeDeadlineSeconds",), text, certain=False)
+            yield finding(workload.document, ("activeDeadlineSeconds",), text, certain=False)

@@ -8,17 +8,17 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from konductor_core.check.doubts import Doubt
+from konductor_core.check.deployers import HELM, deployers_of
 from konductor_core.check.latches import VERBS, missing_graph
-from konductor_core.check.tools import HELM, tools_of
+from konductor_core.check.warnings import CheckWarning
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
+    from konductor_core.check.deployers import ApplyPhase, Deployer
     from konductor_core.check.findings import Search
     from konductor_core.check.pipeline import Pipeline
-    from konductor_core.check.tools import Tool, Turn
     from konductor_core.check.workloads import Workload
     from konductor_core.values.identity import ObjectRef
 
@@ -28,19 +28,19 @@ __all__ = ["created_too_late"]
 def created_too_late(search: Search) -> None:
     """Warn once of each workload that cannot start with what exists at its turn."""
     told: set[int] = set()
-    for tool in tools_of(part for _, part in search.pipeline.definitions):
-        for operation in tool.operations:
-            for at, doubt in _stuck(search, tool, operation):
+    for deployer in deployers_of(document for _, document in search.pipeline.definitions):
+        for operation in deployer.operations:
+            for at, warning in _stuck(search, deployer, operation):
                 if at not in told:
                     told.add(at)
-                    search.pipeline.doubts.append(doubt)
+                    search.pipeline.warnings.append(warning)
 
 
-def _stuck(search: Search, tool: Tool, operation: str) -> Iterator[tuple[int, Doubt]]:
+def _stuck(search: Search, deployer: Deployer, operation: str) -> Iterator[tuple[int, CheckWarning]]:
     """Yield each workload that is stuck during an operation, and the warning."""
     pipeline = search.pipeline
-    turns = _turns(pipeline, tool, operation)
-    for absent, waiters in _stages(pipeline, tool, operation).items():
+    phases = _phases(pipeline, deployer, operation)
+    for absent, waiters in _stages(pipeline, deployer, operation).items():
         reach = search.trial(absent=absent)
         stuck = [at for at in waiters if reach.done[at] < search.unhindered.done[at]]
         needs = missing_graph(pipeline, reach) if stuck else {}
@@ -52,49 +52,58 @@ def _stuck(search: Search, tool: Tool, operation: str) -> Iterator[tuple[int, Do
                 text = f"{waiter.ref.id} {VERBS[step.verb]} {waiter.name_of(named)}"
                 if late != named.parent:
                     text += f", which needs {waiter.name_of(late)}"
-                text += f", {_reason(tool, operation, waiter, late, turns.get(late))}"
+                text += f", {_reason(deployer, operation, waiter, late, phases.get(late))}"
                 # The waiters of one phase have one remedy, whether they name the late resource or need it indirectly.
-                own = tool.turn(waiter.part, operation)
-                yield at, Doubt(waiter.part, step.words_for(named)[0], text, cause=(late, own and own.hook))
+                own = deployer.phase(waiter.document, operation)
+                yield (
+                    at,
+                    CheckWarning(waiter.document, step.anchors_for(named)[0], text, cause=(late, own and own.hook)),
+                )
 
 
-def _turns(pipeline: Pipeline, tool: Tool, operation: str) -> dict[ObjectRef, Turn]:
+def _phases(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[ObjectRef, ApplyPhase]:
     """Return the first turn of all that an operation creates. Two hooks may have one name."""
-    turns: dict[ObjectRef, Turn] = {}
-    for ref, part in pipeline.definitions:
-        if turn := tool.turn(part, operation):
-            turns[ref] = min(turn, turns.get(ref, turn))
-    return turns
+    phases: dict[ObjectRef, ApplyPhase] = {}
+    for ref, document in pipeline.definitions:
+        if phase := deployer.phase(document, operation):
+            phases[ref] = min(phase, phases.get(ref, phase))
+    return phases
 
 
-def _stages(pipeline: Pipeline, tool: Tool, operation: str) -> dict[frozenset[ObjectRef], list[int]]:
+def _stages(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[frozenset[ObjectRef], list[int]]:
     """Return the workloads that wait in an operation, by what they have to do without."""
-    turns = _turns(pipeline, tool, operation)
-    earlier: dict[ObjectRef, Turn] = {}
-    for before in tool.operations[: tool.operations.index(operation)]:
-        earlier |= _turns(pipeline, tool, before)
+    phases = _phases(pipeline, deployer, operation)
+    earlier: dict[ObjectRef, ApplyPhase] = {}
+    for before in deployer.operations[: deployer.operations.index(operation)]:
+        earlier |= _phases(pipeline, deployer, before)
     defined = {step.ref for workload in pipeline.workloads for step in workload.steps if step.verb == "define"}
-    never = {ref for ref, _ in pipeline.definitions} - turns.keys() - earlier.keys()
-    groups: dict[tuple[Turn, bool], list[int]] = defaultdict(list)
+    never = {ref for ref, _ in pipeline.definitions} - phases.keys() - earlier.keys()
+    groups: dict[tuple[ApplyPhase, bool], list[int]] = defaultdict(list)
     for at, workload in enumerate(pipeline.workloads):
-        if (turn := tool.turn(workload.part, operation)) and any(step.sure for step in workload.steps):
-            groups[turn, tool.turn(workload.part, tool.operations[0]) is None].append(at)
+        if (phase := deployer.phase(workload.document, operation)) and any(
+            step.is_unconditional for step in workload.steps
+        ):
+            groups[phase, deployer.phase(workload.document, deployer.operations[0]) is None].append(at)
     stages: dict[frozenset[ObjectRef], list[int]] = defaultdict(list)
-    for (turn, relies_on_release), waiters in groups.items():
-        later = {ref for ref, other in turns.items() if turn.blocks and other.rank > turn.rank}
+    for (phase, relies_on_release), waiters in groups.items():
+        later = {ref for ref, other in phases.items() if phase.blocks and other.rank > phase.rank}
         # An earlier release has left its resources. Its hooks count only for a hook that no installation runs.
         later -= {ref for ref, other in earlier.items() if relies_on_release or not other.hook}
-        deleted = _deleted(pipeline, tool) - turns.keys() if turn.follows_deletion else set()
+        deleted = _deleted(pipeline, deployer) - phases.keys() if phase.follows_deletion else set()
         if absent := (never | later | deleted) - defined:
             stages[frozenset(absent)] += waiters
     return stages
 
 
-def _deleted(pipeline: Pipeline, tool: Tool) -> set[ObjectRef]:
+def _deleted(pipeline: Pipeline, deployer: Deployer) -> set[ObjectRef]:
     """Return the ordinary resources that a tool deletes with its release."""
-    annotation, value = tool.keeping
-    turns = ((ref, part, tool.turn(part, tool.operations[0])) for ref, part in pipeline.definitions)
-    return {ref for ref, part, turn in turns if turn and not turn.hook and value not in part.listed(annotation)}
+    annotation, value = deployer.keeping
+    phases = (
+        (ref, document, deployer.phase(document, deployer.operations[0])) for ref, document in pipeline.definitions
+    )
+    return {
+        ref for ref, document, phase in phases if phase and not phase.hook and value not in document.listed(annotation)
+    }
 
 
 def _first_absent(
@@ -111,23 +120,23 @@ def _first_absent(
     return None
 
 
-def _reason(tool: Tool, operation: str, waiter: Workload, late: ObjectRef, other: Turn | None) -> str:
+def _reason(deployer: Deployer, operation: str, waiter: Workload, late: ObjectRef, other: ApplyPhase | None) -> str:
     """Return why `late`, whose turn is `other`, is absent at the waiter's turn; and the remedy."""
-    name, first, own = waiter.name_of(late), waiter.ref.id, tool.turn(waiter.part, operation)
+    name, first, own = waiter.name_of(late), waiter.ref.id, deployer.phase(waiter.document, operation)
     if own and own.follows_deletion and other is None:
-        remedy = f"make that a pre-delete hook, or give {name} the annotation {': '.join(tool.keeping)}"
-        return f"which {tool.name} deletes before {first} starts: {remedy}"
+        remedy = f"make that a pre-delete hook, or give {name} the annotation {': '.join(deployer.keeping)}"
+        return f"which {deployer.name} deletes before {first} starts: {remedy}"
     if own is None or other is None:
-        return f"a hook that {tool.name} does not create during {operation}: take its hook annotation off"
+        return f"a hook that {deployer.name} does not create during {operation}: take its hook annotation off"
     after = f"only after {first} {'is ready' if waiter.endless else 'has ended'}"
     if own.rank[0] == other.rank[0]:
-        return f"which {tool.name} creates {after}: give {name} a lower {tool.level} than {first}"
+        return f"which {deployer.name} creates {after}: give {name} a lower {deployer.level} than {first}"
     if not own.hook:
-        by, remedy = tool.name, "take its hook annotation off"
-        if tool is HELM:
+        by, remedy = deployer.name, "take its hook annotation off"
+        if deployer is HELM:
             by, remedy = f"{by} with --wait", f"leave out --wait, or {remedy}"
         return f"which is a {other.hook} hook, so {by} may create it {after}: {remedy}"
     remedy = f"take the hook annotation off {first}"
     if late.kind in {*Kind, "Job"}:  # a server that is a hook would no longer be upgraded or deleted
-        remedy += f", or make {name} a {own.hook} hook with a lower {tool.level}"
-    return f"which {tool.name} creates {after}, because that is a {own.hook} hook: {remedy}"
+        remedy += f", or make {name} a {own.hook} hook with a lower {deployer.level}"
+    return f"which {deployer.name} creates {after}, because that is a {own.hook} hook: {remedy}"

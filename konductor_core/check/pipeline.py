@@ -7,8 +7,8 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from konductor_core.check.doubts import Doubt
 from konductor_core.check.selectors import Selections
+from konductor_core.check.warnings import CheckWarning
 from konductor_core.models.gate import STATES
 from konductor_core.values.names import NAME_MAX
 from konductor_core.values.references import Typo
@@ -17,7 +17,7 @@ from konductor_core.values.selectors import is_selector
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from konductor_core.check.parts import Part
+    from konductor_core.check.documents import Document
     from konductor_core.check.workloads import Workload
     from konductor_core.models import Spec
     from konductor_core.values.identity import ObjectRef
@@ -31,16 +31,16 @@ class Pipeline:
     """All workloads and objects of the manifests."""
 
     workloads: list[Workload] = field(default_factory=list)
-    typos: list[tuple[Part, str, str]] = field(default_factory=list)
-    """Keys that a cluster accepts, although no person means them: the document, a word of the line, and the text."""
+    typos: list[tuple[Document, str, str]] = field(default_factory=list)
+    """Keys that a cluster accepts, although no person means them: the document, an anchor of the line, and the text."""
     objects: dict[ObjectRef, Spec | None] = field(default_factory=dict)
     """The objects; None for one with an unknown spec: a command creates it, or it is `unseen`."""
     unseen: set[ObjectRef] = field(default_factory=set)
     """The objects that pods acquire or arrive at in namespaces of which the manifests have no object or workload."""
-    namespaces: dict[str, Part] = field(default_factory=dict)
+    namespaces: dict[str, Document] = field(default_factory=dict)
     """The Namespace documents, by name."""
     services: dict[ObjectRef, KubeObject] = field(default_factory=dict)
-    definitions: list[tuple[ObjectRef, Part]] = field(default_factory=list)
+    definitions: list[tuple[ObjectRef, Document]] = field(default_factory=list)
     """All documents, each with what it defines."""
     operated: set[str] = field(default_factory=set)
     """The namespaces with custom resources, whose operators may create what no manifest has."""
@@ -49,12 +49,12 @@ class Pipeline:
     selections: Selections = field(default_factory=lambda: Selections(()))
     has_unread_conditions: bool = False
     """True if a template with `wait-for` has a variable whose value only its pods have."""
-    parts: dict[ObjectRef, Part] = field(default_factory=dict)
+    documents: dict[ObjectRef, Document] = field(default_factory=dict)
     sources: dict[ObjectRef, list[tuple[int, int]]] = field(default_factory=lambda: defaultdict(list))
     """The steps that arrive at or open an object: the numbers of the workload and of the step."""
     opaque: set[str] = field(default_factory=set)
     """The names in the texts of programs that may use objects through the library, their arguments and variables."""
-    doubts: list[Doubt] = field(default_factory=list)
+    warnings: list[CheckWarning] = field(default_factory=list)
     """What may be a slip although it can work, each with its place."""
     is_whole: bool = False
     """True if the manifests are a whole release, so that no Job comes from elsewhere."""
@@ -100,14 +100,14 @@ class Pipeline:
             name = word[: NAME_MAX + 1]
             self.opaque |= {name, *(name[:at] for at, each in enumerate(name) if each == ".")}
 
-    def warn(self, part: Part, word: str, texts: Iterable[str]) -> None:
-        """Note warnings at the line of a document that has a word."""
+    def warn(self, document: Document, anchor: str, texts: Iterable[str]) -> None:
+        """Note warnings at the line of a document that has the text `anchor`."""
         for text in texts:
             if isinstance(text, Typo):
-                self.typos.append((part, word, text))
+                self.typos.append((document, anchor, text))
             else:
-                self.doubts.append(Doubt(part, word, text))
+                self.warnings.append(CheckWarning(document, anchor, text))
 
-    def note_typos(self, part: Part, warnings: Iterable[str]) -> None:
+    def note_typos(self, document: Document, warnings: Iterable[str]) -> None:
         """Keep the typos among the webhook's warnings. Its review gives the other warnings."""
-        self.typos += [(part, part.word_in(text), text) for text in warnings if isinstance(text, Typo)]
+        self.typos += [(document, document.anchor_in(text), text) for text in warnings if isinstance(text, Typo)]

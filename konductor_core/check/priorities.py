@@ -22,4 +22,4 @@ def with_default_max_bypass(search: Search) -> None:
             if text := priority_warning(
                 workload.requested.priority, workload.name_of(lock), pipeline.objects.get(lock)
             ):
-                pipeline.warn(workload.part, Annotation.PRIORITY, [f"{workload.ref.id}: {text}"])
+                pipeline.warn(workload.document, Annotation.PRIORITY, [f"{workload.ref.id}: {text}"])

@@ -21,10 +21,10 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
 
     from konductor_core.check.pipeline import Pipeline
-    from konductor_core.check.steps import Step
+    from konductor_core.check.steps import PodStep
     from konductor_core.models import Condition
 
-__all__ = ["Assumed", "Reach", "cap", "capacity", "largest", "share"]
+__all__ = ["Assumptions", "Reach", "cap", "capacity", "largest", "share"]
 
 _MANUAL: Final = frozenset({Kind.GATE, Kind.ONCE, Kind.WAITGROUP})
 """Latches that something outside the manifests may open."""
@@ -33,7 +33,7 @@ _ENDS_AND_STARTS: Final = {"Job": {FINISHED, "Failed", "Running"}, "Pod": {"Succ
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Assumed:
+class Assumptions:
     """The assumptions of one computation.
 
     `opened` objects never make a pod wait. At most `passing[workload, step]` pods of a workload get past that step.
@@ -83,11 +83,11 @@ def share(pipeline: Pipeline, ref: ObjectRef) -> int:
 class Reach:
     """The number of steps that each workload can do, and the latches that can open."""
 
-    def __init__(self, pipeline: Pipeline, assumed: Assumed | None = None) -> None:
+    def __init__(self, pipeline: Pipeline, assumptions: Assumptions | None = None) -> None:
         self.pipeline = pipeline
-        self.assumed = assumed or Assumed()
+        self.assumptions = assumptions or Assumptions()
         self.done = [0] * len(pipeline.workloads)
-        self.opened = set(self.assumed.opened)
+        self.opened = set(self.assumptions.opened)
         self.numbers: dict[ObjectRef, list[int]] = defaultdict(list)
         """The workloads that the name of a workload or a Service stands for."""
         self._watched = {ref for each in pipeline.workloads for ref, _ in each.conditions if ref.kind != Kind.GATE}
@@ -97,7 +97,7 @@ class Reach:
             self.numbers[workload.ref].append(at)
         for service in pipeline.services:
             self.numbers[service] = pipeline.behind(service)
-        self._absent = {at for at, workload in enumerate(pipeline.workloads) if workload.ref in self.assumed.absent}
+        self._absent = {at for at, workload in enumerate(pipeline.workloads) if workload.ref in self.assumptions.absent}
         self._advance()
 
     def _advance(self) -> None:
@@ -164,23 +164,23 @@ class Reach:
     def is_up(self, at: int) -> bool:
         """Return whether a workload can complete or, if it is endless, can have all the pods that it needs."""
         workload = self.pipeline.workloads[at]
-        limit = self.assumed.passing.get(at)
+        limit = self.assumptions.passing.get(at)
         if at in self._absent:
             return False
         if self.done[at] < workload.ready or (limit and limit[0] < workload.ready and limit[1] < workload.pods):
             return False
         return not workload.endless or self._together(at, workload.ready) >= workload.needed
 
-    def _passes(self, at: int, step: Step) -> bool:
-        limit = self.assumed.passing.get(at)
+    def _passes(self, at: int, step: PodStep) -> bool:
+        limit = self.assumptions.passing.get(at)
         if limit == (self.done[at], 0) or at in self._absent:
             return False
-        if self.assumed.certain and step.blocks and (not step.sure or step.shared):
+        if self.assumptions.certain and step.blocks and (not step.is_unconditional or step.shared):
             return False
-        if not step.sure:
+        if not step.is_unconditional:
             return True
         if step.condition:
-            return step.ref in self.assumed.opened or self._is_met(step.condition, step.ref)
+            return step.ref in self.assumptions.opened or self._is_met(step.condition, step.ref)
         if step.verb == "wait":
             return step.ref in self.opened
         if step.verb == "arrive" and not step.on:  # it would wait for the object, and then fail
@@ -196,11 +196,11 @@ class Reach:
         return ref in self.pipeline.objects and not self._is_absent(ref)
 
     def _is_absent(self, ref: ObjectRef) -> bool:
-        return bool(self.assumed.absent) and ref.parent in self.assumed.absent
+        return bool(self.assumptions.absent) and ref.parent in self.assumptions.absent
 
     def _free(self, at: int, ref: ObjectRef) -> int:
-        own, taken, workloads = share(self.pipeline, ref), self.assumed.taken, self.pipeline.workloads
-        if taken is None or taken[0] == at or at in self.assumed.partners:
+        own, taken, workloads = share(self.pipeline, ref), self.assumptions.taken, self.pipeline.workloads
+        if taken is None or taken[0] == at or at in self.assumptions.partners:
             return own
         is_neighbour = workloads[taken[0]].ref.namespace == workloads[at].ref.namespace
         return min(own, (own if is_neighbour else capacity(self.pipeline, ref)) - taken[1].get(ref, 0))
@@ -218,11 +218,15 @@ class Reach:
             found = self._together(at, number)
         else:
             found = min(workload.at_once, self._together(at, number))
-            if workload.renewed and workload.steps[self.done[at]].timeout_ms is not None and not self.assumed.certain:
+            if (
+                workload.renewed
+                and workload.steps[self.done[at]].timeout_ms is not None
+                and not self.assumptions.certain
+            ):
                 found = COUNT_MAX  # pods that time out are replaced, and the new ones arrive, too
-        if self.assumed.certain and workload.pods == COUNT_MAX:
+        if self.assumptions.certain and workload.pods == COUNT_MAX:
             found = min(found, 1)  # their number is unknown
-        limit = self.assumed.passing.get(at)
+        limit = self.assumptions.passing.get(at)
         return min(found, limit[1]) if limit and number >= limit[0] else found
 
     def _together(self, at: int, number: int) -> int:
@@ -233,10 +237,10 @@ class Reach:
         workload = self.pipeline.workloads[at]
         found, reached = workload.pods, min(self.done[at], workload.ready)
         for place, step in enumerate(workload.steps[: number + 1]):
-            if step.verb != "acquire" or not step.sure or step.shared:
+            if step.verb != "acquire" or not step.is_unconditional or step.shared:
                 continue
             for ref, permits in step.objects.items():
-                if not workload.releases(ref, place, reached, surely=self.assumed.certain):
+                if not workload.releases(ref, place, reached, surely=self.assumptions.certain):
                     found = min(found, share(self.pipeline, ref) // max(permits, 1))
         return found
 
@@ -246,13 +250,13 @@ class Reach:
         named: set[str] = set()
         for at, number in self.pipeline.sources.get(barrier, ()):
             step = self.pipeline.workloads[at].steps[number]
-            if self.assumed.certain and not step.sure:
+            if self.assumptions.certain and not step.is_unconditional:
                 continue
             count = self.pods(at, number)
-            if not count and step.on == "completion" and self._can_fail(at) and not self.assumed.certain:
+            if not count and step.on == "completion" and self._can_fail(at) and not self.assumptions.certain:
                 count = COUNT_MAX
             if count and step.arrival == "*":
-                count = 0 if self.assumed.certain else COUNT_MAX
+                count = 0 if self.assumptions.certain else COUNT_MAX
             if count and step.arrival not in {"", "*"}:
                 named.add(step.arrival)
             else:
@@ -276,16 +280,16 @@ class Reach:
             return False
         spec = self.pipeline.objects[ref]
         if spec is None or self.pipeline.names(ref):
-            return not self.assumed.certain
+            return not self.assumptions.certain
         if isinstance(spec, BarrierSpec):
-            return self.arrivals(ref) >= spec.needed and not (self.assumed.certain and spec.cyclic)
+            return self.arrivals(ref) >= spec.needed and not (self.assumptions.certain and spec.cyclic)
         if isinstance(spec, GateSpec) and spec.conditions:
             return all(self.meets(condition, ref.namespace) for condition in spec.conditions)
         if ref.kind not in _MANUAL:
             return True
-        if self.assumed.certain:
+        if self.assumptions.certain:
             return ref.kind == Kind.ONCE and any(
-                self.done[at] > number and self.pipeline.workloads[at].steps[number].sure
+                self.done[at] > number and self.pipeline.workloads[at].steps[number].is_unconditional
                 for at, number in self.pipeline.sources.get(ref, ())
             )
         if ref.kind == Kind.GATE or self.pipeline.opaque:
@@ -305,19 +309,19 @@ class Reach:
         if condition.wanted in _ENDS_AND_STARTS.get(condition.type, ()) and not self.pipeline.why_unjudged(ref):
             return any(self._comes_to(at, condition.wanted) for at in self.numbers.get(ref, ()))
         if self.pipeline.why_unjudged(ref) or condition.wanted != STATES[condition.type][0]:
-            return not self.assumed.certain
+            return not self.assumptions.certain
         if ref.kind == Kind.BARRIER and condition.value is not None:
             return ref in self.pipeline.objects and self.arrivals(ref) >= condition.value
         if ref.kind in {Kind.BARRIER, *_MANUAL}:
             return ref in self.opened
         if ref.kind in set(Kind):
-            return ref in self.pipeline.objects and not self.assumed.certain
+            return ref in self.pipeline.objects and not self.assumptions.certain
         return self._has_pods(condition, ref)
 
     def _comes_to(self, at: int, state: str) -> bool:
         """Tell if a Job or pod can start or end. Behind its `wait-for`, only a deadline ends it."""
         workload = self.pipeline.workloads[at]
-        if self.assumed.certain:
+        if self.assumptions.certain:
             return state == FINISHED and self.is_up(at)
         if state in {FINISHED, "Failed"} and workload.deadline_ms is not None:
             return True
@@ -336,4 +340,4 @@ class Reach:
         workload = self.pipeline.workloads[at]
         if workload.endless:
             return self.pods(at, workload.ready - 1)
-        return 0 if self.assumed.certain or at in self._absent else workload.at_once
+        return 0 if self.assumptions.certain or at in self._absent else workload.at_once

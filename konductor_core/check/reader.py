@@ -8,10 +8,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.commands import PROGRAM, steps_of, unseen
-from konductor_core.check.parts import Json, Part, annotations_of, items_in, list_in, mapping_in, whole_in
+from konductor_core.check.documents import Document, Json, annotations_of, items_in, list_in, mapping_in, whole_in
 from konductor_core.check.pipeline import Pipeline
 from konductor_core.check.selectors import Selections
-from konductor_core.check.steps import Step, planned, release
+from konductor_core.check.steps import PodStep, planned, release
 from konductor_core.check.templates import REPLICATED, PodTemplate, job_labels, pod_counts, templates_in
 from konductor_core.check.workloads import Workload
 from konductor_core.conditions.evaluate import reference_of
@@ -36,33 +36,37 @@ _ANY_TIME: Final = datetime(2026, 1, 1, tzinfo=UTC)
 """Stands for the time for which a CronJob is scheduled."""
 
 
-def hosts_of(parts: Sequence[Part]) -> set[str]:
+def hosts_of(documents: Sequence[Document]) -> set[str]:
     """Return the namespaces that documents share, or in which the annotations of their pods acquire."""
-    templates = (template.body for part in parts for template in templates_in(part.body))
+    templates = (template.body for document in documents for template in templates_in(document.body))
     acquiring = {str(annotations_of(each).get(Annotation.ACQUIRE_NAMESPACE, "")).strip() for each in templates}
-    return (acquiring | {part.declares for part in parts if part.shared_with is not None}) - {""}
+    return (acquiring | {document.declares for document in documents if document.shared_with is not None}) - {""}
 
 
-def home_of(parts: Sequence[Part], given: str | None = None) -> str | None:
+def home_of(documents: Sequence[Document], given: str | None = None) -> str | None:
     """Return the namespace of the documents that name none: the only one that the others name, else the `given` one.
 
     Shared namespaces without workloads do not count, unless they are given.
     """
-    named = {part.namespace for part in parts} - {""}
-    own = named - (hosts_of(parts) - {part.namespace for part in parts if any(templates_in(part.body))})
+    named = {document.namespace for document in documents} - {""}
+    own = named - (
+        hosts_of(documents) - {document.namespace for document in documents if any(templates_in(document.body))}
+    )
     return own.pop() if len(own) == 1 and given not in named else given
 
 
-def read_pipeline(parts: Iterable[Part], home: str | None = None) -> Pipeline:
+def read_pipeline(documents: Iterable[Document], home: str | None = None) -> Pipeline:
     """Read documents. Those without a namespace are in `home`, by default in that of the others."""
-    pipeline, parts = Pipeline(), list(parts)
-    home = home or home_of(parts)
-    for part in parts:
-        _add(pipeline, part, part.namespace or home or "default")
-    pipeline.namespaces = {part.declares: part for part in parts if part.declares}
+    pipeline, documents = Pipeline(), list(documents)
+    home = home or home_of(documents)
+    for document in documents:
+        _add(pipeline, document, document.namespace or home or "default")
+    pipeline.namespaces = {document.declares: document for document in documents if document.declares}
     pipeline.workloads = [
         replace(
-            each, steps=tuple(map(partial(_with_key, pipeline), each.steps)), placed=bool(each.part.namespace or home)
+            each,
+            steps=tuple(map(partial(_with_key, pipeline), each.steps)),
+            placed=bool(each.document.namespace or home),
         )
         for each in pipeline.workloads
     ]
@@ -92,7 +96,7 @@ def _note_unjudged(pipeline: Pipeline) -> None:
             pipeline.unjudged[ref] = "no manifest defines it, but a workload may create it"
 
 
-def _with_key(pipeline: Pipeline, step: Step) -> Step:
+def _with_key(pipeline: Pipeline, step: PodStep) -> PodStep:
     """Return a step with its run as key of keyed objects. Each key counts as an object like its parent."""
     objects = {}
     for ref, permits in step.objects.items():
@@ -101,42 +105,42 @@ def _with_key(pipeline: Pipeline, step: Step) -> Step:
             own = ref._replace(key=step.run)
         if ref.parent in pipeline.objects:
             pipeline.objects.setdefault(own, spec and spec.of_key(own.key))
-        if ref.parent in pipeline.parts:
-            pipeline.parts.setdefault(own, pipeline.parts[ref.parent])
+        if ref.parent in pipeline.documents:
+            pipeline.documents.setdefault(own, pipeline.documents[ref.parent])
         objects[own] = permits
     return replace(step, objects=objects)
 
 
-def _add(pipeline: Pipeline, part: Part, namespace: str) -> None:
-    body = part.body
+def _add(pipeline: Pipeline, document: Document, namespace: str) -> None:
+    body = document.body
     if str(body.get("apiVersion", "")).partition("/")[0] == GROUP:
         try:
             manifest = Manifest.from_dict(body)
         except InvalidInput:
             return
         ref = ObjectRef(manifest.kind, namespace, manifest.name)
-        pipeline.objects[ref], pipeline.parts[ref] = manifest.spec, part
-        pipeline.definitions.append((ref, part))
-        pipeline.note_typos(part, manifest.spec.warnings(body.get("spec")))
+        pipeline.objects[ref], pipeline.documents[ref] = manifest.spec, document
+        pipeline.definitions.append((ref, document))
+        pipeline.note_typos(document, manifest.spec.warnings(body.get("spec")))
         return
     metadata = mapping_in(body, "metadata")
     ref = ObjectRef(str(body.get("kind")), namespace, str(metadata.get("name") or metadata.get("generateName") or ""))
-    pipeline.definitions.append((ref, part))
+    pipeline.definitions.append((ref, document))
     group = str(body.get("apiVersion", "")).rpartition("/")[0]
     if (group, ref.kind) == ("", "Service"):
         pipeline.services[ref] = KubeObject(
-            {"spec": {"selector": mapping_in(part.spec, "selector"), "type": part.spec.get("type")}}
+            {"spec": {"selector": mapping_in(document.spec, "selector"), "type": document.spec.get("type")}}
         )
     elif "." in group and not group.endswith(".k8s.io"):
         pipeline.operated.add(namespace)
     for template in templates_in(body):
-        pipeline.workloads.append(_workload(pipeline, ref, replace(part, template=template.path), template))
+        pipeline.workloads.append(_workload(pipeline, ref, replace(document, template=template.path), template))
 
 
-def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate) -> Workload:
+def _workload(pipeline: Pipeline, ref: ObjectRef, document: Document, found: PodTemplate) -> Workload:
     template, maker = found.body, found.maker
     spec = mapping_in(template, "spec")
-    requested = _parse_annotations(pipeline, ref, part, found)
+    requested = _parse_annotations(pipeline, ref, document, found)
     plan = Plan.of(requested, items_in(spec, "initContainers"))
     endless = ref.kind in REPLICATED or spec.get("restartPolicy", "Always") == "Always"
     first, end = planned(plan, ref.namespace, lambda init: _commands(pipeline, [init], ref.namespace, are_init=True))
@@ -145,17 +149,17 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate
         apps.sort(key=lambda step: step.blocks)
     if requested.releases_when_ready:
         # An app that waits for others may become ready only after that wait.
-        first.append(release(requested, ref.namespace, sure=not any(step.blocks for step in apps)))
+        first.append(release(requested, ref.namespace, is_unconditional=not any(step.blocks for step in apps)))
     if requested.api:
         pipeline.note_opaque()
     steps = tuple(replace(step, run=requested.run) for step in (*first, *apps, *end))
-    pipeline.warn(part, PROGRAM, [step.word for step in steps if step.verb == "doubted"])
+    pipeline.warn(document, PROGRAM, [step.reason for step in steps if step.verb == "warned"])
     deadlines = [whole_in(each, "activeDeadlineSeconds", 0) for each in (maker, spec)]
     if requested.wait_mode == "schedule":
         del deadlines[1]  # it counts from when the pod is scheduled
     return Workload(
         ref=ref,
-        part=part,
+        document=document,
         steps=steps,
         ready=len(first) if endless else len(steps),
         endless=endless,
@@ -164,7 +168,7 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate
         pod_spec=spec,
         requested=requested,
         labels=mapping_in(mapping_in(template, "metadata"), "labels"),
-        job_labels=job_labels(ref.kind, part.body, template),
+        job_labels=job_labels(ref.kind, document.body, template),
         run_pattern=str(annotations_of(template).get(Annotation.RUN, "")),
         wait_pattern=str(annotations_of(template).get(Annotation.WAIT_FOR, "")),
         deadline_ms=min((each * SECOND for each in deadlines if each), default=None),
@@ -172,7 +176,9 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate
     )
 
 
-def _parse_annotations(pipeline: Pipeline, ref: ObjectRef, part: Part, template: PodTemplate) -> ParsedAnnotations:
+def _parse_annotations(
+    pipeline: Pipeline, ref: ObjectRef, document: Document, template: PodTemplate
+) -> ParsedAnnotations:
     """Parse the annotations of a template, with the values that their variables have in its pods."""
     metadata = mapping_in(template.body, "metadata")
     labels, annotations = mapping_in(metadata, "labels"), mapping_in(metadata, "annotations")
@@ -183,7 +189,7 @@ def _parse_annotations(pipeline: Pipeline, ref: ObjectRef, part: Part, template:
     try:
         plain = Variables({**names, **labels}, annotations, _ANY_TIME).replaced()
         requested = ParsedAnnotations.from_annotations(plain)
-        pipeline.note_typos(part, typo_warnings(plain) if requested.inject else ())
+        pipeline.note_typos(document, typo_warnings(plain) if requested.inject else ())
     except InvalidInput:  # refused, or a value that only pods have
         pipeline.note_opaque(*map(str, annotations.values()))
         if wait_for:
@@ -191,7 +197,7 @@ def _parse_annotations(pipeline: Pipeline, ref: ObjectRef, part: Part, template:
         # The webhook's review names a value that the pods lack too.
         if wait_for and not missing_values(labels, annotations, ref.kind, template.maker):
             text = f"cannot judge what {ref.id} waits for: only its pods have the values of its variables"
-            pipeline.warn(part, Annotation.WAIT_FOR, [text])
+            pipeline.warn(document, Annotation.WAIT_FOR, [text])
         return ParsedAnnotations()
     for condition in requested.conditions:
         if "$(scheduled" in wait_for and condition.name not in wait_for:
@@ -199,14 +205,16 @@ def _parse_annotations(pipeline: Pipeline, ref: ObjectRef, part: Part, template:
     return requested
 
 
-def _commands(pipeline: Pipeline, containers: Sequence[Json], namespace: str, *, are_init: bool = False) -> list[Step]:
+def _commands(
+    pipeline: Pipeline, containers: Sequence[Json], namespace: str, *, are_init: bool = False
+) -> list[PodStep]:
     """Return the steps of the containers' commands, and note the programs whose steps are unknown."""
-    steps: list[Step] = []
+    steps: list[PodStep] = []
     for container in containers:
-        words = [str(word) for part in ("command", "args") for word in list_in(container, part)]
+        words = [str(word) for field in ("command", "args") for word in list_in(container, field)]
         if are_init and is_sidecar(container):
             # A native sidecar runs beside the app, so the app does not wait for its releases.
-            steps += [step for step in steps_of(words, namespace, sure=False) if step.verb != "release"]
+            steps += [step for step in steps_of(words, namespace, is_unconditional=False) if step.verb != "release"]
         else:
             steps += steps_of(words, namespace)
         if text := unseen(words if list_in(container, "command") else []):

@@ -59,7 +59,7 @@ def unkeyed(search: Search) -> None:
                 f"{ref.id} is not keyed, so all runs share it, and {waiters[0].ref.id} may start before "
                 f"{repeated[0].ref.id} of its run has finished: {remedy}"
             )
-            pipeline.warn(pipeline.parts[ref], "spec", [text])
+            pipeline.warn(pipeline.documents[ref], "spec", [text])
 
 
 def without_key(search: Search) -> None:
@@ -67,30 +67,30 @@ def without_key(search: Search) -> None:
     pipeline = search.pipeline
     for workload in pipeline.workloads:
         steps = (step for step in workload.steps if step.verb not in {"define", "pause", "delay", "resume"})
-        words = {ref: step.word for step in steps for ref in step.objects}
-        for ref, word in words.items():
+        anchors = {ref: step.anchor for step in steps for ref in step.objects}
+        for ref, anchor in anchors.items():
             if not ref.key and (spec := pipeline.objects.get(ref)) and spec.keyed:
                 run = f", or give the pods a {Annotation.RUN}" if Kind(ref.kind).opens else ""
                 text = (
                     f"{workload.name_of(ref)} is keyed, and {workload.ref.id} names no key: write {ref.name}/KEY{run}"
                 )
-                pipeline.warn(workload.part, word, [text])
+                pipeline.warn(workload.document, anchor, [text])
 
 
 def opens_early(search: Search) -> None:
     """Warn of a barrier that expects fewer arrivals than there are: it opens while some are still at work."""
     pipeline, reach = search.pipeline, search.unhindered
     for ref, spec in pipeline.objects.items():
-        if not isinstance(spec, BarrierSpec) or spec.cyclic or ref not in pipeline.parts:
+        if not isinstance(spec, BarrierSpec) or spec.cyclic or ref not in pipeline.documents:
             continue
         steps = [pipeline.workloads[at].steps[number] for at, number in pipeline.sources.get(ref, ())]
-        if spec.expected < (count := reach.arrivals(ref)) < COUNT_MAX and all(step.sure for step in steps):
+        if spec.expected < (count := reach.arrivals(ref)) < COUNT_MAX and all(step.is_unconditional for step in steps):
             names = named([each.ref.id for each in _arriving(search, ref)])
             text = (
                 f"{ref.parent.id} expects {counted(spec.expected, 'arrival')}, and {count} come from {names}, so it "
                 f"opens before the last: set expected: {count}, with quorum: {spec.needed} if that is meant"
             )
-            pipeline.warn(pipeline.parts[ref], "expected", [text])
+            pipeline.warn(pipeline.documents[ref], "expected", [text])
 
 
 def different_runs(search: Search) -> None:
@@ -102,12 +102,12 @@ def different_runs(search: Search) -> None:
             for other in (*others, *_distinct(search.pipeline.selections.cron_jobs.get((waiter.ref, ref), []))):
                 with suppress(InvalidInput, ValueError, LookupError, OverflowError):  # a cluster refuses the schedule
                     texts = islice(_mismatches(waiter, other, ref.parent), 1)
-                    search.pipeline.warn(waiter.part, "schedule", texts)
+                    search.pipeline.warn(waiter.document, "schedule", texts)
 
 
 def _terms(workload: Workload) -> tuple[str, str, str]:
     """Return the schedule, its time zone and the annotation of the run."""
-    spec = workload.part.body.get("spec")
+    spec = workload.document.body.get("spec")
     spec = spec if isinstance(spec, Mapping) else {}
     return str(spec.get("schedule", "")), str(spec.get("timeZone") or ""), workload.run_pattern
 

@@ -15,7 +15,7 @@ from konductor_core.values.selectors import selects
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from konductor_core.check.steps import Step
+    from konductor_core.check.steps import PodStep
     from konductor_core.check.workloads import Workload
     from konductor_core.values.identity import ObjectRef
 
@@ -55,7 +55,7 @@ class Selections:
             steps += self._resolved(waiter, step, step.condition) if isinstance(step.condition, JobSelector) else [step]
         return replace(waiter, steps=tuple(steps), ready=waiter.ready + len(steps) - len(waiter.steps))
 
-    def _resolved(self, waiter: Workload, step: Step, selector: JobSelector) -> list[Step]:
+    def _resolved(self, waiter: Workload, step: PodStep, selector: JobSelector) -> list[PodStep]:
         labelled = [each for each in self._workloads if each is not waiter and _has_labels(each, step.ref)]
         selected = [each for each in labelled if _may_be_of_run(each, waiter)]
         needed = selector.value or 1

@@ -19,10 +19,10 @@ __all__ = ["misspelled", "spanning", "uninvited"]
 
 def misspelled(search: Search) -> Iterator[Finding]:
     """Find entries of `shared-with` that invite nobody."""
-    for host, part in search.pipeline.namespaces.items():
-        for entry in unlisted(part.shared_with):
+    for host, document in search.pipeline.namespaces.items():
+        for entry in unlisted(document.shared_with):
             text = f"{SHARED_WITH} of namespace {host} has {quoted(entry)}, which is no name of a namespace"
-            yield finding(part, (SHARED_WITH,), f"{text}: list each by its name", certain=False)
+            yield finding(document, (SHARED_WITH,), f"{text}: list each by its name", certain=False)
 
 
 def uninvited(search: Search) -> Iterator[Finding]:
@@ -30,13 +30,16 @@ def uninvited(search: Search) -> Iterator[Finding]:
     pipeline = search.pipeline
     for workload in pipeline.workloads:
         home = workload.ref.namespace
-        surely = {workload.host, *(ref.namespace for step in workload.steps if step.sure for ref in step.objects)}
+        surely = {
+            workload.host,
+            *(ref.namespace for step in workload.steps if step.is_unconditional for ref in step.objects),
+        }
         for host in (workload.hosts & pipeline.namespaces.keys()) if workload.placed else ():
             invited = pipeline.namespaces[host].shared_with or ""
             if home not in listed(invited):
                 remedy = not_shared(host, home, invited).hint
                 text = f"{workload.ref.id} uses namespace {host}, which is not shared with {home}: {remedy}"
-                yield finding(workload.part, (Annotation.ACQUIRE_NAMESPACE, host), text, certain=host in surely)
+                yield finding(workload.document, (Annotation.ACQUIRE_NAMESPACE, host), text, certain=host in surely)
 
 
 def spanning(search: Search) -> Iterator[Finding]:
@@ -47,10 +50,14 @@ def spanning(search: Search) -> Iterator[Finding]:
         for step in workload.steps:
             for ref in step.objects if step.verb == "acquire" else ():
                 is_unseen = ref in pipeline.unseen
-                if (is_unseen or ref not in pipeline.objects) and ref.parent._replace(namespace=home) in pipeline.parts:
+                if (is_unseen or ref not in pipeline.objects) and ref.parent._replace(
+                    namespace=home
+                ) in pipeline.documents:
                     search.explained.add(ref)
                     text = (
                         f"{workload.ref.id} acquires {ref}, but these manifests define it in its own namespace only, "
                         f"and {ONE_NAMESPACE}: move it to {ref.namespace}, or acquire it in a request of its own"
                     )
-                    yield finding(workload.part, step.words_for(ref), text, certain=step.sure and not is_unseen)
+                    yield finding(
+                        workload.document, step.anchors_for(ref), text, certain=step.is_unconditional and not is_unseen
+                    )

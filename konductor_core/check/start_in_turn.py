@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING, NamedTuple
 
+from konductor_core.check.documents import mapping_in, whole_in
 from konductor_core.check.findings import finding
-from konductor_core.check.parts import mapping_in, whole_in
 from konductor_core.check.reach import capacity, share
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.identity import Kind
@@ -52,9 +52,9 @@ def locks_of_awaited_apps(search: Search) -> Iterator[Finding]:
                 "after a restart of both, each may wait for the other: give each app a lock of its own"
             )
             if pipeline.is_whole:
-                yield finding(waiter.part, (Annotation.WAIT_FOR,), text, certain=False)
+                yield finding(waiter.document, (Annotation.WAIT_FOR,), text, certain=False)
             else:
-                pipeline.warn(waiter.part, Annotation.WAIT_FOR, [text])
+                pipeline.warn(waiter.document, Annotation.WAIT_FOR, [text])
 
 
 def _rivals_by_app_and_lock(search: Search) -> dict[tuple[int, ObjectRef], list[_Rival]]:
@@ -120,13 +120,13 @@ def _can_lock_out(pipeline: Pipeline, rivals: Sequence[_Rival], app: Workload, l
 
 def _starting_pods(pipeline: Pipeline, workload: Workload) -> int:
     """Return how many pods of a workload can ask for a lock at the same time. An autoscaler may raise that number."""
-    is_ordered = workload.ref.kind == "StatefulSet" and workload.part.spec.get("podManagementPolicy") != "Parallel"
+    is_ordered = workload.ref.kind == "StatefulSet" and workload.document.spec.get("podManagementPolicy") != "Parallel"
     if is_ordered:
         return workload.at_once
-    for ref, part in pipeline.definitions:
+    for ref, document in pipeline.definitions:
         if ref.kind != "HorizontalPodAutoscaler":
             continue
-        target = mapping_in(part.spec, "scaleTargetRef")
+        target = mapping_in(document.spec, "scaleTargetRef")
         if ref._replace(kind=target.get("kind", ""), name=target.get("name", "")) == workload.ref:
-            return max(workload.at_once, whole_in(part.spec, "maxReplicas", 0))
+            return max(workload.at_once, whole_in(document.spec, "maxReplicas", 0))
     return workload.at_once

@@ -20,27 +20,28 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
 
-__all__ = ["Step", "Verb", "planned", "release"]
+__all__ = ["PodStep", "Verb", "planned", "release"]
 
 Verb = Literal[
-    "wait", "acquire", "release", "arrive", "open", "define", "pause", "delay", "resume", "refused", "doubted"
+    "wait", "acquire", "release", "arrive", "open", "define", "pause", "delay", "resume", "refused", "warned"
 ]
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class PodStep:
     """One step with one object, or an acquire of several at once.
 
-    `open` stands for each step that helps a wait group, a once or a gate to open. A step that is not `sure` may be left
-    out, because a shell decides. `word` stands near it in the manifest. For a call that is `refused` or `doubted`, it
-    is the reason, and there is no object. A `delay` is a pause with an end.
+    `open` stands for each step that helps a wait group, a once or a gate to open. A `delay` is a pause with an end.
+    A call of koncli that is `refused` or `warned` about has no object.
     """
 
     verb: Verb
     objects: Mapping[ObjectRef, int]
     """The objects, with the permits of an acquire."""
-    word: str
-    sure: bool = True
+    anchor: str
+    """A text in the manifest, by which the step's line is found."""
+    is_unconditional: bool = True
+    """False if the step may be left out, because a shell decides."""
     timeout_ms: int | None = None
     arrival: str = ""
     """An arrival ID of its own; empty for that of the pod, `*` for one that is not known here."""
@@ -56,15 +57,17 @@ class Step:
     """True for the acquire of a hold, until a barrier or until its Job has ended."""
     condition: Condition | None = None
     """What a wait of `wait-for` asks of its object, which may be of any kind. Such a wait only reads the object."""
+    reason: str = ""
+    """Why koncli would refuse the call, or warn about it."""
 
     @property
     def ref(self) -> ObjectRef:
         """The only object of every step but an acquire."""
         return next(iter(self.objects))
 
-    def words_for(self, ref: ObjectRef) -> tuple[str, str]:
-        """Return the words at which the manifest names one of the objects. Each kind has an annotation of its own."""
-        return ACQUIRES[Kind(ref.kind)] if self.word in ACQUIRES.values() else self.word, ref.name
+    def anchors_for(self, ref: ObjectRef) -> tuple[str, str]:
+        """Return the texts with which the manifest names one of the objects. Each kind has an annotation of its own."""
+        return ACQUIRES[Kind(ref.kind)] if self.anchor in ACQUIRES.values() else self.anchor, ref.name
 
     @property
     def blocks(self) -> bool:
@@ -72,17 +75,19 @@ class Step:
         return self.verb in {"wait", "acquire"}
 
 
-def planned(plan: Plan, namespace: str, steps_of: Callable[[Json], list[Step]]) -> tuple[list[Step], list[Step]]:
+def planned(
+    plan: Plan, namespace: str, steps_of: Callable[[Json], list[PodStep]]
+) -> tuple[list[PodStep], list[PodStep]]:
     """Return a plan's steps before the app, and at the pod's end. `steps_of` reads an init container of the pod."""
     requested, steps = plan.requested, []
     for condition in plan.scheduling_gate.conditions:
         objects, timeout_ms = {reference_of(condition, namespace): 0}, requested.conditions_timeout_ms
-        steps.append(Step("wait", objects, Annotation.WAIT_FOR, timeout_ms=timeout_ms, condition=condition))
+        steps.append(PodStep("wait", objects, Annotation.WAIT_FOR, timeout_ms=timeout_ms, condition=condition))
     # A parked request may lose its permits to others, so only the acquire of the init container is sure.
     bound = [LeaseStep.ACQUIRE] if plan.custody is Custody.BOUND else []
     for step in (*plan.scheduling_gate.waits, *bound, *plan.init):
         if isinstance(step, AwaitedLatch):
-            steps.append(Step("wait", {step.ref(namespace): 0}, WAITS[step.kind], timeout_ms=step.timeout_ms))
+            steps.append(PodStep("wait", {step.ref(namespace): 0}, WAITS[step.kind], timeout_ms=step.timeout_ms))
         elif isinstance(step, Arrive):
             steps.append(_arrival(step, requested, namespace))
         elif step is LeaseStep.ACQUIRE:
@@ -94,19 +99,19 @@ def planned(plan: Plan, namespace: str, steps_of: Callable[[Json], list[Step]]) 
     return steps, [_arrival(arrive, requested, namespace) for arrive in plan.end]
 
 
-def release(requested: ParsedAnnotations, namespace: str, *, sure: bool = True) -> Step:
+def release(requested: ParsedAnnotations, namespace: str, *, is_unconditional: bool = True) -> PodStep:
     """Return the step that releases what a pod's annotations acquire."""
     acquire = _acquire(requested, namespace)
-    return Step("release", dict.fromkeys(acquire.objects, 0), acquire.word, sure=sure)
+    return PodStep("release", dict.fromkeys(acquire.objects, 0), acquire.anchor, is_unconditional=is_unconditional)
 
 
-def _arrival(arrive: Arrive, requested: ParsedAnnotations, namespace: str) -> Step:
+def _arrival(arrive: Arrive, requested: ParsedAnnotations, namespace: str) -> PodStep:
     on = "" if requested.arrive_on == "start" else requested.arrive_on
-    return Step("arrive", {arrive.ref(namespace): 1}, ARRIVES[arrive.kind], arrival=requested.arrival_id, on=on)
+    return PodStep("arrive", {arrive.ref(namespace): 1}, ARRIVES[arrive.kind], arrival=requested.arrival_id, on=on)
 
 
-def _acquire(requested: ParsedAnnotations, namespace: str) -> Step:
-    return Step(
+def _acquire(requested: ParsedAnnotations, namespace: str) -> PodStep:
+    return PodStep(
         "acquire",
         {each.ref(namespace): each.permits for each in requested.acquires},
         ACQUIRES[requested.acquires[0].kind],

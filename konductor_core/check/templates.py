@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from konductor_core.check.parts import Json, Path, items_in, mapping_in, whole_in
+from konductor_core.check.documents import Json, Path, items_in, mapping_in, whole_in
 from konductor_core.values.names import COUNT_MAX
 
 if TYPE_CHECKING:

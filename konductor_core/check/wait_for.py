@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.check.doubts import Doubt
 from konductor_core.check.findings import finding
+from konductor_core.check.warnings import CheckWarning
 from konductor_core.conditions.selections import is_of_run
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import StatusField
@@ -46,7 +46,7 @@ def scaled_to_zero(search: Search) -> Iterator[Finding]:
                 f"{waiter.ref.id} waits for {waiter.name_of(ref)}, but {waiter.name_of(awaited[0].ref)} is scaled to "
                 "zero: raise its replicas"
             )
-            yield finding(waiter.part, (Annotation.WAIT_FOR,), text, certain=False)
+            yield finding(waiter.document, (Annotation.WAIT_FOR,), text, certain=False)
 
 
 def of_other_run(search: Search) -> Iterator[Finding]:
@@ -58,7 +58,7 @@ def of_other_run(search: Search) -> Iterator[Finding]:
                 f"{waiter.ref.id} of run {waiter.run} waits for {waiter.name_of(job.ref)}, which is of run {job.run}: "
                 f"give both the same {Annotation.RUN}"
             )
-            yield finding(waiter.part, (Annotation.WAIT_FOR,), text)
+            yield finding(waiter.document, (Annotation.WAIT_FOR,), text)
 
 
 def too_few_jobs(search: Search) -> Iterator[Finding]:
@@ -72,7 +72,7 @@ def too_few_jobs(search: Search) -> Iterator[Finding]:
             f"{waiter.ref.id} waits for {waiter.name_of(selector)}, but {selections.gaps[waiter.ref, selector]}: "
             "correct the selector, its count or the runs, or add the Jobs"
         )
-        yield finding(waiter.part, (Annotation.WAIT_FOR,), text)
+        yield finding(waiter.document, (Annotation.WAIT_FOR,), text)
 
 
 def selected_without_run(search: Search) -> None:
@@ -82,18 +82,20 @@ def selected_without_run(search: Search) -> None:
             f"{waiter.ref.id} does not wait for {waiter.name_of(job.ref)}, which has the selected labels but no run: "
             f"give both the same {Annotation.RUN}"
         )
-        search.pipeline.warn(waiter.part, Annotation.WAIT_FOR, [text])
+        search.pipeline.warn(waiter.document, Annotation.WAIT_FOR, [text])
 
 
 def forgotten_failures(search: Search) -> None:
     """Warn of a selector without a count, if a TTL can take a failed Job out of it while another remains."""
     for waiter, selector, job in search.pipeline.selections.uncounted:
-        if TTL in job.part.spec:
+        if TTL in job.document.spec:
             text = (
                 f"{waiter.ref.id} would start once {TTL} has deleted a failed {waiter.name_of(job.ref)}: add the "
                 f"number of Jobs after {waiter.name_of(selector)}"
             )
-            search.pipeline.doubts.append(Doubt(waiter.part, Annotation.WAIT_FOR, text, cause=(selector, TTL)))
+            search.pipeline.warnings.append(
+                CheckWarning(waiter.document, Annotation.WAIT_FOR, text, cause=(selector, TTL))
+            )
 
 
 def running_jobs(search: Search) -> None:
@@ -105,14 +107,14 @@ def running_jobs(search: Search) -> None:
                     f"{waiter.ref.id} waits for {waiter.name_of(ref)} to run, so no new replica starts after that Job "
                     "has ended: wait for the Job's success, or for a Service"
                 )
-                search.pipeline.warn(waiter.part, Annotation.WAIT_FOR, [text])
+                search.pipeline.warn(waiter.document, Annotation.WAIT_FOR, [text])
 
 
 def short_histories(search: Search) -> None:
     """Warn of a selected CronJob whose Jobs may be gone before the pod of the same day is created."""
     for (waiter, selector), cron_jobs in search.pipeline.selections.cron_jobs.items():
         for cron_job in cron_jobs:
-            spec = cron_job.part.spec
+            spec = cron_job.document.spec
             ttl = KubeObject(mapping(spec, "jobTemplate")).spec.get(TTL)
             is_short = {TTL: isinstance(ttl, int) and ttl < _DAY_S, _HISTORY: spec.get(_HISTORY) == 0}
             for setting in filter(is_short.get, is_short):
@@ -120,7 +122,7 @@ def short_histories(search: Search) -> None:
                     f"{waiter.id} waits for {selector.relative_to(waiter.namespace)}, but {setting} may delete the Job "
                     f"of {cron_job.ref.id} before its pod exists: keep that Job for longer"
                 )
-                search.pipeline.doubts.append(Doubt(cron_job.part, setting, text, subject=waiter.id))
+                search.pipeline.warnings.append(CheckWarning(cron_job.document, setting, text, subject=waiter.id))
 
 
 def _awaited(search: Search) -> Iterator[tuple[Workload, ObjectRef, list[Workload]]]:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from konductor_core.check.parts import Json, Part, items_in
+from konductor_core.check.documents import Document, Json, items_in
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import is_sidecar
 
 if TYPE_CHECKING:
-    from konductor_core.check.steps import Step
+    from konductor_core.check.steps import PodStep
     from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
 
@@ -28,8 +28,8 @@ class Workload:
     """
 
     ref: ObjectRef
-    part: Part
-    steps: tuple[Step, ...]
+    document: Document
+    steps: tuple[PodStep, ...]
     ready: int
     pods: int = 1
     at_once: int = 1
@@ -59,7 +59,9 @@ class Workload:
     def releases(self, ref: ObjectRef, after: int, before: int, *, surely: bool = False) -> bool:
         """Tell if the pods release an object between two steps. Unless `surely`, a call in a shell script counts."""
         steps = self.steps[after + 1 : before]
-        return any(step.verb == "release" and ref in step.objects and (step.sure or not surely) for step in steps)
+        return any(
+            step.verb == "release" and ref in step.objects and (step.is_unconditional or not surely) for step in steps
+        )
 
     def keeps(self, ref: ObjectRef, number: int) -> bool:
         """Tell if pods without an end still have what they acquire in a step while their app runs."""
@@ -76,9 +78,9 @@ class Workload:
         """The conditions of its `wait-for`, each with its object."""
         return [(step.ref, step.condition) for step in self.steps if step.condition]
 
-    def words_for(self, ref: ObjectRef) -> tuple[str, ...]:
-        """Return the words at which the manifest first names an object."""
-        return next((step.words_for(ref) for step in self.steps if ref in step.objects), (ref.name,))
+    def anchors_for(self, ref: ObjectRef) -> tuple[str, ...]:
+        """Return the texts with which the manifest first names an object."""
+        return next((step.anchors_for(ref) for step in self.steps if ref in step.objects), (ref.name,))
 
     def name_of(self, ref: ObjectRef) -> str:
         """Return the name of an object or a workload in a finding about this one."""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from koncli.commands.check import examine
-from konductor_core.check.parts import read_parts
+from konductor_core.check.documents import split_documents
 from tests.docs.blocks import blocks
 from tests.support import needs
 
@@ -27,5 +27,5 @@ def test_the_replacements_keep_the_names_in_annotations_right(tmp_path: Path, ha
     built = subprocess.check_output([needs.program("kubectl"), "kustomize", tmp_path / "staging"], text=True)
     assert ("wait-for: job/staging-import" in built) == has_replacements
     assert ("acquire-semaphore: staging-warehouse" in built) == has_replacements
-    report = examine(read_parts(built, "staging"))
+    report = examine(split_documents(built, "staging"))
     assert (report.answer, report.warnings) == (answer, ())

@@ -4,7 +4,7 @@ import subprocess
 from pathlib import Path
 
 from koncli.commands.check import examine
-from konductor_core.check.parts import read_parts
+from konductor_core.check.documents import split_documents
 from konductor_core.values.identity import Kind
 from tests.docs.blocks import PAGES, ROOT, blocks
 from tests.support import needs
@@ -32,7 +32,7 @@ def complaints_about(page):
     manifests = [block for block in blocks(page) if block.language == "yaml"]
     if page in KINDS:
         del manifests[1:]  # the later blocks are fragments
-    parts = [part for block in manifests for part in read_parts(block.text, page)]
+    parts = [part for block in manifests for part in split_documents(block.text, page)]
     report = examine(parts, is_whole=True)
     return [*report.findings, *report.warnings] if parts else [f"{page} has no manifest"]
 
@@ -44,7 +44,7 @@ def test_koncli_check_has_nothing_to_say_about_the_manifests_of_the_pages():
 
 def test_the_migration_of_the_database_chart_is_pruned_last_and_not_kept():
     command = [needs.program("helm"), "template", ROOT / "examples/wait-for-a-database/shop", "--set=version=1"]
-    parts = read_parts(subprocess.run(command, capture_output=True, text=True, check=True).stdout, "shop")
+    parts = split_documents(subprocess.run(command, capture_output=True, text=True, check=True).stdout, "shop")
     (job,) = (part for part in parts if part.body["kind"] == "Job")
     assert job.annotations == {"argocd.argoproj.io/sync-options": "PruneLast=true"}
     report = examine(parts, is_whole=True)

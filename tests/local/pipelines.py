@@ -19,7 +19,7 @@ from signal import SIGTERM
 from typing import TYPE_CHECKING, Any
 
 from koncli.commands.check import examine
-from konductor_core.check.parts import Part
+from konductor_core.check.documents import Document
 from tests.local.running import Local, deployment, job, konductor
 
 if TYPE_CHECKING:
@@ -131,7 +131,7 @@ def _annotated(workload: Manifest, annotations: Annotations) -> Manifest:
 
 def answer(documents: list[Manifest]) -> str:
     """Return the answer of `koncli check`."""
-    return examine([Part(each, "pipeline", 1) for each in documents]).answer
+    return examine([Document(each, "pipeline", 1) for each in documents]).answer
 
 
 def finished(local: Local, pipelines: Pipelines, quiet_s: float | None = None) -> dict[int, bool]:

@@ -91,7 +91,7 @@ def test_the_page_and_top_follow_an_idle_hold_to_its_barrier(k: Konductor, feed:
     board.follower.read_all()
     feed.start()
     until(lambda: not feed.is_partial, "the first read")
-    for causes in (k.stuck().causes, board.picture().causes, feed.state().causes):
+    for causes in (k.stuck().causes, board.frame().causes, feed.state().causes):
         assert [cause.object for cause in causes] == ["barrier/tested/v1"]
     k.barrier("tested", key="v1").arrive("test")
     until(lambda: [cause.type for cause in feed.state().causes] == ["held"], "the opening")

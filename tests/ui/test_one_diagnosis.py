@@ -44,7 +44,7 @@ def agreed(k):
     finally:
         feeds.close()
     explained = k.stuck().causes
-    for causes in (board.picture().causes, in_feed):
+    for causes in (board.frame().causes, in_feed):
         assert list(map(timeless, causes)) == list(map(timeless, explained))
     for remedy in explained[0].remedies:
         assert remedy.text in page

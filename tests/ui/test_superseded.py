@@ -6,7 +6,7 @@ import pytest
 
 from koncli.output.formats import Output
 from koncli.output.views import view_of
-from koncli.screen.board import Happened, Picture, Seen
+from koncli.screen.board import Frame, ObjectEvent, Seen
 from koncli.screen.sections import sections
 from koncli.ui.views import grid, objects, overview, pipeline
 from tests.core.explain.live.superseded import LOSER, TIMED_OUT, dropped, failure
@@ -18,7 +18,7 @@ REF, EVENTS = on("barrier/deployed/v1", (1, "participant-failed", "deploy"), (2,
 
 
 def top(status):
-    picture = Picture("etl", "", (Seen(status, 0),), tuple(Happened(REF, event) for event in reversed(EVENTS)))
+    picture = Frame("etl", "", (Seen(status, 0),), tuple(ObjectEvent(REF, event) for event in reversed(EVENTS)))
     return [section.rows for section in sections(picture, 0)]
 
 

@@ -15,13 +15,13 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from konductor_core import AsyncKonductor
-    from konductor_core.check.parts import Part
+    from konductor_core.check.documents import Document
 
 
 class GuestLists:
     """Keeps the guests of the `declared` namespaces in Redis."""
 
-    def __init__(self, k: AsyncKonductor, declared: Mapping[str, Part]) -> None:
+    def __init__(self, k: AsyncKonductor, declared: Mapping[str, Document]) -> None:
         self._k = k
         self._declared = declared
 

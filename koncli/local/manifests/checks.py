@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from koncli.local.pods.host import Host
     from koncli.local.pods.podspec import Container, PodSpec
     from koncli.local.pods.references import Sources
-    from konductor_core.check.parts import Part
+    from konductor_core.check.documents import Document
     from konductor_core.values.identity import ObjectRef
 
 _SAMPLE = Identity("pod", "default", "uid", "node", 0)
@@ -38,7 +38,7 @@ _OPTIONS = {SECRET: "--secret", CONFIG: "--configmap"}
 
 
 def check_sharing(
-    pods: Iterable[PodSpec], declared: Mapping[str, Part], objects: Collection[ObjectRef], refusals: Refusals
+    pods: Iterable[PodSpec], declared: Mapping[str, Document], objects: Collection[ObjectRef], refusals: Refusals
 ) -> None:
     """Refuse guests as the webhook does. Without the document of its host among the `declared`, a guest is invited."""
     for pod in pods:

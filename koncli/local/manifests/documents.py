@@ -34,7 +34,7 @@ from koncli.local.workloads.owners import pod_name
 from koncli.local.workloads.replicas import TEMPLATE_HASH, ReplicaSpec, read_replicas, template_hash
 from koncli.output.formats import message
 from konductor_core.check.check import check
-from konductor_core.check.parts import read_parts
+from konductor_core.check.documents import split_documents
 from konductor_core.check.pipeline import Pipeline
 from konductor_core.check.reader import read_pipeline
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
@@ -338,7 +338,7 @@ def read_documents(
 
     Those without a namespace are in that of the `flag` -n, else in that of the others, else in the `default`.
     """
-    parts = [part for source, text in read_texts(map(str, paths)) for part in read_parts(text, source)]
+    parts = [part for source, text in read_texts(map(str, paths)) for part in split_documents(text, source)]
     namespaces = Namespaces.read([part for part in parts if part.declares or _runs(part.body)], flag, default)
     documents = Documents(stand_ins or StandIns(), namespaces)
     for part in parts:

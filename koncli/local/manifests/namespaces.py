@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from konductor_core.check.parts import Part
+from konductor_core.check.documents import Document
 from konductor_core.check.reader import home_of, hosts_of
 from konductor_core.errors import InvalidInput
 from konductor_core.values.names import check_namespace
@@ -23,11 +23,11 @@ class Namespaces:
 
     home: str = "default"
     names: tuple[str, ...] = ("default",)
-    declared: Mapping[str, Part] = field(default_factory=dict)
+    declared: Mapping[str, Document] = field(default_factory=dict)
     """The Namespace documents that decide who is invited, by name."""
 
     @classmethod
-    def read(cls, parts: Sequence[Part], flag: str | None, default: str) -> Namespaces:
+    def read(cls, parts: Sequence[Document], flag: str | None, default: str) -> Namespaces:
         """Read the documents that run, and those of Namespaces. `flag` is that of `-n`. Raises `InvalidInput`."""
         named: dict[str, str] = {}
         for part in parts:
@@ -52,7 +52,7 @@ class Namespaces:
 
     def of(self, body: Mapping[str, Any]) -> str:
         """Return the namespace of a document. If the run has only one, those that are left out count as in that."""
-        return (Part(body, "", 1).namespace or self.home) if self.are_several else self.names[0]
+        return (Document(body, "", 1).namespace or self.home) if self.are_several else self.names[0]
 
     def prefix(self, namespace: str) -> str:
         """Return what stands before names of a namespace: `team-a/`, or nothing if it is the only one."""

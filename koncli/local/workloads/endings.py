@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 _MET_BY_FAILURE: Final = frozenset({FINISHED, "Failed"})
 
 
-class Work(NamedTuple):
+class WorkloadState(NamedTuple):
     """A Job, a Deployment or the like, or a bare Pod, at one moment of a run."""
 
     ref: ObjectRef
@@ -49,7 +49,7 @@ def is_final(unmet: Unmet) -> bool:
 class Ending:
     """Tells whether a run in which something has gone wrong has anything left to wait for."""
 
-    def __init__(self, works: Sequence[Work]) -> None:
+    def __init__(self, works: Sequence[WorkloadState]) -> None:
         self._works = {work.ref: work for work in works}
         self.stuck = self._stuck()
         """The workloads that can no longer start, each with a condition that will not be met."""
@@ -77,7 +77,7 @@ class Ending:
                 return stuck
             suspects = list(stuck)
 
-    def _is_in_vain(self, waiter: Work, unmet: Unmet, stuck: Collection[ObjectRef]) -> bool:
+    def _is_in_vain(self, waiter: WorkloadState, unmet: Unmet, stuck: Collection[ObjectRef]) -> bool:
         target = unmet.check.ref
         awaited = self._awaited(waiter, target)
         if target.kind == "Service":
@@ -102,14 +102,14 @@ class Ending:
                     affected.add(work.ref)
         return affected
 
-    def _awaits_failure(self, waiter: Work, affected: Collection[ObjectRef]) -> bool:
+    def _awaits_failure(self, waiter: WorkloadState, affected: Collection[ObjectRef]) -> bool:
         conditions = [condition for condition in waiter.conditions if condition.wanted in _MET_BY_FAILURE]
         return not waiter.is_endless and any(self._names_one_of(waiter, each, affected) for each in conditions)
 
-    def _names_one_of(self, waiter: Work, condition: Condition, refs: Collection[ObjectRef]) -> bool:
+    def _names_one_of(self, waiter: WorkloadState, condition: Condition, refs: Collection[ObjectRef]) -> bool:
         return any(work.ref in refs for work in self._awaited(waiter, reference_of(condition, waiter.ref.namespace)))
 
-    def _awaited(self, waiter: Work, target: ObjectRef) -> list[Work]:
+    def _awaited(self, waiter: WorkloadState, target: ObjectRef) -> list[WorkloadState]:
         """Return the workloads that the name, the Service or the selector of a condition stands for."""
         if target.kind == "Service":
             return [work for work in self._works.values() if target in work.services]

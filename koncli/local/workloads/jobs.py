@@ -158,7 +158,7 @@ def _indexes(text: str) -> Iterator[int]:
 
 
 @dataclass(slots=True)
-class Ledger:
+class JobProgress:
     """Counts a Job's ended pods as the Job controller does. Indexes are None unless the Job is Indexed."""
 
     spec: JobSpec
@@ -244,7 +244,7 @@ class Job(PodOwner):
         """Take `make_pod(name, spec, index)`, which makes a pod."""
         super().__init__("job", spec.name, run_pod, say, prefix)
         self.spec = spec
-        self._ledger = Ledger(spec)
+        self._progress = JobProgress(spec)
         self._make_pod = make_pod
         self._delays: dict[int | None, float] = {}
         """Index → the moment until which it is not started again; None is for all."""
@@ -252,12 +252,12 @@ class Job(PodOwner):
     @property
     def succeeded(self) -> int:
         """The number of pods that have succeeded."""
-        return self._ledger.succeeded
+        return self._progress.succeeded
 
     @property
     def completed_indexes(self) -> set[int]:
         """The indexes that have succeeded."""
-        return self._ledger.done_indexes
+        return self._progress.done_indexes
 
     async def _work(self) -> tuple[str, str]:
         while (verdict := self._verdict()) is None:
@@ -270,7 +270,7 @@ class Job(PodOwner):
         if self._stopping:
             return STOPPED, ""
         restarts = sum(pod.restarts for pod in self._tasks.active)
-        verdict = self._ledger.verdict(len(self._tasks.active), restarts)
+        verdict = self._progress.verdict(len(self._tasks.active), restarts)
         if verdict is None and self._deadline is not None and time.monotonic() >= self._deadline:
             return FAILED, "DeadlineExceeded"
         return verdict
@@ -284,18 +284,18 @@ class Job(PodOwner):
     def _collect(self) -> None:
         for pod in self._tasks.collect():
             success, index = pod.phase == SUCCEEDED and not pod.interrupted, pod.identity.index
-            remark = self._ledger.record(success=success, index=index, exits=pod.exits())
+            remark = self._progress.record(success=success, index=index, exits=pod.exits())
             if not success and not self._stopping:
                 self._back_off(pod, remark)
 
     def _back_off(self, pod: Pod, remark: str) -> None:
         """Delay the replacement of a failed pod, longer each time, and report it."""
         index = pod.identity.index
-        delay_ms = back_off_ms(max(1, self._ledger.failures(index)))
+        delay_ms = back_off_ms(max(1, self._progress.failures(index)))
         key = None if self.spec.index_limit is None else index
         self._delays[key] = time.monotonic() + delay_ms / 1000
-        verdict = self._ledger.verdict(len(self._tasks.active))
-        replaced = verdict is None and index not in self._ledger.failed_indexes
+        verdict = self._progress.verdict(len(self._tasks.active))
+        replaced = verdict is None and index not in self._progress.failed_indexes
         then = f", another one in {to_text(delay_ms)}" if replaced else ""
         self._say(f"pod {pod.label} has failed ({pod.why}): {remark}{then}")
 
@@ -303,6 +303,6 @@ class Job(PodOwner):
         delayed = [index for index, moment in self._delays.items() if moment > time.monotonic()]
         if None in delayed:
             return
-        for index in self._ledger.wanted([pod.identity.index for pod in self._tasks.active], delayed):
+        for index in self._progress.wanted([pod.identity.index for pod in self._tasks.active], delayed):
             base = self.name if index is None else f"{self.name}-{index}"
             self._tasks.start(self._make_pod(pod_name(base), self.spec, index))

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from koncli.local.pods.pod import Pod
-from koncli.local.workloads.endings import Work
+from koncli.local.workloads.endings import WorkloadState
 from koncli.local.workloads.jobs import Job
 from konductor_core.errors import InvalidInput
 from konductor_core.values.identity import ObjectRef
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     Services = Mapping[tuple[str, str], Json]
 
 
-def work_of(workload: Job | Replicas | Pod, services: Services) -> Work:
+def work_of(workload: Job | Replicas | Pod, services: Services) -> WorkloadState:
     """Return the present state of a workload, as if it had not ended. `services` are by namespace and name."""
     if isinstance(workload, Pod):
         work = _of_pods("Pod", workload.name, workload.spec, [workload], services)
@@ -35,13 +35,13 @@ def work_of(workload: Job | Replicas | Pod, services: Services) -> Work:
     return work._replace(is_done=workload.available.is_set())
 
 
-def _of_pods(kind: str, name: str, template: PodSpec, pods: Sequence[Pod], services: Services) -> Work:
+def _of_pods(kind: str, name: str, template: PodSpec, pods: Sequence[Pod], services: Services) -> WorkloadState:
     selecting = []
     for (namespace, service), body in services.items():
         with suppress(InvalidInput):  # a malformed Service selects nothing, and the waits for it say so
             if namespace == template.namespace and KubeObject(body).selects(template.labels):
                 selecting.append(ObjectRef("Service", namespace, service))
-    return Work(
+    return WorkloadState(
         ObjectRef(kind, template.namespace, name),
         # The pods of an Indexed Job can differ in their conditions.
         conditions=set(template.requested.conditions).union(*(pod.scheduling_gate.conditions for pod in pods)),

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from konductor_core.errors import NotFound
 from konductor_core.explain.live.explanation import explain_in
 from konductor_core.explain.live.sentences import amount, reason, taking_part
-from konductor_core.explain.past.deeds import deed
+from konductor_core.explain.past.activity_text import activity_text
 
 if TYPE_CHECKING:
     from koncli.ui.state import State
@@ -35,5 +35,5 @@ def view(state: State, name: str) -> dict[str, Any]:
         "held": [(each, amount(each.ref.kind, each.lease.permits, each.lease.mode)) for each in held.values()],
         "waits": [(each, reason(graph, each)) for each in waits.values()],
         "taking_part": [(part, taking_part(part)) for part in graph.parts_of(name)] if held or waits else (),
-        "past": [(each, deed(graph, each)) for each in reversed(past[-DEEDS_SHOWN:])],
+        "past": [(each, activity_text(graph, each)) for each in reversed(past[-DEEDS_SHOWN:])],
     }

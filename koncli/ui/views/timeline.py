@@ -6,8 +6,8 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import urlencode
 
+from konductor_core.explain.past.activity_text import activity_text
 from konductor_core.explain.past.critical_path import critical_path
-from konductor_core.explain.past.deeds import deed
 from konductor_core.explain.past.runs import runs
 from konductor_core.explain.past.work import WorkSpan, start_of_work, work_of
 from konductor_core.values.durations import DAY, SECOND, about, date_time, rfc3339
@@ -168,7 +168,7 @@ def _row(actor: str, found: Iterable[Activity], scale: Scale, marked: Collection
     for each in found:
         x, end = scale.x(each.start_ms), scale.x(scale.end_ms if each.end_ms is None else each.end_ms)
         width = 0.0 if each.kind in {"arrived", "started", "failed"} else max(LEAST_WIDTH, round(end - x, 1))
-        bars.append(Bar(x, width, each.kind, each in marked, deed(graph, each), each.outcome == "superseded"))
+        bars.append(Bar(x, width, each.kind, each in marked, activity_text(graph, each), each.outcome == "superseded"))
     bars.sort(key=lambda bar: bar.kind == "waited")  # thin ones are drawn over high ones
     facts = _facts(found, scale.end_ms)
     return Row(actor, bars, facts, any(bar.is_critical for bar in bars))

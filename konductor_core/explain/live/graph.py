@@ -18,7 +18,7 @@ from konductor_core.explain.live.statuses import (
 )
 from konductor_core.explain.live.waits import (
     Held,
-    Part,
+    Participation,
     Vanished,
     Wait,
     qualified,
@@ -428,16 +428,18 @@ class WaitGraph:
             return []
         return [self._finished[name] for name in names]
 
-    def parts(self) -> Iterator[Part]:
+    def parts(self) -> Iterator[Participation]:
         """Yield the participants of barriers and wait groups: failed ones, awaited ones, and arrivals."""
         for ref, status in self.statuses.items():
-            yield from (Part(ref, each, has_arrived=False) for each in (*failures(status), *outstanding(status)))
+            yield from (
+                Participation(ref, each, has_arrived=False) for each in (*failures(status), *outstanding(status))
+            )
             if isinstance(status, BarrierStatus):
-                yield from (Part(ref, each, has_arrived=True) for each in status.arrivals)
+                yield from (Participation(ref, each, has_arrived=True) for each in status.arrivals)
 
-    def parts_of(self, name: str) -> list[Part]:
+    def parts_of(self, name: str) -> list[Participation]:
         """Return the parts that a name has, one for each object. A pod has those that its Job has yet to do."""
-        found: dict[ObjectRef, Part] = {}
+        found: dict[ObjectRef, Participation] = {}
         origin = self.origins.of(name)
         for part in self.parts():
             names = {name} if part.has_arrived else {name, origin.work, *origin.arrivals}

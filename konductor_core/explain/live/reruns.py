@@ -22,7 +22,7 @@ Verdict = Literal["yes", "from-start", "by-its-manager", "superseded"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Work:
+class RerunTarget:
     """A Job or task that is to run again, or several of one hold."""
 
     namespace: str
@@ -42,7 +42,7 @@ class Work:
     """Those of the steps that would repeat all their work, and in their order."""
 
 
-def may_run_again(work: Work) -> Verdict:
+def may_run_again(work: RerunTarget) -> Verdict:
     """Return how work can run again. Superseded work cannot: a rerun is as old as the first attempt."""
     if work.was_superseded or any(record.state == "superseded" for record in work.records):
         return "superseded"
@@ -58,7 +58,7 @@ def may_run_again(work: Work) -> Verdict:
     return "yes"
 
 
-def _relies_on_overtaken_steps(work: Work, record: Hold) -> bool:
+def _relies_on_overtaken_steps(work: RerunTarget, record: Hold) -> bool:
     """Tell if work would build on steps or indexes from before another holder had the lock."""
     earlier = {step.name for step in record.steps}
     if not record.overtaken_by or earlier.issubset(work.whole_steps):

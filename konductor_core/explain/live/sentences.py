@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.deadlock import Deadlock, Step
     from konductor_core.explain.live.expired_waits import LastPod
     from konductor_core.explain.live.graph import WaitGraph
-    from konductor_core.explain.live.waits import Held, Part, Vanished, Wait
+    from konductor_core.explain.live.waits import Held, Participation, Vanished, Wait
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Holder, Status
@@ -373,7 +373,7 @@ def not_waiting(name: str) -> str:
     return f"{name} exists, and is not known to wait for anything of Konductor"
 
 
-def taking_part(part: Part) -> str:
+def taking_part(part: Participation) -> str:
     """Describe the part that a pod has in a barrier or a wait group."""
     if isinstance(part.who, Failure):
         return f"it is missing at {part.ref.id}, because {part.who.summary}"

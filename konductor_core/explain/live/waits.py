@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from konductor_core.models.objects import Named
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Held", "Part", "Vanished", "Wait", "is_bound", "qualified", "sharing_pods", "without_suffix"]
+__all__ = ["Held", "Participation", "Vanished", "Wait", "is_bound", "qualified", "sharing_pods", "without_suffix"]
 
 CONFIRMATION_MS: Final = 1_000
 """Longest time between a grant and its confirmation, which moves the lease's end without being a renewal."""
@@ -113,7 +113,7 @@ def qualified(guest: str, name: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class Participation:
     """The part that a pod, a Job or another name has in a barrier or a wait group."""
 
     ref: ObjectRef

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.live.participants import Absent
-from konductor_core.explain.past.deeds import deed
+from konductor_core.explain.past.activity_text import activity_text
 from konductor_core.explain.past.runs import end_of, of_jobs
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import WORKLOADS, GateStatus
@@ -70,7 +70,7 @@ class _Search:
             seen.add(id(each))
             self._refs.add(each.ref)
             was_last = len(seen) == 1 and each.kind != "waited" and each.end_ms is not None
-            yield PathStep(each, f"{'was the last: it ' if was_last else ''}{deed(self._graph, each)}")
+            yield PathStep(each, f"{'was the last: it ' if was_last else ''}{activity_text(self._graph, each)}")
             each = self._before(each)
 
     def _before(self, each: Activity) -> Activity | None:

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.origins import Origin
 
-__all__ = ["LeaseHistory", "Spread", "Work", "lease_history", "read_lease_history"]
+__all__ = ["LeaseHistory", "LeaseUsers", "Percentiles", "lease_history", "read_lease_history"]
 
 HOLDERS_READ: Final = 5_000
 SHUTDOWN_MS: Final = 60_000
@@ -44,7 +44,7 @@ CLOCKS_DIFFER_MS: Final = 2_000
 """The margin when a time of Redis is compared with a time of Kubernetes, which has whole seconds."""
 
 
-class Spread(NamedTuple):
+class Percentiles(NamedTuple):
     """The median and the 95th percentile, by nearest rank, of the times of some leases."""
 
     leases: int
@@ -52,7 +52,7 @@ class Spread(NamedTuple):
     p95_ms: int
 
     @classmethod
-    def of(cls, times: Iterable[int | None]) -> Spread | None:
+    def of(cls, times: Iterable[int | None]) -> Percentiles | None:
         """Return the spread of the times that are known; None if none is."""
         known = sorted(ms for ms in times if ms is not None)
         if not known:
@@ -60,7 +60,7 @@ class Spread(NamedTuple):
         return cls(len(known), round(statistics.median(known)), known[math.ceil(len(known) * 95 / 100) - 1])
 
 
-class Work(NamedTuple):
+class LeaseUsers(NamedTuple):
     """The pods that have held a lease, their Jobs and their run, as far as these were recorded."""
 
     pods: list[str]
@@ -86,14 +86,14 @@ class LeaseHistory:
     origins: Mapping[str, Origin]
 
     @property
-    def waited(self) -> Spread | None:
+    def waited(self) -> Percentiles | None:
         """The waits before the grants."""
-        return Spread.of(lease.waited_ms for lease in self.leases if lease.was_taken)
+        return Percentiles.of(lease.waited_ms for lease in self.leases if lease.was_taken)
 
     @property
-    def held(self) -> Spread | None:
+    def held(self) -> Percentiles | None:
         """The hold times of the leases that have ended."""
-        return Spread.of(lease.held_ms for lease in self.leases)
+        return Percentiles.of(lease.held_ms for lease in self.leases)
 
     @property
     def full_share(self) -> float:
@@ -104,7 +104,7 @@ class LeaseHistory:
         """Return the hold time of a lease, also of one that has not ended."""
         return self.now_ms - lease.seen_ms if lease.end == "held" else lease.held_ms
 
-    def work_of(self, lease: PastLease) -> Work:
+    def work_of(self, lease: PastLease) -> LeaseUsers:
         """Return who has worked under a lease."""
         namespace = self.ref.namespace
         home = guest_of(lease.holder, namespace) or namespace
@@ -115,7 +115,7 @@ class LeaseHistory:
         known = [self.origins[pod] for pod in pods if pod in self.origins]
         jobs = [origin.name for origin in known if origin.kind == "Job"]
         run = next((origin.run for origin in known if origin.run), "")
-        return Work(list(dict.fromkeys(pods)), list(dict.fromkeys(jobs)), run)
+        return LeaseUsers(list(dict.fromkeys(pods)), list(dict.fromkeys(jobs)), run)
 
     def result_of(self, lease: PastLease) -> Result:
         """Return the result of the work under a lease: that of its command or hold, else that of its pods."""

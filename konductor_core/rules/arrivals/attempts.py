@@ -33,7 +33,7 @@ from konductor_core.values.participants import COPY, VARIABLES
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from konductor_core.check.steps import Step
+    from konductor_core.check.steps import PodStep
 
 __all__ = [
     "PASSED_DEADLINE",
@@ -348,7 +348,7 @@ def _targets(requested: ParsedAnnotations, pod: KubePod) -> tuple[ArrivalTarget,
     return tuple(found.values())
 
 
-def called(spec: Mapping[str, Any], namespace: str) -> Iterator[Step]:
+def called(spec: Mapping[str, Any], namespace: str) -> Iterator[PodStep]:
     """Yield the waits and arrivals that the commands of a pod make with koncli, where their object is certain."""
     for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
         words = command_of(container)
@@ -358,7 +358,7 @@ def called(spec: Mapping[str, Any], namespace: str) -> Iterator[Step]:
 
 
 @lru_cache(maxsize=100)
-def _called(words: tuple[str, ...], namespace: str) -> tuple[Step, ...]:
+def _called(words: tuple[str, ...], namespace: str) -> tuple[PodStep, ...]:
     if any("KONDUCTOR_RUN=" in each for each in words):
         return ()
     try:

@@ -59,7 +59,7 @@ def test_a_command_that_is_terminating_gets_no_second_term_when_it_is_replaced(m
     assert sent == [("TERM", 0), ("KILL", 5)]
 
 
-def test_the_guardian_reads_the_clock_by_which_the_keeper_gives_the_end_of_a_lease(monkeypatch):
+def test_the_guardian_reads_the_clock_by_which_the_supervisor_gives_the_end_of_a_lease(monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(time, "clock_gettime", lambda clock_id: clock_id)
         assert guardian.boottime() == clock.boottime()

@@ -4,8 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from koncli.execution.keeper import Ended
 from koncli.execution.release import RELEASED, TIMEOUT, Completion, Release
+from koncli.execution.supervisor import Ended
 from konductor_core import Unavailable
 from konductor_core.flows.acquisition.release_retries import ReleaseRetry
 

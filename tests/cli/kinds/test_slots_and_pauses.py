@@ -83,7 +83,7 @@ def test_the_repair_that_top_offers_keeps_the_overrides(cli):
     cli.start("semaphore", "acquire", "x/off", "--timeout", "1m").said("position 1")
     board = Board(cli.k)
     board.follower.read_all()
-    assert "--override off=N --override acme=5" in board.picture().causes[0].remedies[0].command
+    assert "--override off=N --override acme=5" in board.frame().causes[0].remedies[0].command
 
 
 @pytest.mark.parametrize(

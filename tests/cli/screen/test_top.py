@@ -12,7 +12,7 @@ import pytest
 
 from koncli.follow import FAR, UNANNOUNCED, Follower
 from koncli.output.formats import width
-from koncli.screen.board import Board, Happened, Picture, Seen
+from koncli.screen.board import Board, Frame, ObjectEvent, Seen
 from koncli.screen.layout import Column, cut, fit, page, plain, share
 from koncli.screen.sections import head, sections
 from konductor_core import Konductor
@@ -58,25 +58,25 @@ def semaphore(name: str, holders: int = 2, waiters: int = 1) -> SemaphoreStatus:
     )
 
 
-def picture(*statuses: SemaphoreStatus, events: int = 2, outage: str = "") -> Picture:
+def frame(*statuses: SemaphoreStatus, events: int = 2, outage: str = "") -> Frame:
     """A picture of semaphores, all read at our second 50."""
     objects = tuple(Seen(status, 50.0) for status in statuses)
     happened = tuple(
-        Happened(
+        ObjectEvent(
             ObjectRef(Kind.SEMAPHORE, "etl", "s"),
             Event(at_ms=99_000 - i, id=f"{i}-0", type="granted", holder="a", token=1),
         )
         for i in range(events)
     )
-    return Picture("etl", "redis://there", objects, happened, outage, 45.0 if outage else 0.0)
+    return Frame("etl", "redis://there", objects, happened, outage, 45.0 if outage else 0.0)
 
 
-def screen(shown: Picture, columns: int, lines: int | None, now: float = 50.0) -> list[str]:
+def screen(shown: Frame, columns: int, lines: int | None, now: float = 50.0) -> list[str]:
     return plain(page(head(shown, now), sections(shown, now), columns, lines)).split("\n")
 
 
 def test_it_shows_objects_holders_waiters_and_events() -> None:
-    text = "\n".join(screen(picture(semaphore("load")), 120, 40))
+    text = "\n".join(screen(frame(semaphore("load")), 120, 40))
     assert re.search(r"^etl  1 object, 2 holders, 1 waiter  00:01:40 UTC  redis://there$", text, re.MULTILINE)
     assert re.search(r"^semaphore/load +Full +permits 2, in-use 2, waiting 1 +1m40s$", text, re.MULTILINE)
     assert re.search(r"^worker-pod-00000 +semaphore/load +1 +10s +30s$", text, re.MULTILINE)
@@ -91,7 +91,7 @@ def test_waiters_of_latches_are_shown_next_to_those_in_queues() -> None:
         permits(Kind.ONCE, "o", (), (), listeners=(listener("reader"),), listening=1),
         mutex("m", "holder", "locker"),
     )
-    shown = Picture("etl", "redis://there", tuple(Seen(each, 50.0) for each in statuses))
+    shown = Frame("etl", "redis://there", tuple(Seen(each, 50.0) for each in statuses))
     lines = screen(shown, 120, None)
     assert "4 objects, 1 holder, 4 waiters" in lines[0]
     assert [line.split() for line in lines if line.startswith(("loader", "joiner", "reader", "locker"))] == [
@@ -105,19 +105,19 @@ def test_waiters_of_latches_are_shown_next_to_those_in_queues() -> None:
 def test_objects_that_are_full_and_waited_for_come_first() -> None:
     idle, busy, waited = semaphore("a", 0, 0), semaphore("b", 2, 0), semaphore("z", 2, 3)
     idle = replace(idle, spec=SemaphoreSpec(permits=5))
-    drawn = screen(picture(idle, busy, waited, events=0), 120, 40)
+    drawn = screen(frame(idle, busy, waited, events=0), 120, 40)
     shown = [line.split()[0] for line in drawn if line.startswith("semaphore/")]
     assert shown == ["semaphore/z", "semaphore/b", "semaphore/a"]
 
 
 def test_durations_count_on_between_readings() -> None:
-    shown = picture(semaphore("load"))
+    shown = frame(semaphore("load"))
     assert any(re.search(r" 18s +22s$", line) for line in screen(shown, 120, 40, 58.0))
     assert any(re.search(r" 1m30s +due$", line) for line in screen(shown, 120, 40, 130.0))
 
 
 def test_no_line_is_wider_and_no_page_longer_than_the_screen() -> None:
-    shown = picture(*(semaphore(f"s{i}-資料庫", 7, 5) for i in range(9)), events=30, outage="gone")
+    shown = frame(*(semaphore(f"s{i}-資料庫", 7, 5) for i in range(9)), events=30, outage="gone")
     for columns in (1, 2, 5, 11, 20, 33, 47, 60, 80, 119, 200):
         for lines in (1, 2, 3, 5, 8, 10, 13, 24, 50, 200):
             drawn = screen(shown, columns, lines)
@@ -126,7 +126,7 @@ def test_no_line_is_wider_and_no_page_longer_than_the_screen() -> None:
 
 
 def test_a_narrow_screen_drops_the_least_important_columns() -> None:
-    shown = picture(semaphore("load-concurrency-of-the-night"))
+    shown = frame(semaphore("load-concurrency-of-the-night"))
     row = "worker-pod-00000  semaphore/load-concurrency-of-the-night  1        10s    30s"
     assert row in screen(shown, 120, 40)
     narrow = "\n".join(screen(shown, 60, 40))
@@ -137,7 +137,7 @@ def test_a_narrow_screen_drops_the_least_important_columns() -> None:
 
 
 def test_a_low_screen_says_how_much_more_there_is_and_still_shows_every_list() -> None:
-    drawn = screen(picture(semaphore("load", 40, 30), events=20), 100, 24)
+    drawn = screen(frame(semaphore("load", 40, 30), events=20), 100, 24)
     assert [line.split()[0] for line in drawn if line[:1].isupper()] == ["OBJECT", "HOLDER", "WAITER", "TIME"]
     assert "… 36 more" in drawn
     assert "… 26 more" in drawn
@@ -146,11 +146,11 @@ def test_a_low_screen_says_how_much_more_there_is_and_still_shows_every_list() -
 
 def test_a_snapshot_that_lists_some_holders_only_says_so_too() -> None:
     listed = replace(semaphore("load", 3), holders_total=1000)
-    assert "… 997 more" in screen(picture(listed), 100, None)
+    assert "… 997 more" in screen(frame(listed), 100, None)
 
 
 def test_an_outage_is_shown_in_the_header_above_the_last_known_state() -> None:
-    drawn = screen(picture(semaphore("load"), outage="no answer"), 120, 40)
+    drawn = screen(frame(semaphore("load"), outage="no answer"), 120, 40)
     assert drawn[1] == "NO CONNECTION for 5s, showing the last known state: no answer"
     assert any(line.startswith("semaphore/load") for line in drawn)
 
@@ -191,7 +191,7 @@ def test_an_object_is_read_again_when_it_was_named_or_changes_by_itself_and_else
     assert board.follower.read_due()
 
     def in_use() -> int:
-        (seen,) = board.picture().objects
+        (seen,) = board.frame().objects
         assert isinstance(seen.status, SemaphoreStatus)
         return seen.status.in_use
 
@@ -222,7 +222,7 @@ def test_a_deleted_object_goes_and_its_events_stay(cli: Cli) -> None:
     board.follower.read_all()
     cli.k.barrier("b").delete()
     board.follower.read_all()
-    shown = board.picture()
+    shown = board.frame()
     assert shown.objects == ()
     assert shown.events
 
@@ -277,7 +277,7 @@ def test_a_pod_with_wait_for_appears_without_a_nudge_and_counts_as_a_waiter(cli,
     cli.k.driver.run(gated_pods.publish(cli.k.namespace, [GatedPod("report-x", 1, (unmet,))]))
     now.seconds += UNANNOUNCED
     assert board.follower.read_due()
-    assert "1 waiter" in plain(head(board.picture(), 0))
+    assert "1 waiter" in plain(head(board.frame(), 0))
 
 
 @pytest.mark.parametrize("rest, times", [(0, [0, 3, 6, 9]), (5, [0, 5, 10])])
@@ -293,7 +293,7 @@ def test_an_idle_namespace_is_read_no_more_often_than_the_rest_allows(now, rest,
 
 def test_a_lease_that_is_bound_to_a_pod_does_not_last_for_ever() -> None:
     holder = Holder(holder="p", permits=1, token=1, since_ms=0, expires_ms=None, grace_ms=30_000)
-    shown = sections(picture(replace(semaphore("s", 1, 0), holders=(holder,))), 50.0)
+    shown = sections(frame(replace(semaphore("s", 1, 0), holders=(holder,))), 50.0)
     assert "with its pod" in [span.text for section in shown for row in section.rows for span in row]
 
 
@@ -301,7 +301,7 @@ def test_a_lease_that_is_bound_to_a_pod_does_not_last_for_ever() -> None:
 def test_no_command_is_cut_off(room, height):
     job = "migrate-the-orders-of-all-regions-1-4-0"
     pod = GatedPod("web", 1, (Unmet(check("Job", job, "Complete", "Failed"), "failed", "Failed"),))
-    shown = Picture("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), WaitNotes(2, gated=(pod,)))).causes)
+    shown = Frame("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), WaitNotes(2, gated=(pod,)))).causes)
     text = plain(page(head(shown, 0), sections(shown, 0), room, height))
     assert f"kubectl -n etl describe job/{job}" in re.sub(r" \\\n +", " ", text)
     assert f"koncli rerun job/{job} -n etl" in " ".join(text.split())
@@ -310,6 +310,6 @@ def test_no_command_is_cut_off(room, height):
 
 def test_a_name_in_a_command_is_never_split_into_two_arguments():
     pod = GatedPod("web", 1, (Unmet(check("Job", "x" * 60, "Complete", "Failed"), "failed", "Failed"),))
-    shown = Picture("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), WaitNotes(2, gated=(pod,)))).causes)
+    shown = Frame("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), WaitNotes(2, gated=(pod,)))).causes)
     text = plain(page(head(shown, 0), sections(shown, 0), 60, 24))
     assert ("x \\" in text, "koncli explain" in text) == (False, True)

@@ -1,7 +1,7 @@
 """Workloads and Services of the namespace shop, for `koncli check`."""
 
 from koncli.commands.check import examine
-from konductor_core.check.parts import Part
+from konductor_core.check.documents import Document
 
 
 def workload(kind, name, spec, own=None, **annotations):
@@ -35,7 +35,7 @@ def service(name):
 
 
 def report_of(documents, **options):
-    return examine([Part(body, "f", line) for line, body in enumerate(documents, 1)], **options)
+    return examine([Document(body, "f", line) for line, body in enumerate(documents, 1)], **options)
 
 
 def namespace(name, annotations):

@@ -10,12 +10,12 @@ import pytest
 
 from koncli.commands.check import examine
 from konductor_core.check.check import check
-from konductor_core.check.parts import read_parts
+from konductor_core.check.documents import split_documents
 from konductor_core.check.reader import read_pipeline
 from tests.core.check.manifests import FOLDERS, example
 
 if TYPE_CHECKING:
-    from konductor_core.check.check import Report
+    from konductor_core.check.check import CheckReport
 
 
 @pytest.mark.parametrize("folder", FOLDERS)
@@ -261,8 +261,8 @@ def jobs(name: str, annotations: str, replicas: int) -> str:
     return f"{{apiVersion: jobset.x-k8s.io/v1alpha2, kind: JobSet, metadata: {{name: {name}}}, spec: {{{replicated}}}}}"
 
 
-def checked(*documents: str) -> Report:
-    return examine(read_parts("\n---\n".join(documents), "all.yaml"))
+def checked(*documents: str) -> CheckReport:
+    return examine(split_documents("\n---\n".join(documents), "all.yaml"))
 
 
 DB, A = thing("Mutex", "db"), thing("Barrier", "a", "expected: 1")
@@ -421,7 +421,9 @@ def test_a_pause_may_name_all_keys_but_no_unknown_object():
 
 def test_the_place_is_the_line_of_the_mistake_in_a_file_of_several_documents() -> None:
     text = f"{DB}\n---\n# a job\n{job('dump')}\n---\n{job('use', 'konductor.io/acquire-mutex: bd')}\n"
-    assert [(each.source, each.line) for each in examine(read_parts(text, "all.yaml")).findings] == [("all.yaml", 6)]
+    assert [(each.source, each.line) for each in examine(split_documents(text, "all.yaml")).findings] == [
+        ("all.yaml", 6)
+    ]
 
 
 def chain(count, link, holding):
@@ -452,9 +454,9 @@ def chain(count, link, holding):
 @pytest.mark.extended(after=1)
 def test_the_work_of_a_check_grows_linearly_with_a_chain(link, holding):
     def calls(count):
-        parts = read_parts(chain(count, link, holding), "f")
+        chained = split_documents(chain(count, link, holding), "f")
         with cProfile.Profile() as profile:
-            assert check(read_pipeline(parts)).answer == "fine"
+            assert check(read_pipeline(chained)).answer == "fine"
         return sum(each.callcount for each in profile.getstats())
 
     assert calls(300) < 10.5 * calls(30)

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from koncli.commands.check import examine
-from konductor_core.check.parts import read_parts
+from konductor_core.check.documents import split_documents
 from tests.core.check.manifests import PIPELINES, job
 
 OBJECTS = (PIPELINES / "staging-releases/objects.yaml").read_text().replace("expected: 2", "expected: 1")
@@ -13,7 +13,7 @@ HOLD = {"acquire-mutex": "staging", "hold-until": "barrier/tested"}
 
 
 def checked(*jobs, objects=OBJECTS):
-    report = examine(read_parts("\n---\n".join([objects, *map(json.dumps, jobs)]), "all.yaml"))
+    report = examine(split_documents("\n---\n".join([objects, *map(json.dumps, jobs)]), "all.yaml"))
     return "\n".join(map(str, (*report.findings, *report.warnings)))
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from koncli.commands.check import examine
-from konductor_core.check.parts import read_parts
+from konductor_core.check.documents import split_documents
 
 POD = """\
     metadata:
@@ -33,7 +33,7 @@ ANNOTATIONS = {
 
 
 def said(text):
-    report = examine(read_parts(text, "f"))
+    report = examine(split_documents(text, "f"))
     return [*map(str, report.findings), *report.warnings]
 
 
@@ -62,7 +62,7 @@ def test_the_second_template_of_a_custom_resource_gets_the_same_as_a_warning(ann
     line = said(text)[0]
     assert line.startswith(f"f:{line_of(text, annotation)}: warning: task/a: ")
     assert ANNOTATIONS[annotation][1] in line
-    assert not examine(read_parts(text, "f")).findings
+    assert not examine(split_documents(text, "f")).findings
 
 
 def indented(text):

@@ -3,8 +3,8 @@
 import pytest
 
 from koncli.commands.check import examine
+from konductor_core.check.documents import Document
 from konductor_core.check.findings import TRIALS
-from konductor_core.check.parts import Part
 from konductor_core.check.reach import Reach
 from tests.core.check.manifests import FOLDERS, example
 
@@ -27,7 +27,7 @@ def cron(schedule, made, **spec):
 
 
 def checked(*documents):
-    return examine([Part(each, "f", 1) for each in documents])
+    return examine([Document(each, "f", 1) for each in documents])
 
 
 def night(extract="0 1 * * *", report="0 1 * * *", run=DAY, zone=None, **barrier):

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from koncli.commands.check import examine
-from konductor_core.check.parts import Part
+from konductor_core.check.documents import Document
 from konductor_core.conditions.evaluate import judge, reference_of
 from konductor_core.conditions.observed_states import NO_ENDPOINTS, STATE_FROM_BODY, resource_state, service_state
 from konductor_core.conditions.services import EndpointSlice, with_endpoints
@@ -192,6 +192,6 @@ def test_the_check_judges_a_condition_or_says_that_it_cannot(
 ) -> None:
     gate = document("konductor.io/v1", "Gate", conditions=[Condition.parse(words).to_dict()])
     job = document("batch/v1", "Job", template=template("Never", annotations=WAITS))
-    report = examine([Part(body, "all.yaml", 1) for body in (gate, job, *others)])
+    report = examine([Document(body, "all.yaml", 1) for body in (gate, job, *others)])
     assert (report.answer, bool(report.findings)) == (answer, answer == "never")
     assert text in " ".join(map(str, report.findings or report.warnings))

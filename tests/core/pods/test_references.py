@@ -3,7 +3,7 @@
 import pytest
 
 from koncli.commands.check import examine
-from konductor_core.check.parts import read_parts
+from konductor_core.check.documents import split_documents
 from konductor_core.errors import InvalidInput
 from konductor_core.models import Condition
 from konductor_core.models.manifests import parse_documents
@@ -159,7 +159,7 @@ def test_a_condition_takes_the_same_keys(text, key, state, value):
 
 
 def checked(text):
-    return examine(read_parts(text, "f"))
+    return examine(split_documents(text, "f"))
 
 
 MUTEX = "{apiVersion: konductor.io/v1, kind: Mutex, metadata: {name: m}, spec: {keyed: true}}\n---\n"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from koncli.local.workloads.endings import Ending, Work
+from koncli.local.workloads.endings import Ending, WorkloadState
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.models import Check
 from konductor_core.models.wait_conditions import parse_condition
@@ -17,7 +17,7 @@ def work(name, outlooks=None, kind="Job", **more):
         for condition, outlook in conditions.items()
         if outlook != "met"
     ]
-    return Work(ObjectRef(kind, "ns", name), conditions, [unmet], {"app": name}, **more)
+    return WorkloadState(ObjectRef(kind, "ns", name), conditions, [unmet], {"app": name}, **more)
 
 
 def tidy(condition, outlook="pending"):

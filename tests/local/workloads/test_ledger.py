@@ -8,21 +8,21 @@ import pytest
 
 from koncli.local.fields import Fields, Refusals
 from koncli.local.pods.pod import FAILED, back_off_ms
-from koncli.local.workloads.jobs import COMPLETE, Ledger, read_job
+from koncli.local.workloads.jobs import COMPLETE, JobProgress, read_job
 from tests.local.running import job
 
 
-def ledger(**spec: Any) -> Ledger:
+def ledger(**spec: Any) -> JobProgress:
     restart = spec.pop("restartPolicy", "Never")
     refusals = Refusals()
     document = job("work", "true", job=spec, restartPolicy=restart)
     template = Fields(document["spec"]["template"], "here", refusals)
-    made = Ledger(read_job(Fields(document, "here", refusals), template, "work", "job-uid"))
+    made = JobProgress(read_job(Fields(document, "here", refusals), template, "work", "job-uid"))
     refusals.raise_if_any()
     return made
 
 
-def record(book: Ledger, results: str) -> Ledger:
+def record(book: JobProgress, results: str) -> JobProgress:
     """Count ended pods: `.` succeeded, `x` failed. Indexes are digits for those that succeeded, else letters from a."""
     for each in results:
         if each.isdigit():

@@ -10,7 +10,7 @@ from konductor_core.explain.live.expired_waits import ExpiredWaits, LastPod
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.live.remedies.locks import giving_up, holds_until
 from konductor_core.explain.live.remedies.remedy import Remedy, describe, kubectl, reopen_command
-from konductor_core.explain.live.reruns import Work, may_run_again
+from konductor_core.explain.live.reruns import RerunTarget, may_run_again
 from konductor_core.explain.live.statuses import is_superseded, unmet
 from konductor_core.explain.live.waits import Wait
 from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
@@ -148,7 +148,7 @@ def rerun(graph: WaitGraph, failed: FailedWork) -> Remedy:
     return Remedy(f"once the cause is fixed, {text}", command, risk=risk, is_rerun=True)
 
 
-def _risk_of_rerun(status: Status | None, work: Work) -> str:
+def _risk_of_rerun(status: Status | None, work: RerunTarget) -> str:
     if isinstance(status, BarrierStatus | WaitGroupStatus) and status.has_later_success:
         return _AFTER_LATER_SUCCESS
     if any(hold.overtaken_by for hold in work.records):
@@ -156,11 +156,11 @@ def _risk_of_rerun(status: Status | None, work: Work) -> str:
     return ""
 
 
-def _work_of(graph: WaitGraph, failure: Failure) -> Work:
+def _work_of(graph: WaitGraph, failure: Failure) -> RerunTarget:
     end = HoldEnd.of(failure.hold, graph.namespace)
     records = graph.records_of(failure.hold) if end and not end.uid else []  # a new Job has a new hold
     statuses = (status for place in (graph, *graph.hosts) for status in place.statuses.values())
-    return Work(
+    return RerunTarget(
         namespace=graph.namespace,
         was_superseded=failure.is_superseded,
         is_managed=failure.is_managed or failure.has_tries_left,

@@ -9,7 +9,7 @@ import pytest
 
 from koncli.output.leases import cells
 from koncli.ui.views.leases import lanes_of
-from konductor_core.explain.past.lease_history import LeaseHistory, Spread, lease_history
+from konductor_core.explain.past.lease_history import LeaseHistory, Percentiles, lease_history
 from konductor_core.models import Event, SemaphoreSpec
 from konductor_core.values.identity import Kind
 from konductor_core.values.origins import Origin
@@ -92,8 +92,8 @@ def test_the_limit_of_an_overdue_lease_is_no_moment() -> None:
 
 
 def test_percentiles_leave_out_unknown_times() -> None:
-    assert Spread.of([None, *range(10, 201, 10)]) == (20, 105, 190)
-    assert Spread.of([None]) is None
+    assert Percentiles.of([None, *range(10, 201, 10)]) == (20, 105, 190)
+    assert Percentiles.of([None]) is None
 
 
 def test_a_guests_hold_has_the_jobs_of_all_its_pods() -> None:

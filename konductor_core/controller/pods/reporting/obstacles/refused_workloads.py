@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.check.parts import Part
+from konductor_core.check.documents import Document
 from konductor_core.check.reader import read_pipeline
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.controller.watches.cluster_cache import Pod, Table
@@ -144,7 +144,7 @@ class RefusedWorkloadWatcher:
 
 def _owed_by(job: Mapping[str, Any]) -> tuple[str, ...]:
     """Return the objects that a Job helps to open, as far as its annotations and its commands tell."""
-    workloads = read_pipeline([Part({**job, "kind": "Job"}, "", 1)]).workloads
+    workloads = read_pipeline([Document({**job, "kind": "Job"}, "", 1)]).workloads
     steps = [step for each in workloads for step in each.steps if step.verb in {"arrive", "open"}]
     return tuple(sorted({step.ref.parent.id for step in steps}))
 

@@ -18,7 +18,17 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 
-__all__ = ["Json", "Part", "Path", "annotations_of", "items_in", "list_in", "mapping_in", "read_parts", "whole_in"]
+__all__ = [
+    "Document",
+    "Json",
+    "Path",
+    "annotations_of",
+    "items_in",
+    "list_in",
+    "mapping_in",
+    "split_documents",
+    "whole_in",
+]
 
 Json = Mapping[str, Any]
 Path = tuple[str | int, ...]
@@ -33,7 +43,7 @@ _KEY: Final = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class Document:
     """One document of a file, and the lines from its first to the next document."""
 
     body: Json
@@ -85,24 +95,24 @@ class Part:
         """Return the words in one of the document's own annotations."""
         return set(re.split(r"[,\s]+", str(self.annotations.get(annotation, "")))) - {""}
 
-    def warning(self, word: str, text: str) -> str:
-        """Return a warning with the place of a word."""
-        return f"{self.source}:{self.line_of(word)}: warning: {text}"
+    def warning(self, anchor: str, text: str) -> str:
+        """Return a warning with the place of the text `anchor`."""
+        return f"{self.source}:{self.line_of(anchor)}: warning: {text}"
 
-    def word_in(self, message: str) -> str:
+    def anchor_in(self, message: str) -> str:
         """Return the first annotation, label or field of the document that a message of the webhook names."""
         text = "\n".join(self.lines)
         own = [name for name in _annotation_offsets(self.lines, self.template) if name.startswith(f"{GROUP}/")]
-        return next((word for word in (*_KEY.findall(message), *own) if word in text), "apiVersion")
+        return next((anchor for anchor in (*_KEY.findall(message), *own) if anchor in text), "apiVersion")
 
-    def line_of(self, *words: str) -> int:
-        """Return the line of the template's annotation that the first word names.
+    def line_of(self, *anchors: str) -> int:
+        """Return the line of the template's annotation that the first anchor names.
 
-        Else return the first line with all these words, else with the last one, else where the document begins.
+        Else return the first line with all these anchors, else with the last one, else where the document begins.
         """
-        if words and (offset := _annotation_offsets(self.lines, self.template).get(words[0])) is not None:
+        if anchors and (offset := _annotation_offsets(self.lines, self.template).get(anchors[0])) is not None:
             return self.line + offset
-        patterns = [re.compile(rf"(?<![-\w.]){re.escape(word)}(?![-\w])") for word in words]
+        patterns = [re.compile(rf"(?<![-\w.]){re.escape(anchor)}(?![-\w])") for anchor in anchors]
         for wanted in (patterns, patterns[-1:]):
             for number, line in enumerate(self.lines, self.line):
                 if not line.lstrip().startswith("#") and all(pattern.search(line) for pattern in wanted):
@@ -124,14 +134,14 @@ def _annotation_offsets(lines: tuple[str, ...], template: Path) -> dict[str, int
         return {}
 
 
-def read_parts(text: str, source: str) -> list[Part]:
+def split_documents(text: str, source: str) -> list[Document]:
     """Return the documents of a file with their places. Raises `InvalidInput` as `load_yaml` does."""
     documents, lines = load_yaml(text, source), text.splitlines()
     if not documents:
         return []
     ends = [line for _, line in documents[1:]] + [len(lines) + 1]
     return [
-        Part(body, source, line, tuple(lines[line - 1 : max(end - 1, line)]))
+        Document(body, source, line, tuple(lines[line - 1 : max(end - 1, line)]))
         for (body, line), end in zip(documents, ends, strict=True)
     ]
 

@@ -11,38 +11,38 @@ from konductor_core.explain.live.sentences import named
 if TYPE_CHECKING:
     from collections.abc import Hashable, Iterable
 
-    from konductor_core.check.parts import Part
+    from konductor_core.check.documents import Document
 
-__all__ = ["Doubt", "once_per_cause"]
+__all__ = ["CheckWarning", "once_per_cause"]
 
 
-class Doubt(NamedTuple):
-    """A warning at the line of a document that has a `word`.
+class CheckWarning(NamedTuple):
+    """A warning at the line of a document that has the text `anchor`.
 
     Its `subject` is the workload that it concerns, by default that document. Warnings have the same `cause` by default
     if they differ only in their subject.
     """
 
-    part: Part
-    word: str
+    document: Document
+    anchor: str
     text: str
     subject: str = ""
     cause: tuple[Hashable, ...] = ()
 
 
-def once_per_cause(doubts: Iterable[Doubt]) -> list[str]:
+def once_per_cause(warnings: Iterable[CheckWarning]) -> list[str]:
     """Return the first warning of each cause with its place, followed by the other workloads that it concerns."""
-    by_cause: dict[Hashable, dict[str, Doubt]] = defaultdict(dict)
-    for doubt in doubts:
-        subject = doubt.subject or doubt.part.id
-        cause = doubt.cause or re.sub(rf"{re.escape(subject)}(?![-\w.])", "", doubt.text)
-        by_cause[doubt.part.namespace, cause].setdefault(subject, doubt)
-    warnings = []
+    by_cause: dict[Hashable, dict[str, CheckWarning]] = defaultdict(dict)
+    for warning in warnings:
+        subject = warning.subject or warning.document.id
+        cause = warning.cause or re.sub(rf"{re.escape(subject)}(?![-\w.])", "", warning.text)
+        by_cause[warning.document.namespace, cause].setdefault(subject, warning)
+    lines = []
     for by_subject in by_cause.values():
         subject, *others = by_subject
         first = by_subject[subject]
-        warning = first.part.warning(first.word, first.text)
+        line = first.document.warning(first.anchor, first.text)
         if others:
-            warning += f" (the same for {named(others)})"
-        warnings.append(warning)
-    return warnings
+            line += f" (the same for {named(others)})"
+        lines.append(line)
+    return lines

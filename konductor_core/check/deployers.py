@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from konductor_core.check.parts import Part
+    from konductor_core.check.documents import Document
 
-__all__ = ["ARGO_CD", "HELM", "Tool", "Turn", "tools_of"]
+__all__ = ["ARGO_CD", "HELM", "ApplyPhase", "Deployer", "deployers_of"]
 
 _HELM_HOOK: Final = "helm.sh/hook"
 _HELM_WEIGHT: Final = "helm.sh/hook-weight"
@@ -43,7 +43,7 @@ _AS_ARGO_HOOK: Final = {
 }
 
 
-class Turn(NamedTuple):
+class ApplyPhase(NamedTuple):
     """When a tool creates a document: after all of a lower `rank`, as this `hook` or as an ordinary resource.
 
     If it `blocks`, the tool goes on only when it is ready or has ended. A hook that `repeats` is created again in a
@@ -61,8 +61,8 @@ class Turn(NamedTuple):
         return self.hook in {"post-delete", "PostDelete"}
 
 
-class Tool(NamedTuple):
-    """`turn` gets a document and one of the `operations`, of which the first installs. It may not create the document.
+class Deployer(NamedTuple):
+    """`phase` gets a document and one of the `operations`, of which the first installs. It may not create the document.
 
     The `annotations` are that of hooks, and that of the order within a phase, which the tool calls a `level`.
     `keeping` is the annotation and the value that exempt a document from deletion, and `deleting` has those that
@@ -74,57 +74,61 @@ class Tool(NamedTuple):
     annotations: tuple[str, str]
     level: str
     keeping: tuple[str, str]
-    turn: Callable[[Part, str], Turn | None]
+    phase: Callable[[Document, str], ApplyPhase | None]
     deleting: tuple[tuple[str, str], ...]
     update: str
 
-    def delete_policy(self, part: Part) -> str:
+    def delete_policy(self, document: Document) -> str:
         """Return the policy by which the tool deletes a hook after its success, or nothing."""
-        if part.annotations.keys().isdisjoint({_HELM_HOOK, _ARGO_HOOK}):
+        if document.annotations.keys().isdisjoint({_HELM_HOOK, _ARGO_HOOK}):
             return ""
-        return next((policy for annotation, policy in self.deleting if policy in part.listed(annotation)), "")
+        return next((policy for annotation, policy in self.deleting if policy in document.listed(annotation)), "")
 
 
-def tools_of(parts: Iterable[Part]) -> list[Tool]:
+def deployers_of(documents: Iterable[Document]) -> list[Deployer]:
     """Return the tools whose annotations are in these documents."""
-    annotations = {name for part in parts for name in part.annotations}
-    return [tool for tool in (HELM, ARGO_CD) if annotations.intersection(tool.annotations)]
+    annotations = {name for document in documents for name in document.annotations}
+    return [deployer for deployer in (HELM, ARGO_CD) if annotations.intersection(deployer.annotations)]
 
 
-def _helm_turn(part: Part, operation: str) -> Turn | None:
+def _helm_turn(document: Document, operation: str) -> ApplyPhase | None:
     """Helm creates hooks one by one, by weight, name and kind. It waits for those that are Jobs or pods."""
-    phases, kind = _HELM_PHASES[operation], str(part.body.get("kind"))
-    hooks = (part.listed(_HELM_HOOK) or {""}) & phases.keys()
-    hook = min(hooks, key=phases.__getitem__, default=None)
+    phase_ranks, kind = _HELM_PHASES[operation], str(document.body.get("kind"))
+    hooks = (document.listed(_HELM_HOOK) or {""}) & phase_ranks.keys()
+    hook = min(hooks, key=phase_ranks.__getitem__, default=None)
     if hook is None:
         return None
     if not hook:
-        return Turn((_ORDINARY, 0, "", 0), hook, blocks=kind != "CronJob")
+        return ApplyPhase((_ORDINARY, 0, "", 0), hook, blocks=kind != "CronJob")
     place = _HELM_KINDS.index(kind) if kind in _HELM_KINDS else len(_HELM_KINDS)
-    rank = phases[hook], _number(part, _HELM_WEIGHT), part.id.partition("/")[2], place
-    return Turn(rank, hook, blocks=kind in {"Job", "Pod"}, repeats=len(hooks) > 1)
+    rank = phase_ranks[hook], _number(document, _HELM_WEIGHT), document.id.partition("/")[2], place
+    return ApplyPhase(rank, hook, blocks=kind in {"Job", "Pod"}, repeats=len(hooks) > 1)
 
 
-def _argo_turn(part: Part, operation: str) -> Turn | None:
+def _argo_turn(document: Document, operation: str) -> ApplyPhase | None:
     """Argo CD applies a wave at once, and waits until all of it is healthy. It also runs the hooks of Helm."""
-    hooks = part.listed(_ARGO_HOOK) or {_AS_ARGO_HOOK.get(hook, hook) for hook in part.listed(_HELM_HOOK)} or {""}
-    phases = _ARGO_PHASES[operation]
-    hooks &= phases.keys()
-    hook = min(hooks, key=phases.__getitem__, default=None)
+    hooks = (
+        document.listed(_ARGO_HOOK) or {_AS_ARGO_HOOK.get(hook, hook) for hook in document.listed(_HELM_HOOK)} or {""}
+    )
+    phase_ranks = _ARGO_PHASES[operation]
+    hooks &= phase_ranks.keys()
+    hook = min(hooks, key=phase_ranks.__getitem__, default=None)
     if hook is None:
         return None
-    wave = _number(part, _ARGO_WAVE if _ARGO_WAVE in part.annotations else _HELM_WEIGHT)
-    return Turn((phases[hook], wave, "", 0), hook, blocks=part.body.get("kind") != "CronJob", repeats=len(hooks) > 1)
+    wave = _number(document, _ARGO_WAVE if _ARGO_WAVE in document.annotations else _HELM_WEIGHT)
+    return ApplyPhase(
+        (phase_ranks[hook], wave, "", 0), hook, blocks=document.body.get("kind") != "CronJob", repeats=len(hooks) > 1
+    )
 
 
-def _number(part: Part, annotation: str) -> int:
+def _number(document: Document, annotation: str) -> int:
     try:
-        return int(str(part.annotations.get(annotation, "")))
+        return int(str(document.annotations.get(annotation, "")))
     except ValueError:  # as both tools do
         return 0
 
 
-HELM: Final = Tool(
+HELM: Final = Deployer(
     "Helm",
     tuple(_HELM_PHASES),
     (_HELM_HOOK, _HELM_WEIGHT),
@@ -134,7 +138,7 @@ HELM: Final = Tool(
     deleting=(_HELM_DELETES,),
     update="upgrade",
 )
-ARGO_CD: Final = Tool(
+ARGO_CD: Final = Deployer(
     "Argo CD",
     tuple(_ARGO_PHASES),
     (_ARGO_HOOK, _ARGO_WAVE),

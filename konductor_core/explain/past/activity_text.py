@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.past.activities import Activity
 
-__all__ = ["deed"]
+__all__ = ["activity_text"]
 
 _CAUSES: Final = {
     "arrived": "until {actor} arrived",
@@ -54,7 +54,7 @@ _LOST: Final = {
 """The end of a sentence by the event that ended a lease, except for those that its holder ends."""
 
 
-def deed(graph: WaitGraph, each: Activity) -> str:
+def activity_text(graph: WaitGraph, each: Activity) -> str:
     """Describe an activity: what was done, with which object, for how long, and why it ended."""
     name, taken = each.ref.id, about((graph.now_ms if each.end_ms is None else each.end_ms) - each.start_ms)
     match each.kind:

@@ -1,4 +1,4 @@
-"""The keeper: koncli's own process while a command runs. It watches the leases and reports to the guardian."""
+"""The supervisor: koncli's own process while a command runs. It watches the leases and reports to the guardian."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class Ended:
         return f"it ended with exit code {self.code}"
 
 
-class Keeper:
+class Supervisor:
     """One command, which its guardian starts when `run` is called. Make it with `of`, before any thread."""
 
     def __init__(self, channel: Channel, guardian: int, say: Callable[[str], None]) -> None:
@@ -101,7 +101,7 @@ class Keeper:
         return self._terminal.present
 
     def note_loss(self, _lease: Lease) -> None:
-        """Wake the keeper: the thread that renews has lost a lease."""
+        """Wake the supervisor: the thread that renews has lost a lease."""
         os.write(self._waker, b"\0")
 
     def run(self, leases: Leases, variables: Mapping[str, str], grace: float, *, kill_replaced: bool = False) -> Ended:
