@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
     from types import ModuleType
 
-__all__ = ["MOVED", "MOVED_FOLDERS", "PACKAGE", "keep_former_modules", "moved_name", "warn_renamed"]
+__all__ = ["FORMER_NAMES", "MOVED", "MOVED_FOLDERS", "PACKAGE", "keep_former_modules", "moved_name", "warn_renamed"]
 
 PACKAGE: Final = "konductor_core."
 _SUBFOLDERS: Final = {
@@ -26,7 +26,7 @@ _SUBFOLDERS: Final = {
     "controller.tenants": "disabled_users network quotas tenancy",
     "controller.watches": "access reflector watching",
     "explain.live": "blockers caps causes chain deadlock explanation graph overview remedies sentences",
-    "explain.past": "activities deeds history load runs",
+    "explain.past": "activities history load runs",
     "flows.protocol": "objects steps unreadable waiting",
     "flows.acquisition": "conflicts leases parked pauses permits refusals requests",
     "flows.opening": "barriers failing gates latches onces waitgroups",
@@ -59,6 +59,8 @@ MOVED: Final = {
     "drivers.sync": "drivers._sync.driver",
     "durations": "values.durations",
     "explain.decisive": "explain.past.critical_path",
+    "explain.deeds": "explain.past.activity_text",
+    "explain.past.deeds": "explain.past.activity_text",
     "explaining": "explain",
     "explaining.chain": "explain.live.chain",
     "explaining.deadlock": "explain.live.deadlock",
@@ -79,11 +81,13 @@ MOVED: Final = {
     "handles.async_permits": "handles._async.permits",
     "handles.barrier": "handles._sync.latches",
     "handles.base": "handles._sync.base",
+    "handles.holding": "handles.lease_base",
     "handles.latches": "handles._sync.latches",
     "handles.leases": "handles._sync.locks",
     "handles.locks": "handles._sync.locks",
     "handles.once": "handles._sync.once",
     "handles.permits": "handles._sync.permits",
+    "handles.taken": "handles.acquired_leases",
     "identity": "values.identity",
     "keys": "storage.keys",
     "labels": "values.labels",
@@ -120,9 +124,69 @@ RENAMED: Final = {
     "flows.scenes": {"Scene": "flows.reading.namespace_snapshots:NamespaceSnapshot"},
     "flows.steps": {"Pause": "flows.protocol.steps:Sleep"},
     "handles.async_permits": {"AsyncAsking": "handles._async.permits:AsyncAcquireOptions"},
+    "handles.holding": {"_copy": "handles.lease_base:_copy"},  # the pickle of a lease names this function
     "handles.permits": {"Asking": "handles._sync.permits:AcquireOptions"},
 }
 """Former module → its names that the present one lacks → their module and name."""
+
+FORMER_NAMES: Final = {
+    "AcquireReply": "Reply",
+    "AcquiredLeases": "Taken",
+    "AnnotationValues": "Values",
+    "AttemptRecord": "Trace",
+    "AwaitedLatch": "Wait",
+    "AwaitedObject": "GateSubject",
+    "ClusterCache": "View",
+    "ConnectionSecretManager": "ConnectionSecrets",
+    "ErrorReporter": "Faults",
+    "EventRecorder": "Notices",
+    "FIRST_SUSPENSION": "FIRST_BREAK",
+    "LONGEST_SUSPENSION": "LONGEST_BREAK",
+    "LatchReply": "Reply",
+    "LatchWait": "Wait",
+    "LeaseBase": "Holding",
+    "LeaseReclaimer": "Reclaim",
+    "LeasesBase": "Holdings",
+    "LongWaitReporter": "LongWaits",
+    "NamespaceRestorer": "Restore",
+    "ObservedState": "Fact",
+    "ParkedRequestManager": "ParkedRequests",
+    "ParkedState": "Standing",
+    "ParsedAnnotations": "Coordination",
+    "PodWatcher": "PodWatch",
+    "QuotaEnforcer": "Quotas",
+    "RedisStore": "Store",
+    "RedisUserManager": "RedisUsers",
+    "ResourceWatcher": "Watch",
+    "STATE_FROM_BODY": "FACTS",
+    "SchedulingGateController": "SchedulingGates",
+    "ServerLoad": "Load",
+    "StallDetector": "Stalls",
+    "Sweeper": "Sweep",
+    "TokenBucket": "Allowance",
+    "UsageReader": "Usage",
+    "UserSuspender": "DisabledUsers",
+    "WaitNotes": "Awaited",
+    "activity_text": "deed",
+    "attempt_record_of": "trace_of",
+    "daemon_set_state": "daemon_set_fact",
+    "deployment_state": "deployment_fact",
+    "endpoints_state": "endpoints_fact",
+    "job_state": "job_fact",
+    "pod_state": "pod_fact",
+    "read_namespace_snapshot": "read_scene",
+    "read_summary": "glance",
+    "read_wait_notes": "read_awaited",
+    "resource_state": "resource_fact",
+    "service_state": "service_fact",
+    "state_from_status": "fact_of",
+    "stateful_set_state": "stateful_set_fact",
+}
+"""Present name → the former one. A former module that has the present name has the former one too."""
+
+_UPKEEP: Final = ("dirty_set", "gated_waiters", "namespace_markers", "object_metadata", "pod_arrivals", "reclaiming")
+_SPLIT: Final = {"flows.upkeep": _UPKEEP, "flows.maintenance.upkeep": _UPKEEP}
+"""Former module that `MOVED` leads to a folder → the modules in that folder that have its names."""
 
 _CONSTANTS: Final[dict[str, dict[str, object]]] = {
     "keys": {
@@ -152,7 +216,10 @@ def moved_name(former: str, name: str, *modules: str) -> object:
 class _FormerModules:
     """The finder and loader of a package's former modules. Python asks it only for modules that have no file."""
 
-    def __init__(self, package: str, modules: Mapping[str, str], folders: Mapping[str, str]) -> None:
+    def __init__(
+        self, package: str, modules: Mapping[str, str], folders: Mapping[str, str], former_names: Mapping[str, str]
+    ) -> None:
+        self._former_names = former_names
         self._modules = {package + former: package + present for former, present in modules.items()}
         self._folders = {package + former: package + present for former, present in folders.items()}
 
@@ -187,17 +254,39 @@ class _FormerModules:
     def exec_module(self, module: ModuleType) -> None:
         present = import_module(cast("str", self._present_name(module.__name__)))
         warn_renamed(module.__name__, "the names in konductor_core" if "._" in present.__name__ else present.__name__)
-        kept = {"__all__", "__getattr__"}
-        vars(module).update({name: each for name, each in vars(present).items() if name[0] != "_" or name in kept})
         former = module.__name__.removeprefix(PACKAGE)
-        vars(module).update(_CONSTANTS.get(former, {}))
+        parts = [import_module(f"{present.__name__}.{part}") for part in _SPLIT.get(former, ())]
+
+        names = vars(module)
+        exported: list[str] = []
+        for source in (present, *parts):
+            names.update({name: value for name, value in vars(source).items() if _is_offered(name)})
+            exported += getattr(source, "__all__", ())
+
+        for present_name, former_name in self._former_names.items():
+            if present_name in names:
+                names.setdefault(former_name, names[present_name])
+            if present_name in exported:
+                exported.append(former_name)
+        if exported:
+            names["__all__"] = exported
+
+        names.update(_CONSTANTS.get(former, {}))
         for name, target in RENAMED.get(former, {}).items():
             path, _, present_name = target.partition(":")
-            setattr(module, name, getattr(import_module(PACKAGE + path), present_name))
+            names[name] = getattr(import_module(PACKAGE + path), present_name)
+
+
+def _is_offered(name: str) -> bool:
+    """Return whether a former module takes over this name of the present module."""
+    return not name.startswith("_") or name == "__getattr__"
 
 
 def keep_former_modules(
-    package: str = PACKAGE, moved: Mapping[str, str] = MOVED, folders: Mapping[str, str] = MOVED_FOLDERS
+    package: str = PACKAGE,
+    moved: Mapping[str, str] = MOVED,
+    folders: Mapping[str, str] = MOVED_FOLDERS,
+    former_names: Mapping[str, str] = FORMER_NAMES,
 ) -> None:
     """Let `import` find modules by their former names. `package` ends with a dot."""
-    sys.meta_path.append(_FormerModules(package, moved, folders))
+    sys.meta_path.append(_FormerModules(package, moved, folders, former_names))

@@ -4,6 +4,7 @@ import ast
 import asyncio
 import importlib
 import os
+import pickle
 import subprocess
 import sys
 import warnings
@@ -14,6 +15,8 @@ import pytest
 import konductor_core
 from konductor_core import AsyncKonductor, Konductor, NotFound
 from konductor_core.deprecated import MOVED, MOVED_FOLDERS
+from konductor_core.flows.maintenance import namespace_markers, pod_arrivals
+from tools.releases import EIGHTH
 from tools.surface import cluster, library, outputs, programs
 from tools.surface.entries import as_text, listed
 
@@ -78,6 +81,8 @@ INTERNAL = {
     "explaining.remedies.Remedies",
 }
 """Names that took internal objects of their release as arguments, so that nothing can stand in for them."""
+GONE_BEFORE_THE_MOVE = {"gates.facts.is_interrupted", "handles.holding.Blocks"}
+"""Internal names that had left their module before it moved. A former path has what its last release had."""
 
 
 def exported(path):
@@ -97,7 +102,52 @@ def test_public_and_former_modules_have_the_names_that_they_had_in_the_release(p
             module, names = importlib.import_module(f"konductor_core.{name}".rstrip(".")), exported(path)
             gone |= {f"{name}.{each}" for each in names if not hasattr(module, each)}
             checked += len(names)
-    assert (gone - INTERNAL, checked > 100) == (set(), True)
+    assert (gone - INTERNAL - GONE_BEFORE_THE_MOVE, checked > 100) == (set(), True)
+
+
+def output_of(past, program, *arguments):
+    command = [sys.executable, "-P", "-c", program, *arguments]
+    return subprocess.run(command, env={**os.environ, "PYTHONPATH": past}, capture_output=True, check=True).stdout
+
+
+_PRINT_FORMER_NAMES = """\
+import importlib, konductor_webhook
+from konductor_core.deprecated import MOVED
+modules = [f"konductor_core.{name}" for name in MOVED]
+modules += [f"konductor_webhook.{name}" for name in " ".join(konductor_webhook._FOLDERS.values()).split()]
+for module in set(modules) - {"konductor_webhook.repeats"}:  # the release has nothing behind that path
+    for name in getattr(importlib.import_module(module), "__all__", ()):
+        print(module, name)
+"""
+
+
+@pytest.mark.parametrize("release", [EIGHTH], indirect=True)
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_former_modules_keep_the_names_that_were_renamed_since(past):
+    offered = [line.split() for line in output_of(past, _PRINT_FORMER_NAMES).decode().splitlines()]
+    assert ["konductor_core.controller.view", "View"] in offered
+    assert [(module, name) for module, name in offered if not hasattr(importlib.import_module(module), name)] == []
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_a_star_import_from_a_former_module_has_the_former_names():
+    names = {}
+    exec("from konductor_core.flows.upkeep import *", names)
+    assert (names["Trace"], names["mark"]) == (pod_arrivals.AttemptRecord, namespace_markers.mark)
+
+
+@pytest.mark.parametrize("release", [EIGHTH], indirect=True)
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_a_handle_and_its_lease_that_a_release_has_pickled_work(past, any_server):
+    program = """\
+import pickle, sys
+from konductor_core import Konductor
+mutex = Konductor(sys.argv[1]).mutex("pickled")
+mutex.define()
+sys.stdout.buffer.write(pickle.dumps((mutex, mutex.lock(ttl="1h", renew=False))))
+"""
+    mutex, lease = pickle.loads(output_of(past, program, any_server.url))
+    assert [holder.token for holder in mutex.status().holders] == [lease.token]
 
 
 @pytest.mark.parametrize(

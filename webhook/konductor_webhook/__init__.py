@@ -9,4 +9,17 @@ _FOLDERS = {
     "validation": "objects sharing templates",
 }
 _MOVED = {name: f"{folder}.{name}" for folder, names in _FOLDERS.items() for name in names.split()}
-keep_former_modules(f"{__name__}.", _MOVED, folders={})
+_FORMER_NAMES = {
+    "CertificateFiles": "Files",
+    "CertificateSource": "Source",
+    "ContainerBuilder": "Builder",
+    "GateLookup": "Gates",
+    "JobLookup": "Jobs",
+    "ObjectLookup": "Objects",
+    "ServerOptions": "Listening",
+    "SharedCertificate": "Shared",
+    "TombstoneWriter": "Deletions",
+    "parse_annotations": "coordination",
+}
+"""Present name → the name that the former modules also have for it."""
+keep_former_modules(f"{__name__}.", _MOVED, folders={}, former_names=_FORMER_NAMES)
