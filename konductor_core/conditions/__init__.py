@@ -1,1 +1,1 @@
-"""Gates: their conditions evaluated from states, and dependency cycles. Pure."""
+"""Evaluates the conditions of Gates and of `wait-for`, and finds dependency cycles among Gates. Does no I/O."""

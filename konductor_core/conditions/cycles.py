@@ -1,4 +1,4 @@
-"""Dependency cycles among gates: a gate that waits for itself through others can never open."""
+"""Finds dependency cycles among Gates: a Gate that waits for itself through other Gates can never open."""
 
 from __future__ import annotations
 
@@ -17,23 +17,24 @@ MOST_GATES: Final = 1_000
 
 
 class CycleSearch:
-    """Breadth-first search for the shortest cycle through the gate `start`.
+    """A breadth-first search for the shortest cycle through the gate `start`, whose caller does the reading.
 
     While `pending` is true, take a gate with `next`, read which gates it waits for, and pass them to `add`.
-    `cycle` then begins and ends with `start`, or is empty if there is none.
     """
 
     def __init__(self, start: ObjectRef, targets: Iterable[ObjectRef], most: float = MOST_GATES) -> None:
         self.start = start
-        self._most = most
+        self._max_gates = most
         self._came_from: dict[ObjectRef, ObjectRef] = {}
+        """For each gate that the search has reached, the first gate found to wait for it."""
         self._queue: deque[ObjectRef] = deque()
         self.cycle: tuple[ObjectRef, ...] = ()
+        """The cycle, which begins and ends with `start`. Empty while none is found."""
         self.add(start, targets)
 
     @property
     def pending(self) -> bool:
-        """Tell if gates are left to read and no cycle was found."""
+        """True while gates are left to read and no cycle was found."""
         return bool(self._queue) and not self.cycle
 
     def next(self) -> ObjectRef:
@@ -45,7 +46,7 @@ class CycleSearch:
         for target in targets:
             if target == self.start and not self.cycle:
                 self.cycle = (*self._path_to(gate), target)
-            elif target not in self._came_from and len(self._came_from) < self._most:
+            elif target not in self._came_from and len(self._came_from) < self._max_gates:
                 self._came_from[target] = gate
                 self._queue.append(target)
 
@@ -54,8 +55,8 @@ class CycleSearch:
 
         Names of gates in other namespaces are hidden, except for those that `start` itself refers to.
         """
-        named = [self._shown(each) for each in self.cycle]
-        return f"{named[0]} waits for " + ", which waits for ".join(named[1:])
+        names = [self._display_name(gate) for gate in self.cycle]
+        return f"{names[0]} waits for " + ", which waits for ".join(names[1:])
 
     def _path_to(self, gate: ObjectRef) -> list[ObjectRef]:
         path = [gate]
@@ -63,7 +64,7 @@ class CycleSearch:
             path.append(self._came_from[path[-1]])
         return path[::-1]
 
-    def _shown(self, gate: ObjectRef) -> str:
+    def _display_name(self, gate: ObjectRef) -> str:
         home = self.start.namespace
-        is_named = gate.namespace == home or self._came_from.get(gate) == self.start
-        return gate.relative_to(home) if is_named else "a gate of another namespace"
+        may_be_named = gate.namespace == home or self._came_from.get(gate) == self.start
+        return gate.relative_to(home) if may_be_named else "a gate of another namespace"

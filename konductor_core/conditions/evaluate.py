@@ -1,7 +1,9 @@
-"""Decides whether a gate opens, from observed states of other objects. Pure.
+"""Decides whether a Gate opens, from the observed states of the objects that its conditions name. Does no I/O.
 
-The controller and the local runner supply the states. A condition on a missing object is not met yet. One that can
-no longer be met fails the gate.
+The controller and the local runner supply the states. A condition on a missing object is not met yet. A condition that
+can no longer be met, such as the completion of a failed Job, fails the Gate.
+
+Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it. That is no failure that anyone must repair.
 """
 
 from __future__ import annotations
@@ -32,17 +34,19 @@ __all__ = [
     "references",
 ]
 
-NAMED: Final = 3
-"""The number of unmet conditions named in a reason."""
+MAX_CONDITIONS_IN_REASON: Final = 3
+"""The most conditions that a reason lists. Further conditions are only counted."""
 
 
 @dataclass(frozen=True, slots=True)
 class ConditionsVerdict:
-    """The result of evaluating conditions. `reason` names unmet conditions, or the cause of the failure."""
+    """The result of evaluating all conditions of a gate."""
 
     phase: GateVerdict
     met: int = 0
+    """The number of conditions that are met."""
     reason: str = ""
+    """Names the conditions that have failed the gate, or else the unmet ones."""
     checks: tuple[Check, ...] = field(default=())
     is_superseded: bool = False
     """True if the gate fails or cannot open, only because of superseded work."""
@@ -68,8 +72,8 @@ def judge(
 ) -> ConditionsVerdict:
     """Return the verdict on a gate in `namespace`. An object without a state counts as missing.
 
-    A gate without conditions waits until it is opened manually. Work that the checks `before` show as superseded stays
-    so after its deletion.
+    A gate without conditions waits until it is opened manually. `before` has the checks of the previous verdict: an
+    object that they show as superseded stays so after its deletion.
     """
     checks: list[Check] = []
     failed: list[str] = []
@@ -89,30 +93,37 @@ def judge(
     met = len(checks) - len(failed) - len(missing)
     is_superseded = not needs_action and any(check.is_superseded for check in checks)
     if failed:
-        return ConditionsVerdict("Failed", met, _listed(failed), tuple(checks), is_superseded)
+        return ConditionsVerdict("Failed", met, _join_first_phrases(failed), tuple(checks), is_superseded)
     return ConditionsVerdict(
-        "Waiting" if missing or not checks else "Open", met, _listed(missing), tuple(checks), is_superseded
+        "Waiting" if missing or not checks else "Open", met, _join_first_phrases(missing), tuple(checks), is_superseded
     )
 
 
 def is_news(status: GateStatus, verdict: ConditionsVerdict) -> bool:
-    """True if the verdict differs from the gate's status, or a waiter has requested an evaluation."""
-    shown = (status.verdict, status.met, status.reason or "", status.checks)
-    return status.asked_ms is not None or shown != (verdict.phase, verdict.met, verdict.reason, verdict.checks)
+    """Return whether the verdict differs from the gate's status, or a waiter has requested an evaluation."""
+    stored = (status.verdict, status.met, status.reason or "", status.checks)
+    return status.asked_ms is not None or stored != (verdict.phase, verdict.met, verdict.reason, verdict.checks)
 
 
 def present_state(gate: GateStatus) -> str:
-    """Describe the conditions that are unmet now, or have become met since a gate failed. Empty without a change."""
-    met_then = {check.ref for check in gate.checks if check.met}
-    checks = [check for check in gate.present_checks if not check.met or check.ref not in met_then]
+    """Describe a failed gate's conditions as they are now: the unmet ones, then those met since the failure.
+
+    The result is empty if nothing has changed since the gate failed.
+    """
+    met_at_failure = {check.ref for check in gate.checks if check.met}
+    checks = [check for check in gate.present_checks if not check.met or check.ref not in met_at_failure]
     checks.sort(key=lambda check: check.met)
-    return _listed([f"{check.ref.relative_to(gate.namespace)}: {check.message}" for check in checks])
+    return _join_first_phrases([f"{check.ref.relative_to(gate.namespace)}: {check.message}" for check in checks])
 
 
 def check_condition(
     condition: Condition, reference: ObjectRef, observed_state: ObservedState | None, home: str
 ) -> tuple[Check, bool]:
-    """Return the state of a condition, and whether it can no longer be met."""
+    """Compare a condition with its object's state. Return the check, and whether it can no longer be met.
+
+    `observed_state` is None for a missing object. `home` is the namespace of the gate or pod that waits: the message
+    has details only of an object in that namespace.
+    """
     met, hopeless, message = False, False, ABSENT
     if observed_state is not None:
         observed_state = observed_state.about(condition.wanted)
@@ -123,8 +134,8 @@ def check_condition(
             )
         else:
             met, hopeless = observed_state.amount >= condition.value, observed_state.is_final
-        shows_all = observed_state.detail and reference.namespace == home
-        message = f"{observed_state.summary}, {observed_state.detail}" if shows_all else observed_state.summary
+        shows_detail = observed_state.detail and reference.namespace == home
+        message = f"{observed_state.summary}, {observed_state.detail}" if shows_detail else observed_state.summary
     kind, namespace, name, key = reference
     check = Check(kind, name, namespace, condition.wanted, condition.value, key=key or None, met=met, message=message)
     if observed_state is not None and observed_state.remedy:
@@ -132,9 +143,9 @@ def check_condition(
     return check, hopeless and not met
 
 
-def _listed(phrases: list[str]) -> str:
-    rest = len(phrases) - NAMED
-    return "; ".join([*phrases[:NAMED], *([f"and {rest} more"] if rest > 0 else [])])
+def _join_first_phrases(phrases: list[str]) -> str:
+    rest = len(phrases) - MAX_CONDITIONS_IN_REASON
+    return "; ".join([*phrases[:MAX_CONDITIONS_IN_REASON], *([f"and {rest} more"] if rest > 0 else [])])
 
 
 # ------------------------------------------------------------------------------------------------- other namespaces
@@ -145,9 +156,10 @@ GATES_FROM: Final = f"{GROUP}/gates-from"
 
 
 def may_look(allowed: str | None, namespace: str) -> bool:
-    """True if gates of `namespace` may refer to a namespace whose annotation `GATES_FROM` has the value `allowed`.
+    """Return whether the gates and pods of `namespace` may refer to objects of another namespace.
 
-    It lists namespaces with commas; `*` stands for all. Without it none may.
+    `allowed` is the other namespace's annotation `GATES_FROM`: names separated by commas, or `*` for all. Without the
+    annotation, no namespace may.
     """
     return not {namespace, "*"}.isdisjoint(each.strip() for each in (allowed or "").split(","))
 

@@ -1,4 +1,4 @@
-"""Which conditions on one object cannot be met at the same time. Pure."""
+"""Finds conditions on one object that contradict each other, such as `job/a=Complete, job/a=Failed`. Does no I/O."""
 
 from typing import Final
 
@@ -13,16 +13,17 @@ _COMPATIBLE: Final = {
     "Barrier": ({"Open", "Waiting"},),  # a cyclic barrier after its first round
     "Semaphore": ({"Full", "Paused"},),
 }
-"""The states that an object can have together. `observed_states.py` gives it only one of the others at a time."""
+"""By kind, the pairs of states that an object can have at once. `observed_states.py` combines no other states."""
 
 
 def exclude_each_other(first: Condition, second: Condition) -> bool:
-    """Tell if no state of an object meets both of these conditions on it."""
+    """Return whether two conditions on one object can never be met at the same time."""
     if first.wanted == second.wanted:
         return False
     if isinstance(first, StatusField) and isinstance(second, StatusField):
         return first.path_and_value[0] == second.path_and_value[0]
-    # A minimum stands in place of the state, and the status conditions of a further kind are independent.
+    # Only the fixed states of a known kind exclude each other. A minimum count (`value`) is checked in place of the
+    # state, and the status conditions of other kinds, such as Certificate, are independent of each other.
     for condition in (first, second):
         if condition.value or condition.type not in STATES or isinstance(condition, StatusField):
             return False

@@ -1,4 +1,8 @@
-"""The observed states of objects that conditions of gates name, from API objects or snapshots. Pure."""
+"""Reduces an object to its *observed state*: the few values that conditions of Gates and of `wait-for` ask about.
+
+Kubernetes' objects are read from their API bodies, and Konductor's own kinds from their status in Redis. A *further
+kind* is any other kind that an administrator has allowed in conditions, such as Certificate. Does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -34,41 +38,49 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class ObservedState:
-    """The state of one object: one word, and the states of `models.gate.STATES` that it fulfils.
-
-    `amount` is what its kind counts. `unreachable_states` are the states that it cannot come to any more, unless it is
-    made anew; `is_final` says the same of a greater amount. `detail` is more about it, for its own namespace only.
-    """
+    """The state of one object, in the one form that conditions are compared with."""
 
     summary: str
+    """A word or short phrase for messages, such as `Running`."""
     states: frozenset[str] = frozenset()
+    """The states of `models.gate.STATES` that the object is in. A condition that wants one of them is met."""
     amount: int = 0
+    """The count that a condition's `value` is compared with, such as a Job's completions."""
     unreachable_states: frozenset[str] = frozenset()
+    """The states that the object can no longer reach, unless it is created anew."""
     is_final: bool = False
+    """True if `amount` can no longer grow. For a Job, this means that the Job has ended."""
     detail: str = ""
+    """More text for messages, such as `0/1 completions`. It is shown only within the object's namespace."""
     is_superseded: bool = False
+    """True if a mutex's `onConflict` has skipped or cancelled this work, or work that it depends on."""
     remedy: str = ""
     """What to do if the object's kind cannot be read, or if an awaited Job was deleted without a success."""
     conditions: Mapping[str, ObservedState] | None = None
     """Of a further kind: the state of each status condition, by its type in lower case."""
     is_deleting: bool = False
+    """True if the object has a `deletionTimestamp`."""
     is_deleted: bool = False
     """True for the outcome of a deleted Job that does not meet a condition, and only explains the wait."""
     run: str = ""
-    """Of a Job: the run of its pods."""
+    """Of a Job: the annotation `konductor.io/run` of its pods."""
     ended_ms: int = 0
-    """Of a Job: the time of its outcome, or 0."""
+    """Of a Job: when it completed or failed, or 0."""
     is_unverified: bool = False
-    """True if time alone may change the state, which no watch would report."""
+    """True if the state is provisional. It may change without a watch event, so it must be read again later."""
     jobs: Mapping[str, ObservedState] | None = None
     """Of a selector: the Jobs that count, by their names."""
     fields: Mapping[str, str] | None = None
-    """The plain fields of the status, by paths such as `.status.phase`."""
+    """The scalar fields of the status as text, by paths such as `.status.phase`."""
     is_outdated: bool = False
-    """True if those are of an older generation."""
+    """True if the status in `fields` is of an older generation of the object."""
 
     def about(self, state: str) -> ObservedState:
-        """Return the state that decides on one state. As in kubectl, the case of a status condition does not matter."""
+        """Return the observed state that decides a condition which wants `state`.
+
+        That is `self`, except for a further kind, where `state` names a status condition such as `Ready`. As in
+        kubectl, the case of that name does not matter.
+        """
         if self.conditions is None:
             return self
         observed_state = self.conditions.get(state.lower())
@@ -81,18 +93,19 @@ class ObservedState:
         )
 
     def superseded(self) -> ObservedState:
-        """Return the state of work that was superseded, or has ended because of such work. It fulfils no state."""
-        return replace(self._void(), summary="Superseded", detail="", is_superseded=True)
+        """Return a copy for work that was superseded, or has ended because of such work. It fulfils no state."""
+        return replace(self._without_states(), summary="Superseded", detail="", is_superseded=True)
 
     def stopped(self) -> ObservedState:
-        """Return the state of work that `on-lost` has stopped, and that Kubernetes may take for a success."""
-        return replace(self._void(), summary="Stopped", detail="a pod lost its lease, or exceeded maxHold")
+        """Return a copy for work that Konductor has stopped, and that Kubernetes may take for a success."""
+        return replace(self._without_states(), summary="Stopped", detail="a pod lost its lease, or exceeded maxHold")
 
     def unverified(self, why: str) -> ObservedState:
-        """Return the state of work that may have been superseded or stopped. It fulfils no state, but may come to."""
+        """Return a copy for work that may have been superseded or stopped. It fulfils no state until that is known."""
         return replace(self, states=frozenset(), amount=0, detail=why, is_unverified=True)
 
-    def _void(self) -> ObservedState:
+    def _without_states(self) -> ObservedState:
+        """Return a copy that fulfils no state. If some states were unreachable, the former states now are too."""
         return replace(
             self,
             states=frozenset(),
@@ -109,22 +122,22 @@ def job_state(body: Mapping[str, Any]) -> ObservedState:
     """Return the state of a Job; `body` is the API object."""
     job = KubeJob(body)
     done, wanted = job.succeeded, job.spec.get("completions")
-    counted = f"{done} completions" if wanted is None else f"{done}/{wanted} completions"
+    progress = f"{done} completions" if wanted is None else f"{done}/{wanted} completions"
     if job.outcome:
-        detail = f"{job.reason}, {counted}" if job.outcome == "Failed" and job.reason else counted
+        detail = f"{job.reason}, {progress}" if job.outcome == "Failed" and job.reason else progress
         unreachable_states = frozenset({"Complete", "Failed", "Running"} - {job.outcome})
         return ObservedState(
             job.outcome, frozenset({job.outcome}), done, unreachable_states, is_final=True, detail=detail
         )
     if job.count("ready"):
-        return ObservedState("Running", frozenset({"Running"}), done, detail=counted)
+        return ObservedState("Running", frozenset({"Running"}), done, detail=progress)
     if job.count("active"):  # this also counts pods that are unscheduled, or wait in an init container
-        return ObservedState("Pending", amount=done, detail=f"no pod is ready, {counted}")
-    return ObservedState("Suspended" if job.is_suspended else "Pending", amount=done, detail=counted)
+        return ObservedState("Pending", amount=done, detail=f"no pod is ready, {progress}")
+    return ObservedState("Suspended" if job.is_suspended else "Pending", amount=done, detail=progress)
 
 
 def pod_state(body: Mapping[str, Any]) -> ObservedState:
-    """Return the state of a Pod. A Pod without an owner that has ended keeps its state."""
+    """Return the state of a Pod. The end of a Pod is final only if it has no controller that could replace it."""
     pod = KubePod(body)
     phase = pod.phase or "Pending"
     if phase == "Succeeded" and pod.is_interrupted:
@@ -158,11 +171,11 @@ def stateful_set_state(body: Mapping[str, Any]) -> ObservedState:
     """Return the state of a StatefulSet, by the rules of `kubectl rollout status`."""
     workload = KubeObject(body)
     wanted, updated = workload.replicas, workload.count("updatedReplicas")
-    rolling = mapping(workload.spec, "updateStrategy").get("rollingUpdate")
-    if rolling is None:
+    rolling_update = mapping(workload.spec, "updateStrategy").get("rollingUpdate")
+    if rolling_update is None:
         is_updated = workload.status.get("updateRevision") == workload.status.get("currentRevision")
     else:
-        is_updated = updated >= wanted - (rolling.get("partition") or 0)
+        is_updated = updated >= wanted - (rolling_update.get("partition") or 0)
     return _rollout_state(workload, wanted, updated, workload.count("readyReplicas"), is_updated=is_updated)
 
 
@@ -174,24 +187,25 @@ def daemon_set_state(body: Mapping[str, Any]) -> ObservedState:
 
 
 def _rollout_state(workload: KubeObject, wanted: int, updated: int, ready: int, *, is_updated: bool) -> ObservedState:
+    """Return the state of a StatefulSet or DaemonSet from its numbers of wanted, updated and ready pods."""
     if workload.is_deleting:
         return ObservedState("Terminating")
     if not workload.is_observed:
         return ObservedState("Progressing", detail="its status is of an older generation")
-    counted = f"{ready}/{wanted} ready"
+    progress = f"{ready}/{wanted} ready"
     # kubectl refuses to judge OnDelete, where nothing replaces the old pods.
     if not is_updated and mapping(workload.spec, "updateStrategy").get("type") != "OnDelete":
-        return ObservedState("Progressing", amount=ready, detail=f"{updated}/{wanted} updated, {counted}")
+        return ObservedState("Progressing", amount=ready, detail=f"{updated}/{wanted} updated, {progress}")
     if ready < wanted:
-        return ObservedState("NotReady", amount=ready, detail=counted)
-    return ObservedState("Ready", frozenset({"Ready"}), ready, detail=counted)
+        return ObservedState("NotReady", amount=ready, detail=progress)
+    return ObservedState("Ready", frozenset({"Ready"}), ready, detail=progress)
 
 
 NO_ENDPOINTS: Final = ObservedState("NotReady", detail="no ready endpoint")
 
 
 def service_state(body: Mapping[str, Any]) -> ObservedState:
-    """Return the state of a Service before its endpoints are counted: `NO_ENDPOINTS` if they decide."""
+    """Return what a Service's own body shows. The result is `NO_ENDPOINTS` if its endpoints must be counted."""
     service = KubeObject(body)
     if service.is_deleting:
         return ObservedState("Terminating")
@@ -210,30 +224,31 @@ def endpoints_state(ready: int) -> ObservedState:
 
 
 QUOTED: Final = 100
-"""The most characters that a state takes from a status that anyone may have written."""
+"""The most characters that a message quotes from an object's status, which anyone may have written."""
 
 
 def resource_state(body: Mapping[str, Any]) -> ObservedState:
-    """Return the state of an object of a further kind. As in `kubectl wait`, no outdated condition counts."""
+    """Return the state of an object of a further kind. As in `kubectl wait`, no outdated status condition counts."""
     try:
-        subject = KubeObject({**body, "spec": None})  # a CRD may give the spec any type
+        resource = KubeObject({**body, "spec": None})  # a CRD may give the spec any type
     except InvalidInput:
         return ObservedState("has no list of conditions in its status")
-    if subject.is_deleting:
+    if resource.is_deleting:
         return ObservedState("Terminating")
     conditions = {}
-    for condition in subject.conditions:
-        truth = str(condition.get("status")).capitalize()
-        if subject.is_outdated(condition.get("observedGeneration", subject.status.get("observedGeneration"))):
+    for condition in resource.conditions:
+        condition_status = str(condition.get("status")).capitalize()
+        if resource.is_outdated(condition.get("observedGeneration", resource.status.get("observedGeneration"))):
             observed_state = ObservedState("of an older generation")
-        elif truth == "True":
-            observed_state = ObservedState(truth, frozenset({truth}))
+        elif condition_status == "True":
+            observed_state = ObservedState(condition_status, frozenset({condition_status}))
         else:
             observed_state = ObservedState(
-                truth if truth == "False" else "Unknown", detail=str(condition.get("reason") or "")[:QUOTED]
+                condition_status if condition_status == "False" else "Unknown",
+                detail=str(condition.get("reason") or "")[:QUOTED],
             )
         conditions[str(condition.get("type")).lower()] = observed_state
-    types = ", ".join(str(condition.get("type")) for condition in subject.conditions)
+    types = ", ".join(str(condition.get("type")) for condition in resource.conditions)
     return ObservedState("exists", detail=f"only {types[:QUOTED]}" if types else "", conditions=conditions)
 
 
@@ -245,14 +260,14 @@ STATE_FROM_BODY: Final[Mapping[str, Callable[[Mapping[str, Any]], ObservedState]
     "DaemonSet": daemon_set_state,
     "Service": service_state,
 }
-"""Functions that make a state from an API object, for the types that are not Konductor's."""
+"""For each built-in kind of Kubernetes that conditions can name, the function that reads its state."""
 
 
 # ----------------------------------------------------------------------------------------------- states of our kinds
 
 
 def state_from_status(status: Status) -> ObservedState:
-    """Return the state of a Konductor object, from its snapshot."""
+    """Return the state of an object of one of Konductor's kinds, from its status in Redis."""
     observed_state = _phase_state(status)
     if isinstance(status, PermitStatus) and status.pauses and "Paused" in observed_state.states:
         return _paused_state(status, observed_state)
@@ -262,6 +277,7 @@ def state_from_status(status: Status) -> ObservedState:
 
 
 def _phase_state(status: Status) -> ObservedState:
+    """Return the state that follows from an object's phase, before pauses and superseded work are considered."""
     if status.spec.keyed and not status.key:
         return ObservedState("keyed, and the condition names no key")
     match status:
@@ -288,29 +304,34 @@ def _phase_state(status: Status) -> ObservedState:
 
 
 def _paused_state(status: PermitStatus, observed_state: ObservedState) -> ObservedState:
-    """A pause does not hide whether an object is held. Only a semaphore's `Ready` promises a grant."""
-    phase = replace(status, pauses=()).phase
-    if phase in {"Ready", "Paused"}:
+    """Return the state of a paused lock, which also fulfils the state that it would have without the pause.
+
+    A pause does not hide whether a lock is held. The exception is a semaphore's `Ready`, which promises a grant.
+    """
+    unpaused_phase = replace(status, pauses=()).phase
+    if unpaused_phase in {"Ready", "Paused"}:
         return observed_state
-    return replace(observed_state, summary=f"{phase} and paused", states=observed_state.states | {phase})
+    return replace(
+        observed_state, summary=f"{unpaused_phase} and paused", states=observed_state.states | {unpaused_phase}
+    )
 
 
 def _barrier_state(status: BarrierStatus) -> ObservedState:
-    """A cyclic barrier counts as open once a cycle has opened, and keeps waiting."""
-    has_opened = {"Open"} if status.last_opened_cycle else set()
-    unreachable_states = {"Open": frozenset({"Waiting", "Failed"}), "Failed": frozenset({"Open", "Waiting"})}
+    """Return a barrier's state. Once a cycle has opened, a cyclic barrier is both `Open` and `Waiting`."""
+    open_states = {"Open"} if status.last_opened_cycle else set()
+    unreachable_by_phase = {"Open": frozenset({"Waiting", "Failed"}), "Failed": frozenset({"Open", "Waiting"})}
     return ObservedState(
         status.phase,
-        frozenset({status.phase, *has_opened}),
+        frozenset({status.phase, *open_states}),
         status.arrived,
-        unreachable_states.get(status.phase, frozenset()),
+        unreachable_by_phase.get(status.phase, frozenset()),
         is_final=status.phase == "Failed",
         detail=f"{status.arrived}/{status.spec.expected} arrived",
     )
 
 
 def _gate_state(status: GateStatus) -> ObservedState:
-    """A manual override can be undone; a verdict is final."""
+    """Return a gate's state. A verdict is final, but a manual override can be undone and so rules out no state."""
     unreachable_states = {"Open": frozenset({"Waiting", "Failed"}), "Failed": frozenset({"Open", "Waiting"})}
     final = unreachable_states.get(status.verdict, frozenset()) if status.phase == status.verdict else frozenset[str]()
     return ObservedState(

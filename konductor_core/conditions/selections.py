@@ -1,4 +1,8 @@
-"""The Jobs that a name or a selector of `wait-for` stands for. Pure."""
+"""Decides which Jobs a condition of `wait-for` means, by name (`job/migrate`) or by selector (`job[app=shop]`).
+
+A *run* is the value of the annotation `konductor.io/run`, such as a release's version. A pod with a run ignores the
+Jobs of other runs. Does no I/O.
+"""
 
 from collections.abc import Mapping
 from typing import Final, NamedTuple
@@ -11,27 +15,26 @@ from konductor_core.values.selectors import is_selector, selects
 __all__ = ["ANY_JOB", "NAMED", "KnownJob", "is_of_run", "is_wanted_end", "lacking_jobs", "selection_state"]
 
 NAMED: Final = 3
-"""The number of Jobs that a message names."""
+"""The most Jobs that a message lists by name."""
 ANY_JOB: Final = "[]"
 """The selector without labels, which matches all Jobs of a run."""
 
 
 class KnownJob(NamedTuple):
-    """A Job that exists, or the outcome of a deleted one. Its `observed_state` is from before its deletion began.
-
-    Jobs with the same `attempt_group` are attempts at one thing. That is the Job's name, unless the Job has a
-    `cron_job`.
-    """
+    """A Job that exists, or what is remembered of a deleted Job (its *outcome*)."""
 
     name: str
     uid: str
     observed_state: ObservedState
+    """The Job's state. For a deleted Job, that is the state from before its deletion began."""
     attempt_group: str
+    """What the Job shares with the Jobs that repeat it: its name, or for a CronJob's Job the scheduled time."""
     labels: Mapping[str, str]
     cron_job: str = ""
+    """The name of the Job's CronJob, or empty."""
     created_ms: int = 0
     version: int = 0
-    """The resource version at which the Job had this state."""
+    """The `resourceVersion` at which the Job had this state."""
     is_deleted: bool = False
     """True from the moment at which its deletion begins."""
     is_terminating: bool = False
@@ -41,40 +44,43 @@ class KnownJob(NamedTuple):
 
     @property
     def order(self) -> tuple[int, int]:
-        """Greater for a newer attempt. Kubernetes has creation times in whole seconds, so the version breaks ties."""
+        """A sort key, greater for a newer attempt. Creation times have whole seconds, so `version` breaks ties."""
         return self.created_ms, self.version
 
     def matches(self, name: str) -> bool:
-        """Tell if the name or the selector of a condition stands for the Job, whatever its run."""
+        """Return whether `name`, which is a Job's name or a selector, matches this Job, whatever the Job's run."""
         if is_selector(name):
             return selects(name, self.labels)
         return name == self.name
 
     def counts_for(self, name: str, run: str) -> bool:
-        """Tell the same for a pod of this run."""
+        """Return whether the name or selector matches this Job, and the Job counts for a pod of `run`."""
         return self.matches(name) and is_of_run(self.observed_state.run, run, is_selected=name != self.name)
 
 
 def is_of_run(job_run: str, run: str, *, is_selected: bool) -> bool:
-    """Tell if a Job of `job_run` counts for a pod of `run`, which names the Job or selects it by its labels."""
+    """Return whether a Job of `job_run` counts for a pod of `run`. An empty string means no run.
+
+    `is_selected` is true if the pod selects the Job by labels, and false if the pod names the Job.
+    """
     if not run or job_run == run:
         return True
-    # Labels also match the Jobs of other pipelines, so only a name vouches for a Job without a run.
+    # Labels also match the Jobs of other pipelines, so a Job without a run counts only if the pod names it.
     return not job_run and not is_selected
 
 
 def selection_state(jobs: Mapping[str, ObservedState], run: str) -> ObservedState:
-    """Return the state of the Jobs that count for a pod of this run."""
+    """Return a selector's state, which wraps the states of the `jobs` that count for a pod of this run."""
     return ObservedState("selected", jobs=jobs, run=run, is_unverified=any(job.is_unverified for job in jobs.values()))
 
 
 def is_wanted_end(selector: Condition, job: ObservedState) -> bool:
-    """Tell if a Job has ended as a selector asks."""
+    """Return whether a Job has ended in the state that the selector waits for."""
     return job.is_final and (selector.wanted == FINISHED or selector.wanted in job.states)
 
 
 def lacking_jobs(condition: Condition, jobs: Mapping[str, ObservedState]) -> tuple[list[str], list[str]]:
-    """Return the names of the Jobs that can no longer meet a condition, and of those that may yet."""
+    """Return the names of the Jobs that can no longer meet a condition, and of those that still may."""
     failed, unfinished = [], []
     for name, job in sorted(jobs.items()):
         if job.is_deleted:

@@ -1,4 +1,4 @@
-"""The state of a Service, from its EndpointSlices. Pure."""
+"""Derives a Service's observed state from the ready addresses in its EndpointSlices. Does no I/O."""
 
 from __future__ import annotations
 
@@ -17,27 +17,30 @@ if TYPE_CHECKING:
 __all__ = ["SERVICE_NAME", "EndpointSlice", "with_endpoints"]
 
 SERVICE_NAME: Final = "kubernetes.io/service-name"
-"""Label of an EndpointSlice."""
+"""The label with which an EndpointSlice names its Service."""
 
 
 @dataclass(frozen=True, slots=True)
 class EndpointSlice:
-    """The `ready` addresses in one slice of a Service. `service_uid` is empty unless a Service owns the slice."""
+    """The parts of an EndpointSlice that are needed to count a Service's ready endpoints."""
 
     key: ObjectRef
     service: ObjectRef
     service_uid: str
+    """The uid of the Service that owns the slice. Empty if no Service owns it."""
     family: str
+    """The `addressType`, such as `IPv4`."""
     ready: frozenset[str]
+    """The first address of each ready endpoint."""
 
     @classmethod
     def of(cls, body: Json) -> Self:
-        """Return the slice in an answer of the API."""
-        subject = KubeObject(body)
-        owner = subject.controller
+        """Parse an EndpointSlice from the API."""
+        endpoint_slice = KubeObject(body)
+        owner = endpoint_slice.controller
         return cls(
-            subject.ref("EndpointSlice"),
-            ObjectRef("Service", subject.namespace, subject.labels.get(SERVICE_NAME, "")),
+            endpoint_slice.ref("EndpointSlice"),
+            ObjectRef("Service", endpoint_slice.namespace, endpoint_slice.labels.get(SERVICE_NAME, "")),
             owner["uid"] if owner.get("kind") == "Service" else "",
             body.get("addressType", ""),
             frozenset(endpoint["addresses"][0] for endpoint in items(body, "endpoints") if _is_ready(endpoint)),
@@ -45,17 +48,22 @@ class EndpointSlice:
 
 
 def _is_ready(endpoint: Json) -> bool:
-    # With publishNotReadyAddresses, as the headless Services of databases have it, `ready` is always true.
+    # `ready` alone is not enough: it is always true with `publishNotReadyAddresses`, which the headless Services of
+    # databases set. A condition that is absent does not count against the endpoint.
     conditions = mapping(endpoint, "conditions")
     return False not in (conditions.get("ready"), conditions.get("serving")) and not conditions.get("terminating")
 
 
 def with_endpoints(service: ObservedState, uid: str, slices: Iterable[EndpointSlice]) -> ObservedState:
-    """Complete the `service_state` of the Service with this uid. A pod with an IPv4 and an IPv6 address counts once."""
+    """Return the state of the Service with this uid, with its ready endpoints counted.
+
+    `service` is the result of `service_state`. A pod with an IPv4 and an IPv6 address counts once.
+    """
     if service != NO_ENDPOINTS:
         return service
-    by_family: defaultdict[str, set[str]] = defaultdict(set)
-    for endpoints in slices:
-        if endpoints.service_uid in {"", uid}:
-            by_family[endpoints.family] |= endpoints.ready
-    return endpoints_state(max(map(len, by_family.values()), default=0))
+    addresses_by_family: defaultdict[str, set[str]] = defaultdict(set)
+    for endpoint_slice in slices:
+        # A slice with another owner is left over from a deleted Service of the same name.
+        if endpoint_slice.service_uid in {"", uid}:
+            addresses_by_family[endpoint_slice.family] |= endpoint_slice.ready
+    return endpoints_state(max(map(len, addresses_by_family.values()), default=0))

@@ -1,7 +1,16 @@
-"""Decides whether a pod with `wait-for` may start. Pure.
+"""Decides whether a pod with `wait-for` may start, from the observed states of the awaited objects. Does no I/O.
 
-Its conditions are checked as those of a gate are. But no result is final, because a corrected Job may follow a failed
-one. And the leftovers of an earlier release meet no condition.
+The conditions are checked like those of a Gate, with two differences. No result is final, because a corrected Job may
+follow a failed one. And the leftovers of an earlier release, such as a Job of another run, meet no condition.
+
+A condition on Jobs takes two steps. `deciding_state` picks the Jobs that count for the pod, and `unmet_conditions`
+compares their state with the condition. Other conditions take only the second step.
+
+- A *run* is the value of the annotation `konductor.io/run`, such as a release's version.
+- An *outcome* is the last state of a deleted Job. With it, `job/migrate` can be met after `migrate` is deleted.
+- *Attempts* are Jobs that repeat each other: they share a name, or a CronJob and a scheduled time (an *attempt group*).
+- A pod has *passed* a condition if a WaitRecord says that its revision, or a related revision, has met it before.
+- The *replacement grace* is the time just after an unsuccessful Job's deletion, in which a corrected Job may follow.
 """
 
 from __future__ import annotations
@@ -48,25 +57,26 @@ __all__ = [
 Outlook = Literal["pending", "absent", "failed"]
 
 PASSED: Final = ObservedState("passed")
-"""Stands for Jobs that a pod no longer needs. It meets the condition."""
+"""The stand-in state for Jobs that a pod no longer needs. It meets the condition."""
 _IN_REPLACEMENT_GRACE: Final = ObservedState("Terminating", detail="a corrected Job may follow", is_unverified=True)
-"""Stands for a Job without a success that was deleted just now. Else a pod would start before the Job's correction."""
+"""The stand-in state for a Job that was just deleted without a success.
+
+It meets no condition. Otherwise a pod could start between the deletion of a failed Job and its corrected successor.
+"""
 _CORRECT_JOB: Final = "apply a corrected Job in place of the deleted one"
 _REPEAT_JOB: Final = "apply the deleted Job again; if it has a ttlSecondsAfterFinished, make that at least 600"
 
 
 class PodContext(NamedTuple):
-    """What decides which Jobs count for a pod.
-
-    The pod `has_passed` earlier Jobs if a WaitRecord lists the condition for it. `proven` has the uids of the deleted
-    Jobs whose outcomes count for the pod, finished or not, and `own_attempt_group` is the `attempt_group` of the pod's
-    own Job.
-    """
+    """The properties of a waiting pod that decide which Jobs count for it."""
 
     run: str = ""
     has_passed: bool = False
+    """True if a WaitRecord lists the condition as passed for the pod."""
     proven: frozenset[str] = frozenset()
+    """The uids of the deleted Jobs, finished or not, whose outcomes count for the pod."""
     own_attempt_group: str = ""
+    """The attempt group of the Job that owns the pod. A selector never selects that group."""
 
 
 class Unmet(NamedTuple):
@@ -108,7 +118,10 @@ class Unmet(NamedTuple):
 
 
 def has_changed(before: Sequence[Unmet], after: Sequence[Unmet]) -> bool:
-    """Tell if a wait is worth another report. One more completion of a large Job is not."""
+    """Return whether a pod's unmet conditions have changed enough for another report.
+
+    A change of counts alone, such as one more completion of a large Job, is not enough.
+    """
     if [*map(subject_of, before)] != [*map(subject_of, after)]:
         return True
     steps = {(old.summary, new.summary) for old, new in zip(before, after, strict=True) if old.summary != new.summary}
@@ -117,7 +130,7 @@ def has_changed(before: Sequence[Unmet], after: Sequence[Unmet]) -> bool:
 
 
 def ended_waits(before: Sequence[Unmet], after: Sequence[Unmet], namespace: str, now_ms: int) -> list[PastWait]:
-    """Return the waits of a pod in this namespace that have ended between two judgements."""
+    """Return a `PastWait` for each object that kept a pod waiting `before`, and no longer does `after`."""
     left = {unmet.check.ref for unmet in after}
     ended = [unmet for unmet in before if unmet.check.ref not in left]
     return [
@@ -129,52 +142,68 @@ def ended_waits(before: Sequence[Unmet], after: Sequence[Unmet], namespace: str,
 
 
 def subject_of(unmet: Unmet) -> tuple[object, ...]:
-    """Return what a report is about, besides a state: the object, the remedy, and the failed or last few Jobs."""
-    are_few = unmet.outlook == "failed" or len(unmet.jobs) < NAMED
-    return unmet.check.ref, unmet.check.remedy, unmet.jobs if are_few else ()
+    """Return what identifies the report of an unmet condition, besides the object's state.
+
+    That is the object, the remedy, and a selector's failed Jobs or its last few unfinished ones. While many Jobs are
+    unfinished, their names are left out, so that not every finished Job causes a report.
+    """
+    includes_jobs = unmet.outlook == "failed" or len(unmet.jobs) < NAMED
+    return unmet.check.ref, unmet.check.remedy, unmet.jobs if includes_jobs else ()
 
 
 def is_remembered(condition: Condition) -> bool:
-    """Tell if a revision has to pass a condition only once. That a Job has ended stays true after its deletion."""
+    """Return whether a workload's revision has to meet the condition only once.
+
+    That holds for the end of a Job, which stays true after the Job's deletion. Readiness is checked for every pod.
+    """
     return condition.type == "Job" and condition.wanted != "Running"
 
 
 def deciding_state(condition: Condition, jobs: Sequence[KnownJob], pod: PodContext) -> ObservedState | None:
-    """Return the state that decides a condition on Jobs, or None if no Job counts.
+    """Return the state that decides a condition on Jobs for one pod, or None if no Job counts.
 
-    `jobs` are those that the condition matches, and their other attempts. The pod of a revision that has met all its
-    conditions needs no Job, and does not get here.
+    `jobs` are the existing and deleted Jobs that the condition matches, and their other attempts. For a selector, the
+    result lists the Jobs that count, and is never None.
+
+    A pod needs no Job once a pod of its revision has met all its conditions. Callers skip this function for such a pod.
     """
     newest_first = sorted(jobs, key=lambda job: job.order, reverse=True)
     # A newer attempt voids an outcome, however that attempt has ended, and whether or not it counts itself.
-    valid: set[str] = set()
+    valid_uids: set[str] = set()
     repeated: set[str] = set()
     for job in newest_first:
         if not is_of_run(job.observed_state.run, pod.run, is_selected=False):
             continue
         if job.uid in pod.proven and job.name not in repeated and job.attempt_group not in repeated:
-            valid.add(job.uid)
+            valid_uids.add(job.uid)
         repeated.update((job.name, job.attempt_group))
     if not is_selector(condition.name):
-        return _named_job(condition, [job for job in newest_first if job.name == condition.name], valid, pod)
+        return _state_of_named_job(
+            condition, [job for job in newest_first if job.name == condition.name], valid_uids, pod
+        )
 
     attempt_groups = defaultdict(list)
     for job in newest_first:
         if job.counts_for(condition.name, pod.run) and job.attempt_group != pod.own_attempt_group:
             attempt_groups[job.attempt_group].append(job)
-    counted = dict(filter(None, (_selected_job(condition, attempts, valid) for attempts in attempt_groups.values())))
+    counted = dict(
+        filter(None, (_counting_attempt(condition, attempts, valid_uids) for attempts in attempt_groups.values()))
+    )
     # For a pod that has passed earlier Jobs, it does not matter how many of them are left.
     if pod.has_passed and all(job.is_deleting or is_wanted_end(condition, job) for job in counted.values()):
         return PASSED
     if not pod.has_passed:
-        counted |= _explain_missing_jobs(condition, attempt_groups.values(), valid, counted=len(counted))
+        counted |= _explain_missing_jobs(condition, attempt_groups.values(), valid_uids, counted=len(counted))
     return selection_state(counted, pod.run)
 
 
-def _named_job(
-    condition: Condition, jobs: Sequence[KnownJob], valid: Container[str], pod: PodContext
+def _state_of_named_job(
+    condition: Condition, jobs: Sequence[KnownJob], valid_uids: Container[str], pod: PodContext
 ) -> ObservedState | None:
-    """The table for a named Job. The first row that fits decides."""
+    """Return the state that decides a condition such as `job/migrate`, or None if the Job is missing.
+
+    `jobs` are all known Jobs of that name, the newest first. The first numbered case that fits decides.
+    """
     attempts = [job for job in jobs if job.counts_for(condition.name, pod.run)]
     # 1. The Job exists.
     for job in attempts:
@@ -182,7 +211,7 @@ def _named_job(
             return job.observed_state
     # 2. Its outcome counts for the pod, and meets the condition.
     for job in attempts:
-        has_outcome = job.uid in valid and job.observed_state.is_final
+        has_outcome = job.uid in valid_uids and job.observed_state.is_final
         if has_outcome and not _unmet_object(condition, reference_of(condition, ""), job.observed_state, "", pod.run):
             return job.observed_state
     # 3. The pod has passed an earlier Job, but an unsuccessful one was deleted just now.
@@ -195,14 +224,18 @@ def _named_job(
     for job in jobs:
         if job.is_terminating or not job.is_deleted:
             return replace(job.observed_state, is_deleting=job.is_terminating)
-    # So does an outcome that does not meet the condition. Without it, the Job would be reported as misspelt.
-    return next((_explain_deleted_job(condition, job) for job in attempts if job.uid in valid), None)
+    # An outcome that does not meet the condition also explains the wait. Without it, the Job would be reported as
+    # misspelt.
+    return next((_explain_deleted_job(condition, job) for job in attempts if job.uid in valid_uids), None)
 
 
-def _selected_job(
-    condition: Condition, attempts: Sequence[KnownJob], valid: Container[str]
+def _counting_attempt(
+    condition: Condition, attempts: Sequence[KnownJob], valid_uids: Container[str]
 ) -> tuple[str, ObservedState] | None:
-    """The table for the attempts at one work, the newest first. Return the name and the state with which they count."""
+    """Return the name and the state with which an attempt group counts for a selector, or None if it does not.
+
+    `attempts` are the group's Jobs, the newest first. The first numbered case that fits decides.
+    """
     existing = [job for job in attempts if not job.is_deleted]
     latest = attempts[0]
     # 1. An attempt is unfinished.
@@ -210,7 +243,7 @@ def _selected_job(
         if not job.observed_state.is_final:
             return job.name, job.observed_state
     # 2. The latest attempt exists, or its outcome counts for the pod and meets the condition.
-    if not latest.is_deleted or (latest.uid in valid and is_wanted_end(condition, latest.observed_state)):
+    if not latest.is_deleted or (latest.uid in valid_uids and is_wanted_end(condition, latest.observed_state)):
         return latest.name, latest.observed_state
     # 3. The latest attempt was deleted just now, without a success.
     if _is_in_replacement_grace(latest):
@@ -221,16 +254,17 @@ def _selected_job(
     # 5. An earlier attempt exists.
     if existing:
         return existing[0].name, existing[0].observed_state
-    # 6. The work neither counts nor blocks.
+    # 6. The group neither counts nor blocks.
     return None
 
 
 def _explain_missing_jobs(
-    condition: Condition, attempt_groups: Iterable[Sequence[KnownJob]], valid: Container[str], *, counted: int
+    condition: Condition, attempt_groups: Iterable[Sequence[KnownJob]], valid_uids: Container[str], *, counted: int
 ) -> dict[str, ObservedState]:
-    """Return the names and states of the deleted Jobs that explain why a selector has `counted` too few Jobs.
+    """Return the names and states of the deleted Jobs that explain why a selector has too few Jobs.
 
-    The result has at most as many Jobs as are missing, so it holds back no pod that could start.
+    `counted` is the number of Jobs that count. The result has at most as many Jobs as are missing, so it holds back no
+    pod that could start.
     """
     missing = (condition.value or 1) - counted
     observed_states: dict[str, ObservedState] = {}
@@ -238,13 +272,16 @@ def _explain_missing_jobs(
         if len(observed_states) >= missing:
             break
         latest = attempts[0]
-        if latest.uid in valid and _selected_job(condition, attempts, valid) is None:
+        if latest.uid in valid_uids and _counting_attempt(condition, attempts, valid_uids) is None:
             observed_states[latest.name] = _explain_deleted_job(condition, latest)
     return observed_states
 
 
 def _explain_deleted_job(condition: Condition, job: KnownJob) -> ObservedState:
-    """Return the state of a deleted Job whose outcome does not meet the condition. Neither does that state."""
+    """Return the state to report for a deleted Job whose outcome does not meet the condition.
+
+    The returned state does not meet the condition either.
+    """
     if not job.observed_state.is_final:
         if _is_in_replacement_grace(job):
             return _IN_REPLACEMENT_GRACE
@@ -259,12 +296,13 @@ def _explain_deleted_job(condition: Condition, job: KnownJob) -> ObservedState:
     # A superseded Job needs no repair, and an unverified Job may turn out to be superseded.
     if job.observed_state.is_superseded or job.observed_state.is_unverified:
         return job.observed_state
-    # Neither does a Job that has not failed, if the pod would only have handled its failure.
+    # A pod that waits for `=Failed` only handles a failure, so a Job that has not failed needs no repair.
     remedy = "" if condition.wanted == "Failed" else _CORRECT_JOB
     return replace(job.observed_state, detail="and deleted since", remedy=remedy, is_deleted=True)
 
 
 def _is_in_replacement_grace(deleted: KnownJob) -> bool:
+    """Return whether a deleted Job's end is not known yet, or the Job was just deleted without a success."""
     is_end_unknown = deleted.observed_state.is_unverified and not deleted.observed_state.is_final
     return is_end_unknown or (deleted.is_recent and "Complete" not in deleted.observed_state.states)
 
@@ -272,7 +310,10 @@ def _is_in_replacement_grace(deleted: KnownJob) -> bool:
 def unmet_conditions(
     conditions: Iterable[Condition], namespace: str, run: str, observed_states: Mapping[ObjectRef, ObservedState]
 ) -> list[Unmet]:
-    """Return the conditions for which a pod of this namespace and run has to wait."""
+    """Return the conditions for which a pod of this namespace and run has to wait.
+
+    An object without an entry in `observed_states` counts as missing.
+    """
     unmet = []
     for condition in conditions:
         target = reference_of(condition, namespace)
@@ -289,6 +330,8 @@ def unmet_conditions(
 def _unmet_object(
     condition: Condition, target: ObjectRef, observed_state: ObservedState | None, home: str, run: str
 ) -> Unmet | None:
+    """Return why one object keeps a pod of the namespace `home` waiting, or None if the condition is met."""
+    # First the rules that only `wait-for` has. Most of them put another state in place of the object's own.
     outlook: Outlook = "pending"
     if observed_state is None:
         outlook = "absent"
@@ -305,6 +348,7 @@ def _unmet_object(
         observed_state = _field_state(condition, observed_state)
     elif condition.type in REPLICATED and observed_state.states and not observed_state.amount:
         observed_state = ObservedState("scaled to zero")
+    # Then the check that a Gate would make.
     check, is_hopeless = check_condition(condition, target, observed_state, home)
     if check.met:
         return None
@@ -318,13 +362,14 @@ def _unmet_object(
     )
 
 
-def _field_state(condition: StatusField, subject: ObservedState) -> ObservedState:
-    if subject.fields is None:  # it cannot be read, and says why
-        return subject
-    if subject.is_outdated:
+def _field_state(condition: StatusField, object_state: ObservedState) -> ObservedState:
+    """Return the state that decides a condition on a status field, such as `{.status.phase}=Healthy`."""
+    if object_state.fields is None:  # the object cannot be read, and its state says why
+        return object_state
+    if object_state.is_outdated:
         return ObservedState("its status is of an older generation")
     path, wanted = condition.path_and_value
-    value = subject.fields.get(path)
+    value = object_state.fields.get(path)
     if value == wanted:
         return ObservedState(wanted, frozenset({condition.wanted}))
     return ObservedState(
@@ -335,6 +380,10 @@ def _field_state(condition: StatusField, subject: ObservedState) -> ObservedStat
 def _unmet_selector(
     condition: Condition, target: ObjectRef, jobs: Mapping[str, ObservedState], home: str, run: str
 ) -> Unmet | None:
+    """Return why a selector keeps a pod of the namespace `home` waiting, or None if the condition is met.
+
+    `jobs` has the states of the Jobs that count for the pod, by name.
+    """
     failed, unfinished = lacking_jobs(condition, jobs)
     needed, lacking = max(condition.value or 1, len(jobs)), failed or unfinished
     if not lacking and len(jobs) == needed:
