@@ -77,26 +77,28 @@ def judge(
     """
     checks: list[Check] = []
     failed: list[str] = []
-    missing: list[str] = []
-    superseded = {check.ref for check in before if check.is_superseded}
+    pending: list[str] = []
+    superseded_before = {check.ref for check in before if check.is_superseded}
     needs_action = False
     for condition in spec.conditions:
         reference = reference_of(condition, namespace)
-        check, hopeless = check_condition(condition, reference, observed_states.get(reference), namespace)
-        is_superseded = (
-            observed_states[reference].is_superseded if reference in observed_states else reference in superseded
-        )
+        check, is_hopeless = check_condition(condition, reference, observed_states.get(reference), namespace)
+        if reference in observed_states:
+            is_superseded = observed_states[reference].is_superseded
+        else:
+            is_superseded = reference in superseded_before
         checks.append(replace(check, is_superseded=is_superseded and not check.met))
-        needs_action |= hopeless and not is_superseded
+        needs_action |= is_hopeless and not is_superseded
         if not check.met:
-            (failed if hopeless else missing).append(f"{reference.relative_to(namespace)}: {check.message}")
-    met = len(checks) - len(failed) - len(missing)
-    is_superseded = not needs_action and any(check.is_superseded for check in checks)
+            phrases = failed if is_hopeless else pending
+            phrases.append(f"{reference.relative_to(namespace)}: {check.message}")
+
+    met = len(checks) - len(failed) - len(pending)
+    is_gate_superseded = not needs_action and any(check.is_superseded for check in checks)
     if failed:
-        return ConditionsVerdict("Failed", met, _join_first_phrases(failed), tuple(checks), is_superseded)
-    return ConditionsVerdict(
-        "Waiting" if missing or not checks else "Open", met, _join_first_phrases(missing), tuple(checks), is_superseded
-    )
+        return ConditionsVerdict("Failed", met, _join_first_phrases(failed), tuple(checks), is_gate_superseded)
+    phase: GateVerdict = "Waiting" if pending or not checks else "Open"
+    return ConditionsVerdict(phase, met, _join_first_phrases(pending), tuple(checks), is_gate_superseded)
 
 
 def is_news(status: GateStatus, verdict: ConditionsVerdict) -> bool:
@@ -124,16 +126,16 @@ def check_condition(
     `observed_state` is None for a missing object. `home` is the namespace of the gate or pod that waits: the message
     has details only of an object in that namespace.
     """
-    met, hopeless, message = False, False, ABSENT
+    met = hopeless = False
+    message = ABSENT
     if observed_state is not None:
         observed_state = observed_state.about(condition.wanted)
         if condition.value is None:
-            met, hopeless = (
-                condition.wanted in observed_state.states,
-                condition.wanted in observed_state.unreachable_states,
-            )
+            met = condition.wanted in observed_state.states
+            hopeless = condition.wanted in observed_state.unreachable_states
         else:
-            met, hopeless = observed_state.amount >= condition.value, observed_state.is_final
+            met = observed_state.amount >= condition.value
+            hopeless = observed_state.is_final
         shows_detail = observed_state.detail and reference.namespace == home
         message = f"{observed_state.summary}, {observed_state.detail}" if shows_detail else observed_state.summary
     kind, namespace, name, key = reference
@@ -144,8 +146,11 @@ def check_condition(
 
 
 def _join_first_phrases(phrases: list[str]) -> str:
-    rest = len(phrases) - MAX_CONDITIONS_IN_REASON
-    return "; ".join([*phrases[:MAX_CONDITIONS_IN_REASON], *([f"and {rest} more"] if rest > 0 else [])])
+    shown = phrases[:MAX_CONDITIONS_IN_REASON]
+    omitted = len(phrases) - len(shown)
+    if omitted:
+        shown.append(f"and {omitted} more")
+    return "; ".join(shown)
 
 
 # ------------------------------------------------------------------------------------------------- other namespaces
@@ -161,7 +166,8 @@ def may_look(allowed: str | None, namespace: str) -> bool:
     `allowed` is the other namespace's annotation `GATES_FROM`: names separated by commas, or `*` for all. Without the
     annotation, no namespace may.
     """
-    return not {namespace, "*"}.isdisjoint(each.strip() for each in (allowed or "").split(","))
+    allowed_names = {name.strip() for name in (allowed or "").split(",")}
+    return namespace in allowed_names or "*" in allowed_names
 
 
 def forbidden(reference: ObjectRef, home: str) -> ObservedState:

@@ -106,13 +106,10 @@ class ObservedState:
 
     def _without_states(self) -> ObservedState:
         """Return a copy that fulfils no state. If some states were unreachable, the former states now are too."""
-        return replace(
-            self,
-            states=frozenset(),
-            unreachable_states=self.unreachable_states | self.states
-            if self.unreachable_states
-            else self.unreachable_states,
-        )
+        unreachable_states = self.unreachable_states
+        if unreachable_states:
+            unreachable_states |= self.states
+        return replace(self, states=frozenset(), unreachable_states=unreachable_states)
 
 
 # ----------------------------------------------------------------------------------- states of Kubernetes' own kinds
@@ -121,7 +118,8 @@ class ObservedState:
 def job_state(body: Mapping[str, Any]) -> ObservedState:
     """Return the state of a Job; `body` is the API object."""
     job = KubeJob(body)
-    done, wanted = job.succeeded, job.spec.get("completions")
+    done = job.succeeded
+    wanted = job.spec.get("completions")
     progress = f"{done} completions" if wanted is None else f"{done}/{wanted} completions"
     if job.outcome:
         detail = f"{job.reason}, {progress}" if job.outcome == "Failed" and job.reason else progress
@@ -155,22 +153,26 @@ def pod_state(body: Mapping[str, Any]) -> ObservedState:
 def deployment_state(body: Mapping[str, Any]) -> ObservedState:
     """Return the state of a Deployment. It is available once all replicas run its latest template and are available."""
     deployment = KubeObject(body)
-    wanted, is_seen = deployment.replicas, deployment.is_observed
-    replicas, updated, available = map(deployment.count, ("replicas", "updatedReplicas", "availableReplicas"))
-    counted = f"{available}/{wanted} available"
-    if not is_seen or updated < wanted or replicas > updated:
-        return ObservedState(
-            "Progressing", amount=available if is_seen else 0, detail=f"{updated}/{wanted} updated, {counted}"
-        )
+    wanted = deployment.replicas
+    is_observed = deployment.is_observed
+    replicas = deployment.count("replicas")
+    updated = deployment.count("updatedReplicas")
+    available = deployment.count("availableReplicas")
+    progress = f"{available}/{wanted} available"
+    has_old_replicas = replicas > updated
+    if not is_observed or updated < wanted or has_old_replicas:
+        detail = f"{updated}/{wanted} updated, {progress}"
+        return ObservedState("Progressing", amount=available if is_observed else 0, detail=detail)
     if available < wanted:
-        return ObservedState("Unavailable", amount=available, detail=counted)
-    return ObservedState("Available", frozenset({"Available"}), available, detail=counted)
+        return ObservedState("Unavailable", amount=available, detail=progress)
+    return ObservedState("Available", frozenset({"Available"}), available, detail=progress)
 
 
 def stateful_set_state(body: Mapping[str, Any]) -> ObservedState:
     """Return the state of a StatefulSet, by the rules of `kubectl rollout status`."""
     workload = KubeObject(body)
-    wanted, updated = workload.replicas, workload.count("updatedReplicas")
+    wanted = workload.replicas
+    updated = workload.count("updatedReplicas")
     rolling_update = mapping(workload.spec, "updateStrategy").get("rollingUpdate")
     if rolling_update is None:
         is_updated = workload.status.get("updateRevision") == workload.status.get("currentRevision")
@@ -182,7 +184,8 @@ def stateful_set_state(body: Mapping[str, Any]) -> ObservedState:
 def daemon_set_state(body: Mapping[str, Any]) -> ObservedState:
     """Return the state of a DaemonSet, by the rules of `kubectl rollout status`."""
     workload = KubeObject(body)
-    wanted, updated = workload.count("desiredNumberScheduled"), workload.count("updatedNumberScheduled")
+    wanted = workload.count("desiredNumberScheduled")
+    updated = workload.count("updatedNumberScheduled")
     return _rollout_state(workload, wanted, updated, workload.count("numberAvailable"), is_updated=updated >= wanted)
 
 
@@ -238,15 +241,15 @@ def resource_state(body: Mapping[str, Any]) -> ObservedState:
     conditions = {}
     for condition in resource.conditions:
         condition_status = str(condition.get("status")).capitalize()
-        if resource.is_outdated(condition.get("observedGeneration", resource.status.get("observedGeneration"))):
+        observed_generation = condition.get("observedGeneration", resource.status.get("observedGeneration"))
+        if resource.is_outdated(observed_generation):
             observed_state = ObservedState("of an older generation")
         elif condition_status == "True":
             observed_state = ObservedState(condition_status, frozenset({condition_status}))
         else:
-            observed_state = ObservedState(
-                condition_status if condition_status == "False" else "Unknown",
-                detail=str(condition.get("reason") or "")[:QUOTED],
-            )
+            summary = "False" if condition_status == "False" else "Unknown"
+            reason = str(condition.get("reason") or "")
+            observed_state = ObservedState(summary, detail=reason[:QUOTED])
         conditions[str(condition.get("type")).lower()] = observed_state
     types = ", ".join(str(condition.get("type")) for condition in resource.conditions)
     return ObservedState("exists", detail=f"only {types[:QUOTED]}" if types else "", conditions=conditions)
@@ -332,8 +335,11 @@ def _barrier_state(status: BarrierStatus) -> ObservedState:
 
 def _gate_state(status: GateStatus) -> ObservedState:
     """Return a gate's state. A verdict is final, but a manual override can be undone and so rules out no state."""
-    unreachable_states = {"Open": frozenset({"Waiting", "Failed"}), "Failed": frozenset({"Open", "Waiting"})}
-    final = unreachable_states.get(status.verdict, frozenset()) if status.phase == status.verdict else frozenset[str]()
+    unreachable_by_verdict = {"Open": frozenset({"Waiting", "Failed"}), "Failed": frozenset({"Open", "Waiting"})}
+    unreachable_states: frozenset[str] = frozenset()
+    if status.phase == status.verdict:
+        unreachable_states = unreachable_by_verdict.get(status.verdict, frozenset())
+    progress = f"{status.met}/{status.total} met"
     return ObservedState(
-        status.phase, frozenset({status.phase}), unreachable_states=final, detail=f"{status.met}/{status.total} met"
+        status.phase, frozenset({status.phase}), unreachable_states=unreachable_states, detail=progress
     )

@@ -66,4 +66,5 @@ def with_endpoints(service: ObservedState, uid: str, slices: Iterable[EndpointSl
         # A slice with another owner is left over from a deleted Service of the same name.
         if endpoint_slice.service_uid in {"", uid}:
             addresses_by_family[endpoint_slice.family] |= endpoint_slice.ready
-    return endpoints_state(max(map(len, addresses_by_family.values()), default=0))
+    ready_count = max((len(addresses) for addresses in addresses_by_family.values()), default=0)
+    return endpoints_state(ready_count)

@@ -122,23 +122,25 @@ def has_changed(before: Sequence[Unmet], after: Sequence[Unmet]) -> bool:
 
     A change of counts alone, such as one more completion of a large Job, is not enough.
     """
-    if [*map(subject_of, before)] != [*map(subject_of, after)]:
+    if [subject_of(unmet) for unmet in before] != [subject_of(unmet) for unmet in after]:
         return True
-    steps = {(old.summary, new.summary) for old, new in zip(before, after, strict=True) if old.summary != new.summary}
-    # Between the end of its last pod and its outcome, a Job is Pending for a moment.
-    return bool(steps - {("Running", "Pending")})
+    transitions = {
+        (old.summary, new.summary) for old, new in zip(before, after, strict=True) if old.summary != new.summary
+    }
+    # Between the end of its last pod and its own end, a Job is Pending for a moment.
+    return bool(transitions - {("Running", "Pending")})
 
 
 def ended_waits(before: Sequence[Unmet], after: Sequence[Unmet], namespace: str, now_ms: int) -> list[PastWait]:
     """Return a `PastWait` for each object that kept a pod waiting `before`, and no longer does `after`."""
-    left = {unmet.check.ref for unmet in after}
-    ended = [unmet for unmet in before if unmet.check.ref not in left]
-    return [
-        PastWait(
-            unmet.check.ref.relative_to(namespace), now_ms, "".join(unmet.jobs[:1]), may_stay_unmet=unmet.may_stay_unmet
-        )
-        for unmet in ended
-    ]
+    still_awaited = {unmet.check.ref for unmet in after}
+    waits = []
+    for unmet in before:
+        if unmet.check.ref not in still_awaited:
+            target = unmet.check.ref.relative_to(namespace)
+            first_job = unmet.jobs[0] if unmet.jobs else ""
+            waits.append(PastWait(target, now_ms, first_job, may_stay_unmet=unmet.may_stay_unmet))
+    return waits
 
 
 def subject_of(unmet: Unmet) -> tuple[object, ...]:
@@ -168,27 +170,45 @@ def deciding_state(condition: Condition, jobs: Sequence[KnownJob], pod: PodConte
     A pod needs no Job once a pod of its revision has met all its conditions. Callers skip this function for such a pod.
     """
     newest_first = sorted(jobs, key=lambda job: job.order, reverse=True)
-    # A newer attempt voids an outcome, however that attempt has ended, and whether or not it counts itself.
+    valid_uids = _valid_outcome_uids(newest_first, pod)
+    if is_selector(condition.name):
+        return _state_of_selector(condition, newest_first, valid_uids, pod)
+    named_jobs = [job for job in newest_first if job.name == condition.name]
+    return _state_of_named_job(condition, named_jobs, valid_uids, pod)
+
+
+def _valid_outcome_uids(newest_first: Sequence[KnownJob], pod: PodContext) -> set[str]:
+    """Return the uids of the deleted Jobs whose outcomes are *valid*: they count for the pod, and are not void.
+
+    A newer attempt voids an outcome, however that attempt has ended, and whether or not it counts itself.
+    """
     valid_uids: set[str] = set()
-    repeated: set[str] = set()
+    newer_names_and_groups: set[str] = set()
     for job in newest_first:
         if not is_of_run(job.observed_state.run, pod.run, is_selected=False):
             continue
-        if job.uid in pod.proven and job.name not in repeated and job.attempt_group not in repeated:
+        is_void = job.name in newer_names_and_groups or job.attempt_group in newer_names_and_groups
+        if job.uid in pod.proven and not is_void:
             valid_uids.add(job.uid)
-        repeated.update((job.name, job.attempt_group))
-    if not is_selector(condition.name):
-        return _state_of_named_job(
-            condition, [job for job in newest_first if job.name == condition.name], valid_uids, pod
-        )
+        newer_names_and_groups.update((job.name, job.attempt_group))
+    return valid_uids
 
+
+def _state_of_selector(
+    condition: Condition, newest_first: Sequence[KnownJob], valid_uids: Container[str], pod: PodContext
+) -> ObservedState:
+    """Return the state that decides a condition such as `job[stage=extract]`. Each attempt group counts as one Job."""
     attempt_groups = defaultdict(list)
     for job in newest_first:
         if job.counts_for(condition.name, pod.run) and job.attempt_group != pod.own_attempt_group:
             attempt_groups[job.attempt_group].append(job)
-    counted = dict(
-        filter(None, (_counting_attempt(condition, attempts, valid_uids) for attempts in attempt_groups.values()))
-    )
+
+    counted: dict[str, ObservedState] = {}
+    for attempts in attempt_groups.values():
+        if counting_attempt := _counting_attempt(condition, attempts, valid_uids):
+            name, observed_state = counting_attempt
+            counted[name] = observed_state
+
     # For a pod that has passed earlier Jobs, it does not matter how many of them are left.
     if pod.has_passed and all(job.is_deleting or is_wanted_end(condition, job) for job in counted.values()):
         return PASSED
@@ -226,7 +246,8 @@ def _state_of_named_job(
             return replace(job.observed_state, is_deleting=job.is_terminating)
     # An outcome that does not meet the condition also explains the wait. Without it, the Job would be reported as
     # misspelt.
-    return next((_explain_deleted_job(condition, job) for job in attempts if job.uid in valid_uids), None)
+    deleted_job = next((job for job in attempts if job.uid in valid_uids), None)
+    return _explain_deleted_job(condition, deleted_job) if deleted_job else None
 
 
 def _counting_attempt(
@@ -314,17 +335,19 @@ def unmet_conditions(
 
     An object without an entry in `observed_states` counts as missing.
     """
-    unmet = []
+    all_unmet = []
     for condition in conditions:
         target = reference_of(condition, namespace)
         observed_state = observed_states.get(target)
         if observed_state is PASSED:
             continue
         if observed_state and observed_state.jobs is not None:
-            unmet.append(_unmet_selector(condition, target, observed_state.jobs, namespace, run))
+            unmet = _unmet_selector(condition, target, observed_state.jobs, namespace, run)
         else:
-            unmet.append(_unmet_object(condition, target, observed_state, namespace, run))
-    return [*filter(None, unmet)]
+            unmet = _unmet_object(condition, target, observed_state, namespace, run)
+        if unmet:
+            all_unmet.append(unmet)
+    return all_unmet
 
 
 def _unmet_object(
@@ -338,10 +361,8 @@ def _unmet_object(
     elif observed_state.is_deleting:
         observed_state = ObservedState("Terminating")
     elif not is_of_run(observed_state.run, run, is_selected=False):
-        observed_state, outlook = (
-            ObservedState(f"not of run {run}", detail=f"but of run {observed_state.run}"),
-            "absent",
-        )
+        observed_state = ObservedState(f"not of run {run}", detail=f"but of run {observed_state.run}")
+        outlook = "absent"
     elif isinstance(condition, JobEnd) and observed_state.is_final:
         return None
     elif isinstance(condition, StatusField):
@@ -355,11 +376,8 @@ def _unmet_object(
     if observed_state == forbidden(target, home):
         check = replace(check, remedy=f"add {home} to the annotation {GATES_FROM} of namespace {target.namespace}")
     check = replace(check, is_superseded=bool(observed_state and observed_state.is_superseded))
-    return Unmet(
-        check,
-        "failed" if is_hopeless else outlook,
-        observed_state.about(condition.wanted).summary if observed_state else "",
-    )
+    summary = observed_state.about(condition.wanted).summary if observed_state else ""
+    return Unmet(check, "failed" if is_hopeless else outlook, summary)
 
 
 def _field_state(condition: StatusField, object_state: ObservedState) -> ObservedState:
@@ -385,26 +403,45 @@ def _unmet_selector(
     `jobs` has the states of the Jobs that count for the pod, by name.
     """
     failed, unfinished = lacking_jobs(condition, jobs)
-    needed, lacking = max(condition.value or 1, len(jobs)), failed or unfinished
+    lacking = failed or unfinished
+    needed = max(condition.value or 1, len(jobs))
     if not lacking and len(jobs) == needed:
         return None
     check = Check("Job", target.name, target.namespace, condition.wanted, condition.value, met=False, message="")
-    is_home = target.namespace == home  # another namespace reveals no names
+    is_home = target.namespace == home  # names and numbers of another namespace's Jobs are not revealed
+
+    # No Job is failed or unfinished, but there are too few.
     if not lacking:
-        found = f"only {len(jobs)} of {needed} Jobs" if jobs and is_home else "too few Jobs" if jobs else "no Job"
-        return Unmet(replace(check, message=f"matches {found} of run {run}" if run else f"matches {found}"), "absent")
-    summary = "Running" if any("Running" in job.states for job in jobs.values()) else "Pending"
-    if failed:
-        summary = jobs[failed[0]].summary
-    elif all(jobs[name].summary == "Suspended" for name in unfinished):
-        summary = "Suspended"
-    states = [f"{name} is {_summary_of(jobs[name])}" for name in (*failed, *unfinished)[:NAMED]]
-    done = f"{len(jobs) - len(failed) - len(unfinished)}/{needed} Jobs {condition.wanted.lower()}"
+        if not jobs:
+            matches = "no Job"
+        elif is_home:
+            matches = f"only {len(jobs)} of {needed} Jobs"
+        else:
+            matches = "too few Jobs"
+        message = f"matches {matches} of run {run}" if run else f"matches {matches}"
+        return Unmet(replace(check, message=message), "absent")
+
+    # Some Jobs have failed, or are unfinished.
+    summary = _summary_of_selection(jobs, failed, unfinished)
+    job_phrases = [f"{name} is {_summary_of(jobs[name])}" for name in (*failed, *unfinished)[:NAMED]]
+    progress = f"{len(jobs) - len(failed) - len(unfinished)}/{needed} Jobs {condition.wanted.lower()}"
+    message = ", ".join([*job_phrases, progress]) if is_home else summary
     is_superseded = bool(failed) and all(jobs[name].is_superseded for name in failed)
-    check = replace(check, message=", ".join([*states, done]) if is_home else summary, is_superseded=is_superseded)
-    if failed and (remedy := jobs[failed[0]].remedy):
+    check = replace(check, message=message, is_superseded=is_superseded)
+    remedy = jobs[failed[0]].remedy if failed else ""
+    if remedy:
         check = replace(check, message=f"{check.message}: {remedy}", remedy=remedy)
-    return Unmet(check, "failed" if failed else "pending", summary, tuple(lacking[:NAMED]) if is_home else ())
+    named_jobs = tuple(lacking[:NAMED]) if is_home else ()
+    return Unmet(check, "failed" if failed else "pending", summary, named_jobs)
+
+
+def _summary_of_selection(jobs: Mapping[str, ObservedState], failed: Sequence[str], unfinished: Sequence[str]) -> str:
+    """Return one word for the state of a selector's Jobs, some of which have failed or are unfinished."""
+    if failed:
+        return jobs[failed[0]].summary
+    if all(jobs[name].summary == "Suspended" for name in unfinished):
+        return "Suspended"
+    return "Running" if any("Running" in job.states for job in jobs.values()) else "Pending"
 
 
 def _summary_of(job: ObservedState) -> str:
