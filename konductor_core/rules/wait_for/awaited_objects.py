@@ -1,4 +1,8 @@
-"""The states of the objects of Kubernetes that conditions name, with what only `wait-for` asks about them."""
+"""Reads the observed state of a Kubernetes object that a condition names. Does no I/O.
+
+`conditions/observed_states.py` reads what a Gate needs. This module adds what only `wait-for` asks about: whether the
+object is being deleted, a Job's run and end time, and the fields of other objects' statuses.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +27,9 @@ __all__ = ["awaited_state", "template_value"]
 
 
 def awaited_state(kind: str, body: Json) -> ObservedState:
-    """Return the state of an object of any kind but Konductor's own."""
+    """Return the observed state of an object from its API body. The kind must not be one of Konductor's own."""
     observed_state = STATE_FROM_BODY.get(kind, resource_state)(body)
-    subject = KubeObject({"metadata": body.get("metadata")})  # the rest of a further kind may have any form
+    subject = KubeObject({"metadata": body.get("metadata")})  # a custom resource's other fields may have any form
     if kind == "Service":
         return observed_state
     if kind == "Job":
@@ -33,25 +37,28 @@ def awaited_state(kind: str, body: Json) -> ObservedState:
         variables = Variables(job.template.labels, job.template.annotations, scheduled_time(job.metadata, None))
         run = template_value(variables, Annotation.RUN)
         return replace(observed_state, is_deleting=subject.is_deleting, run=run, ended_ms=job.ended_ms)
-    fields = dict(_plain_fields(body.get("status")))
+    fields = dict(_scalar_fields(body.get("status")))
     is_outdated = subject.is_outdated(fields.get(".status.observedGeneration"))
     return replace(observed_state, is_deleting=subject.is_deleting, fields=fields, is_outdated=is_outdated)
 
 
-def _plain_fields(status: object) -> Iterator[tuple[str, str]]:
-    """Yield the path and the text of each value outside of lists, as `kubectl wait` compares them."""
+def _scalar_fields(status: object) -> Iterator[tuple[str, str]]:
+    """Yield the path and the text of each scalar in a status, as `kubectl wait` compares them. Lists are skipped."""
     pending = [(".status", status)]
-    for place, value in pending:
+    for path, value in pending:  # the list grows while the loop runs
         if isinstance(value, dict):
-            pending += [(f"{place}.{name}", child) for name, child in value.items() if "." not in name]
+            pending += [(f"{path}.{name}", child) for name, child in value.items() if "." not in name]
         elif isinstance(value, str):
-            yield place, value.strip()
+            yield path, value.strip()
         elif isinstance(value, bool | int | float):
-            yield place, json.dumps(value)
+            yield path, json.dumps(value)
 
 
 def template_value(template: Variables, annotation: Annotation) -> str:
-    """Return an annotation as pods get it. A variable that only the pods can replace stays, so no value equals it."""
+    """Return a pod template's annotation with its variables replaced, or "" if the template lacks it.
+
+    If a variable can be replaced only in the pods, the text is returned as it is, and so equals no pod's value.
+    """
     if annotation not in template.annotations:
         return ""
     try:

@@ -1,4 +1,12 @@
-"""Waiters: the pods and pod templates that await Jobs, and which Jobs count for them after a deletion. Pure."""
+"""Decides for whom a deleted Job still counts. Does no I/O.
+
+A *dependent* is a pod behind the scheduling gate, or a pod template, whose `wait-for` names Jobs. A Job's *outcome* is
+its last state before its deletion.
+
+An outcome must not count for every later pod, because `migrate` may have been the Job of the previous release or
+installation. It counts only if the Job and the dependent had the same run (`konductor.io/run`) and existed together, or
+if a pod was already waiting when the Job ended.
+"""
 
 from collections.abc import Iterable
 from typing import NamedTuple, Self
@@ -23,50 +31,65 @@ __all__ = ["Dependent", "JobListing", "Template", "has_ended_since"]
 
 
 class JobListing(NamedTuple):
-    """The `uids` of the Jobs that one read of the API has found, and the resource version of that read."""
+    """The result of one list of Jobs from the API. It shows which Jobs existed at that moment or later."""
 
     uids: frozenset[str] = frozenset()
+    """The uids of the listed Jobs that were not being deleted."""
     version: int = 0
+    """The `resourceVersion` of the list, or 0 if it is unknown."""
 
     def has_coexisted(self, uid: str, seen_version: int) -> bool:
-        """Tell if a Job has existed during or after the read. `seen_version` is the last one before its deletion."""
+        """Return whether a Job existed during or after the list.
+
+        `seen_version` is the last `resourceVersion` that the Job was seen with before its deletion.
+        """
         return uid in self.uids or 0 < self.version < seen_version
 
 
 def has_ended_since(job: KnownJob, created_ms: int) -> bool:
-    """Tell if a Job has surely ended after a creation. Within one second, a reinstall may have followed the Job."""
+    """Return whether a Job has surely ended after the creation of a pod or revision at `created_ms`.
+
+    Both times have whole seconds. Equal times prove nothing: within one second, a reinstall may have followed the Job.
+    """
     return job.observed_state.ended_ms > created_ms
 
 
 class Dependent(NamedTuple):
-    """A gated pod or a pod template. Outcomes are recorded for its `owner`, under the ID `dependent_id`.
-
-    `source` is the pod itself, or the object that has the template. Once `complete_record` exists, the waiter needs no
-    Job.
-    """
+    """A gated pod or a pod template that awaits Jobs, and for which their outcomes are recorded."""
 
     source: Revision
+    """The pod itself, or the workload or revision that has the template."""
     created_ms: int
+    """When `source` was created."""
     owner: Revision
+    """The object that owns the dependent's WaitRecords: a pod's revision if it has one, and otherwise `source`."""
     run: str
     targets: tuple[ObjectRef, ...]
+    """The awaited Jobs and selectors."""
     complete_record: ObjectRef
+    """The name of the WaitRecord that says that a pod has met all conditions. Once it exists, no Job is needed."""
     dependent_id: str
+    """The ID by which outcomes name this dependent."""
 
     @classmethod
     def of(cls, source: Revision, created_ms: int, owner: Revision, run: str, conditions: Iterable[Condition]) -> Self:
-        """Return the waiter for those of the conditions that are remembered."""
+        """Return the dependent that awaits those of the `conditions` that are about the end of a Job."""
         remembered, namespace = [*filter(is_remembered, conditions)], owner.ref.namespace
         targets = tuple(dict.fromkeys(reference_of(condition, namespace) for condition in remembered))
         complete = record_key(owner, record_spec(remembered, namespace, run), is_complete=True)
         return cls(source, created_ms, owner, run, targets, complete, dependent_id_of(complete))
 
     def accepts_outcome(self, job: KnownJob, *, has_coexisted: bool) -> bool:
-        """Tell if the outcome of an awaited Job counts. `has_coexisted` is what a read after the waiter's has shown."""
+        """Return whether the outcome of an awaited Job counts for this dependent.
+
+        `has_coexisted` is true if the Job existed during or after a list that began after the dependent was seen.
+        """
         shares_run = bool(self.run) and job.observed_state.run == self.run
-        # A workload's template changes: its age proves nothing, and it may have another run before the Job ends.
+        # The template of a Deployment, StatefulSet or DaemonSet changes. So the workload's age proves nothing, and an
+        # unfinished Job counts too, because the template may have another run by the time the Job ends.
         if self.source.ref.kind in REPLICATED:
             return shares_run and has_coexisted
+        # A pod or a revision never changes its run, so it is enough that the Job has ended after its creation.
         if not job.observed_state.is_final:
             return False
         if shares_run:
@@ -80,15 +103,21 @@ class Dependent(NamedTuple):
 
 
 class Template(NamedTuple):
-    """The pod template of a workload or a revision, if it has `wait-for` and a run."""
+    """A pod template that has both `wait-for` and a run."""
 
     owner: Revision
+    """The workload or revision that has the template."""
     created_ms: int
+    """When `owner` was created."""
     variables: Variables
+    """The template's labels and annotations, with the means to replace variables such as `$(label:version)`."""
 
     @classmethod
     def of(cls, kind: str, body: Json) -> Self | None:
-        """Return the template in an answer of the API, unless no pod will be made from it."""
+        """Return the template in the API body of a workload or revision.
+
+        Return None if the template lacks `wait-for` or a run, or if no further pod will be made from it.
+        """
         pod = template_of(kind, body)
         if Annotation.WAIT_FOR not in pod.annotations or Annotation.RUN not in pod.annotations:
             return None
@@ -100,7 +129,7 @@ class Template(NamedTuple):
         return cls(Revision.of(kind, body).without_template(), owner.created_ms, variables)
 
     def dependent(self) -> Dependent | None:
-        """Return what its pods will wait for. None if only the pods know their run."""
+        """Return the dependent that stands for the template's future pods. None if the run depends on the pod."""
         try:
             run = self.variables.value_of(Annotation.RUN)
         except InvalidInput:
@@ -109,7 +138,8 @@ class Template(NamedTuple):
             requested = ParsedAnnotations.from_annotations(
                 {Annotation.WAIT_FOR: self.variables.value_of(Annotation.WAIT_FOR)}
             )
-        except InvalidInput:  # each pod may name another Job, as by its index
+        except InvalidInput:
+            # Each pod may name another Job, as by its completion index. So await all Jobs of the run.
             dependent = Dependent.of(self.owner, self.created_ms, self.owner, run, ())
             return dependent._replace(targets=(ObjectRef("Job", self.owner.ref.namespace, ANY_JOB),))
         return Dependent.of(self.owner, self.created_ms, self.owner, run, requested.conditions)

@@ -1,4 +1,7 @@
-"""What the controller keeps of a Job that `wait-for` may name. Thousands of whole bodies would not fit. Pure."""
+"""Reduces a Job's API body to the parts that `wait-for` needs. Does no I/O.
+
+The controller keeps these parts in memory, where thousands of whole bodies would not fit.
+"""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -17,17 +20,23 @@ from konductor_core.values.shapes import Json, mapping
 
 __all__ = ["CronJobMetadata", "SeenJob", "version_number"]
 
-_STOPPABLE: Final = frozenset({*ACQUIRES.values(), Annotation.ON_LOST})
+_STOPPABLE_ANNOTATIONS: Final = frozenset({*ACQUIRES.values(), Annotation.ON_LOST})
+"""Konductor may stop a pod that has one of these annotations, as when the pod loses its lock."""
 
 
 class CronJobMetadata(NamedTuple):
-    """The metadata of a CronJob's Job and of its pod template, as far as the Job's run and work follow from them."""
+    """The metadata from which the run and the attempt group of a CronJob's Job follow."""
 
     job: Json
+    """The Job's name, creation time and owners, and the annotations about its scheduled time."""
     pod: Json
+    """The labels and annotations of the Job's pod template."""
 
-    def run_and_work(self, cron_job: Json | None, others: Iterable[Self]) -> tuple[str, str]:
-        """Return the run that the webhook gives to the Job's pods, and the `attempt_group` of the Job."""
+    def run_and_attempt_group(self, cron_job: Json | None, others: Iterable[Self]) -> tuple[str, str]:
+        """Return the run that the webhook gives to the Job's pods, and the name that all attempts of the Job share.
+
+        `others` are the namespace's Jobs of CronJobs. A Job that was made by hand may repeat one of them.
+        """
         scheduled, attempt_group = time_and_work(self.job, self.pod, cron_job, (other.job for other in others))
         variables = Variables(self.pod["labels"], self.pod["annotations"], scheduled)
         # The slash keeps the work apart from all names of Jobs.
@@ -37,17 +46,22 @@ class CronJobMetadata(NamedTuple):
 
 
 class SeenJob(NamedTuple):
-    """A Job as the API has shown it. If it `needs_pods`, only those tell whether it was stopped or superseded."""
+    """A Job as a watch or a read of the API has shown it, before any look at its pods."""
 
     known: KnownJob
+    """The Job's identity, and the state in its status."""
     progress: Job
+    """The counts in the Job's status, to be compared with its pods."""
     pod_selector: str
+    """The label selector that lists the Job's pods."""
     needs_pods: bool
+    """True if only the Job's pods can show whether Konductor has stopped the Job, or the Job was superseded."""
     schedule: CronJobMetadata | None
+    """None unless the Job belongs to a CronJob."""
 
     @classmethod
     def of(cls, body: Json) -> Self:
-        """Return the Job in an answer of the API."""
+        """Parse a Job from the API."""
         job = KubeJob(body)
         known = KnownJob(
             job.name,
@@ -61,13 +75,18 @@ class SeenJob(NamedTuple):
         )
         needs_pods = any(name.startswith(PREFIX) for name in job.template.annotations)
         if job.outcome == "Complete":  # only a pod that Konductor may stop can make that a false success
-            needs_pods = not _STOPPABLE.isdisjoint(job.template.annotations)
-        labels = mapping(mapping(job.spec, "selector"), "matchLabels")
-        selector = ",".join(f"{name}={value}" for name, value in labels.items())
-        return cls(known, Job.progress_of(job), selector, needs_pods, _schedule(job) if known.cron_job else None)
+            needs_pods = not _STOPPABLE_ANNOTATIONS.isdisjoint(job.template.annotations)
+        match_labels = mapping(mapping(job.spec, "selector"), "matchLabels")
+        selector = ",".join(f"{name}={value}" for name, value in match_labels.items())
+        return cls(
+            known, Job.progress_of(job), selector, needs_pods, _cron_job_metadata(job) if known.cron_job else None
+        )
 
     def unfinished(self) -> Self:
-        """Return the Job without its end. An end during its deletion may count pods that the deletion stopped."""
+        """Return a copy without the Job's end, for a Job that is first seen while it is being deleted.
+
+        Such an end cannot be trusted, because it may count pods that the deletion has stopped.
+        """
         observed_state = ObservedState("Terminating", run=self.known.observed_state.run, is_deleting=True)
         return self._replace(
             known=self.known._replace(observed_state=observed_state), progress=replace(self.progress, outcome="")
@@ -75,11 +94,14 @@ class SeenJob(NamedTuple):
 
 
 def version_number(version: str) -> int:
-    """Return a resource version as a number, which grows with each change of any object of one kind. 0 is unknown."""
+    """Return a `resourceVersion` as a number, or 0 if it is no number.
+
+    The number grows with each change of any object of one kind.
+    """
     return int(version) if version.isdecimal() else 0
 
 
-def _schedule(job: KubeJob) -> CronJobMetadata:
+def _cron_job_metadata(job: KubeJob) -> CronJobMetadata:
     metadata = {name: job.metadata.get(name) for name in ("name", "creationTimestamp", "ownerReferences")}
     times = {name: text for name, text in job.annotations.items() if name in {SCHEDULED, BY_HAND, FIRST_CREATED}}
     pod = {"labels": job.template.labels, "annotations": job.template.annotations}

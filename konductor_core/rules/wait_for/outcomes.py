@@ -1,7 +1,11 @@
-"""The outcomes of Jobs, the proofs that say for whom they count, and which outcomes are needed. Pure.
+"""Defines outcomes and proofs, with which WaitRecords remember deleted Jobs, and decides which outcomes are needed.
 
-An outcome counts for a waiter if either record names the other. The later of the two records does that, so a new Job
-and a new waiter each take one write, however many of the other there are.
+An *outcome* records the last state of a Job, so that `wait-for: job/migrate` can be met after `migrate` is deleted. A
+*dependent* is a gated pod or a pod template that awaits Jobs. Its *proof* says which outcomes count for it.
+
+An outcome counts for a dependent if the outcome lists the dependent's ID, or the proof lists the Job's uid. Whichever
+record is written later names the other. So a new Job and a new dependent each take one write, however many dependents
+or Jobs there are already. Does no I/O.
 """
 
 import sys
@@ -20,13 +24,18 @@ from konductor_core.values.shapes import Json
 __all__ = ["KEPT_OF_CRON_JOB", "JobOutcome", "Proof", "certainty", "needed_outcomes"]
 
 KEPT_OF_CRON_JOB: Final = 1_000
-"""The most outcomes of one CronJob and run. A run that is an app's version never ends, and neither would its Jobs."""
+"""The most outcomes of deleted Jobs that are kept for one CronJob and run.
 
-_ENDS: Final = frozenset({"Complete", "Failed", "Running"})
+If the run is an app's version, the CronJob keeps making Jobs of that run, and their outcomes would pile up.
+"""
+
+_JOB_STATES: Final = frozenset({"Complete", "Failed", "Running"})
 _COMPLETE: Final = ObservedState(
-    "Complete", frozenset({"Complete"}), unreachable_states=_ENDS - {"Complete"}, is_final=True
+    "Complete", frozenset({"Complete"}), unreachable_states=_JOB_STATES - {"Complete"}, is_final=True
 )
-_FAILED: Final = ObservedState("Failed", frozenset({"Failed"}), unreachable_states=_ENDS - {"Failed"}, is_final=True)
+_FAILED: Final = ObservedState(
+    "Failed", frozenset({"Failed"}), unreachable_states=_JOB_STATES - {"Failed"}, is_final=True
+)
 _OBSERVED_STATES: Final = {
     "Unfinished": ObservedState("Unfinished"),
     "Finished": _FAILED.unverified("but it was deleted before Redis could tell if it was superseded"),
@@ -35,35 +44,38 @@ _OBSERVED_STATES: Final = {
     "Stopped": _COMPLETE.stopped(),
     "Superseded": _FAILED.superseded(),
 }
-"""The state of each stored state."""
+"""The observed state for each value of a record's `spec.outcome.state`."""
 _CERTAINTY: Final = {"Unfinished": 0, "Finished": 1, "Complete": 2, "Failed": 2, "Stopped": 3, "Superseded": 4}
-"""What is known of one Job only ever grows: its status shows the end, and then its pods may show the cause."""
+"""Ranks the stored states of one Job. Its status shows its end first, and its pods may then show the cause."""
 
 
-def _state_of(observed_state: ObservedState) -> str:
+def _stored_state_of(observed_state: ObservedState) -> str:
+    """Return the value of `spec.outcome.state` for a Job in this state."""
     if not observed_state.is_final:
         return "Unfinished"
     if observed_state.is_unverified:
         return "Finished"
     if observed_state.is_superseded:
         return "Superseded"
+    # An ended Job is `Complete` or `Failed`, or has no state at all if Konductor has stopped it.
     return next(iter(observed_state.states), "Stopped")
 
 
 def certainty(job: KnownJob) -> tuple[int, int]:
-    """Return a value that is greater for the better of two reports of one Job, so that a lagging replica loses."""
-    return _CERTAINTY[_state_of(job.observed_state)], job.version
+    """Return a sort key that is greater for the better of two reports of one Job, so that a lagging replica loses."""
+    return _CERTAINTY[_stored_state_of(job.observed_state)], job.version
 
 
 class JobOutcome(NamedTuple):
-    """What one Job did, and the IDs of the `dependent_ids` that were known when that was stored."""
+    """The last known state of one Job, as a WaitRecord stores it."""
 
     job: KnownJob
     dependent_ids: frozenset[str] = frozenset()
+    """The IDs of the dependents for which the outcome counts, as far as they were known when it was written."""
 
     @classmethod
     def of(cls, stored: Json, run: str) -> Self:
-        """Return the outcome in the spec of a record."""
+        """Parse a WaitRecord's `spec.outcome`. `run` is the record's `spec.run`."""
         ended_ms = moment_ms(stored.get("endedAt"))
         observed_state = replace(
             _OBSERVED_STATES[stored["state"]], amount=stored.get("succeeded", 0), run=run, ended_ms=ended_ms
@@ -78,15 +90,15 @@ class JobOutcome(NamedTuple):
             created_ms=moment_ms(stored["createdAt"]),
             version=stored["version"],
         )
-        return cls(job, _shared(stored.get("witnesses", ())))
+        return cls(job, _interned_set(stored.get("witnesses", ())))
 
     def stored(self) -> dict[str, object]:
-        """Return what `of` reads."""
+        """Return the outcome as a WaitRecord's `spec.outcome`."""
         job = self.job
         stored: dict[str, object] = {
             "job": job.name,
             "uid": job.uid,
-            "state": _state_of(job.observed_state),
+            "state": _stored_state_of(job.observed_state),
             "work": job.attempt_group,
             "labels": dict(job.labels),
             "cronJob": job.cron_job,
@@ -99,49 +111,53 @@ class JobOutcome(NamedTuple):
         return stored
 
     def adds_to(self, earlier: Self) -> bool:
-        """Tell if the outcome is worth a write. A new version of the Job alone is not."""
+        """Return whether the outcome differs from `earlier` in more than the Job's version, and so needs a write."""
         return self.stored() | {"version": 0} != earlier.stored() | {"version": 0}
 
 
 class Proof(NamedTuple):
-    """Gives its owner, which is of this `kind`, the ID `dependent_id`, and lists the uids of earlier `jobs` that count.
-
-    Outcomes name that ID instead of the owner's uid, which a restore would change.
-    """
+    """Says which outcomes count for the owner of its WaitRecord: a workload, a revision or a pod."""
 
     kind: str
+    """The owner's kind, with which the owner is found again after a restore from a backup."""
     dependent_id: str
+    """The ID by which outcomes name the owner. They do not use the owner's uid, which a restore would change."""
     jobs: frozenset[str] = frozenset()
+    """The uids of earlier Jobs whose outcomes count, although they may not list `dependent_id`."""
 
     @classmethod
     def of(cls, stored: Json) -> Self:
-        """Return the proof in the spec of a record."""
-        return cls(stored["kind"], stored["witness"], _shared(stored.get("jobs", ())))
+        """Parse a WaitRecord's `spec.proof`."""
+        return cls(stored["kind"], stored["witness"], _interned_set(stored.get("jobs", ())))
 
     def stored(self) -> dict[str, object]:
-        """Return what `of` reads."""
+        """Return the proof as a WaitRecord's `spec.proof`."""
         return {"kind": self.kind, "witness": self.dependent_id, "jobs": sorted(self.jobs)}
 
     def covers(self, outcome: JobOutcome) -> bool:
-        """Tell if an outcome counts for the owner."""
+        """Return whether an outcome counts for the proof's owner."""
         return self.dependent_id in outcome.dependent_ids or outcome.job.uid in self.jobs
 
 
-def _shared(names: Iterable[str]) -> frozenset[str]:
-    """The records of a fan-in have the same long lists, which must be in memory only once."""
-    return _first_equal(frozenset(map(sys.intern, names)))
+def _interned_set(names: Iterable[str]) -> frozenset[str]:
+    """Return the names as a set that shares its memory with equal sets.
+
+    If many dependents await many Jobs, their records all have the same long lists.
+    """
+    return _cached_equal_set(frozenset(map(sys.intern, names)))
 
 
 @lru_cache(maxsize=32)
-def _first_equal(names: frozenset[str]) -> frozenset[str]:
+def _cached_equal_set(names: frozenset[str]) -> frozenset[str]:
+    """Return an equal set from an earlier call if the cache still has one, and otherwise `names`."""
     return names
 
 
 def needed_outcomes(outcomes: Iterable[JobOutcome], runs_of: Callable[[JobOutcome], Collection[str]]) -> set[str]:
     """Return the uids of the Jobs of one namespace whose outcomes must be stored.
 
-    `runs_of` returns the runs of the waiters for which an outcome counts. Such an outcome is needed, and so is the
-    newest attempt that voids it.
+    `runs_of` returns the runs of the dependents for which an outcome counts. Such an outcome is needed. So is its
+    *repeat*, the newest attempt that voids it: without the repeat, an earlier success would count again.
     """
     needed: set[str] = set()
     counting: set[str] = set()

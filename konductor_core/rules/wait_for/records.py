@@ -1,8 +1,15 @@
-"""WaitRecords: their names, and which revisions they count for. Pure.
+"""Parses and names WaitRecords, the resources in which the controller remembers Jobs for `wait-for`. Does no I/O.
 
-A *complete* record says that a pod of the revision has met all its conditions. Only its name shows that, because 0.4.0
-goes by the name alone. Any other record says that the revision has passed the Jobs that the record lists: it was
-restored, or 0.5.0 has written it. A record with an outcome or a proof lists none, so earlier releases ignore it.
+A *revision* is one version of a workload's pod template, such as a ReplicaSet. There are four sorts of record:
+
+- A *complete* record says that a pod of its revision has met all its conditions, so later pods need no Job. Only the
+  record's name shows that it is complete, because release 0.4.0 goes by the name alone.
+- Any other record with conditions in `spec.passed` says only that the revision has passed those Jobs. Such a record was
+  restored from a backup, or written by release 0.5.0.
+- An *outcome* has the last state of a Job.
+- A *proof* says which outcomes count for its owner.
+
+Outcomes and proofs list no passed conditions, so earlier releases ignore them.
 """
 
 import json
@@ -25,8 +32,11 @@ from konductor_core.values.shapes import Json
 
 __all__ = ["WaitRecord", "dependent_id_of", "family_of", "outcome_key", "record_key", "record_spec", "spelling"]
 
-_ADMISSION_MS: Final = 2 * SECOND
-"""The API server dates an object's first field manager before admission, and its creation afterwards."""
+_ADMISSION_TOLERANCE_MS: Final = 2 * SECOND
+"""How much older than an object its first entry in `managedFields` may be.
+
+The API server dates that entry before admission, and the object's creation afterwards.
+"""
 _REVISION_KINDS: Final = {
     "Deployment": "ReplicaSet",
     "StatefulSet": "ControllerRevision",
@@ -35,16 +45,21 @@ _REVISION_KINDS: Final = {
 
 
 class WaitRecord(NamedTuple):
-    """A record. It `was_owned_here` if a controller has written this very object, and not just its original."""
+    """A parsed WaitRecord resource."""
 
     key: ObjectRef
     version: str
     run: str
     passed: frozenset[str]
+    """The conditions that the revision has passed, each as `spelling` writes it."""
     owner: RevisionRef | None
+    """The first owner reference. None after a restore, or if the owner was deleted without its dependents."""
     workload_uid: str
+    """The uid of the owner's workload, as of when the record was written or given to its owner."""
     was_owned_here: bool
+    """True if a controller has written this very object, and not only the original that it was restored from."""
     home: str
+    """The namespace in which `passed` was written, or empty if that is not recorded. A restore may move a record."""
     uid: str
     created_ms: int
     outcome: JobOutcome | None
@@ -52,7 +67,7 @@ class WaitRecord(NamedTuple):
 
     @classmethod
     def of(cls, body: Json) -> Self:
-        """Return the record in an answer of the API."""
+        """Parse a WaitRecord from the API."""
         record, owner = KubeObject(body), None
         if record.owners:
             first = record.owners[0]
@@ -66,8 +81,10 @@ class WaitRecord(NamedTuple):
             passed=frozenset(record.spec["passed"]),
             owner=owner,
             workload_uid=record.labels.get(WORKLOAD_LABEL, ""),
-            # A backup tool may restore the field managers, but those keep their times.
-            was_owned_here=any(moment_ms(each.get("time")) + _ADMISSION_MS >= record.created_ms for each in writes),
+            # A backup tool may restore `managedFields`, but their times are then older than the object.
+            was_owned_here=any(
+                moment_ms(each.get("time")) + _ADMISSION_TOLERANCE_MS >= record.created_ms for each in writes
+            ),
             home=record.annotations.get(HOME_ANNOTATION, ""),
             uid=record.uid,
             created_ms=record.created_ms,
@@ -77,38 +94,42 @@ class WaitRecord(NamedTuple):
 
     @property
     def revision_name(self) -> str:
-        """The name of the revision that it was written for."""
+        """The name of the revision, workload or pod that the record was written for."""
         return self.key.name.rpartition("-")[0]
 
     @property
     def revision(self) -> Revision:
-        """Its owner, as far as the record itself shows that. Without an owner, the uid is empty."""
+        """The record's owner, as far as the record itself shows it. Without an owner, the uid is empty."""
         owner = self.owner or RevisionRef(self.key, "")
         return Revision(owner.ref, owner.owner_uid, self.workload_uid)
 
     def listed(self, conditions: Iterable[Condition]) -> frozenset[Condition]:
-        """Return those of a pod's conditions that the record lists."""
+        """Return those of a pod's conditions that the record lists as passed."""
         home = self.home or self.key.namespace
         return frozenset(condition for condition in conditions if spelling(condition, home) in self.passed)
 
     def listed_elsewhere(self, conditions: Collection[Condition]) -> frozenset[Condition]:
-        """Return the local conditions that a restored record of 0.4.0 or 0.5.0 lists under a former namespace.
+        """Return the pod's conditions that the record lists under the namespace from which it was restored.
 
-        Such a record has no `home`. The result holds only if it was written for these very conditions: an entry that
-        none of their namespaces explains must then have been a local one.
+        Records of releases 0.4.0 and 0.5.0 have no `home`. Restored from `shop` into `shop-copy`, such a record still
+        lists `shop/job/migrate`. If the entries that match none of the pod's conditions all have one namespace, that
+        namespace is taken for the former home.
+
+        The caller must check that the record was written for these very conditions. Otherwise such an entry may be
+        about a Job that really is in another namespace.
         """
         spec = {"passed": sorted(self.passed), "run": self.run}
         own_names = (record_key(self.revision, spec, is_complete=is_complete) for is_complete in (True, False))
         if self.home or not self.passed or self.key in own_names:  # the name of a restored record hashes another uid
             return frozenset()
-        entries = self.passed - {spelling(condition, self.key.namespace) for condition in conditions}
-        homes = {entry.partition("/")[0] for entry in entries}
-        if len(homes) != 1:
+        unmatched_entries = self.passed - {spelling(condition, self.key.namespace) for condition in conditions}
+        former_homes = {entry.partition("/")[0] for entry in unmatched_entries}
+        if len(former_homes) != 1:
             return frozenset()
-        return self._replace(home=homes.pop(), passed=entries).listed(conditions)
+        return self._replace(home=former_homes.pop(), passed=unmatched_entries).listed(conditions)
 
     def belongs_to(self, revision: Revision) -> bool:
-        """Tell if it is the record of a revision."""
+        """Return whether the revision owns this record, and has not just taken it over from an earlier Job."""
         if self.owner is None or self.owner.owner_uid != revision.uid:
             return False
         # `koncli rerun` hands all that a Job owns to the next Job, which has passed nothing yet.
@@ -116,33 +137,40 @@ class WaitRecord(NamedTuple):
 
 
 def family_of(revision: ObjectRef) -> ObjectRef:
-    """Return what a workload and its revisions have in common. Only their owners prove that they belong together."""
+    """Return the *family* of a workload or revision: a key that a workload shares with all its revisions.
+
+    The Deployment `web` and its ReplicaSet `web-5d8f` both give the ReplicaSet `web`. The key comes from names alone,
+    so only owner references prove that two members of a family belong together.
+    """
     if revision.kind in OF_WORKLOADS:
         return revision._replace(name=revision.name.rpartition("-")[0])
     return revision._replace(kind=_REVISION_KINDS.get(revision.kind, revision.kind))
 
 
 def spelling(condition: Condition, namespace: str) -> str:
-    """Return a condition of a pod in this namespace, in the one spelling that records have."""
+    """Return a condition of a pod in this namespace as `spec.passed` has it: `shop/job/migrate=Complete`."""
     value = f":{condition.value}" if condition.value else ""
     return f"{reference_of(condition, namespace)}={condition.wanted}{value}"
 
 
 def record_spec(conditions: Iterable[Condition], namespace: str, run: str) -> dict[str, object]:
-    """Return the spec of the record that a pod of this namespace and run has passed these conditions."""
+    """Return the spec of a record which says that a pod of this namespace and run has passed these conditions."""
     passed = {spelling(condition, namespace) for condition in conditions if is_remembered(condition)}
     return {"passed": sorted(passed), "run": run}
 
 
 def record_key(revision: Revision, spec: Json, *, is_complete: bool) -> ObjectRef:
-    """Return the name of a record. With variables, the pods of one revision may wait for different Jobs."""
+    """Return the name of a revision's record: the revision's name, and a hash of its uid and the `spec`.
+
+    The spec is part of the hash because, with variables, the pods of one revision may wait for different Jobs.
+    """
     identity = [revision.uid, spec] if is_complete else [revision.uid, spec, "partial"]
     digest = sha256(json.dumps(identity).encode()).hexdigest()[:16]
     return ObjectRef(KIND, revision.ref.namespace, f"{revision.ref.name[:200].rstrip('.')}-{digest}")
 
 
 def dependent_id_of(complete_record: ObjectRef) -> str:
-    """Return the ID of the waiter that would get this complete record: the hash of its uid, run and conditions."""
+    """Return the ID of the dependent that would get this complete record: the hash of its uid, run and conditions."""
     return complete_record.name.rpartition("-")[2]
 
 

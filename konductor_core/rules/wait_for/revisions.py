@@ -1,4 +1,10 @@
-"""Revisions of workloads: the objects that stand for one pod template, and outlive the pods that are made from it."""
+"""Finds and compares the revisions of workloads. Does no I/O.
+
+A *revision* is the object that stands for one pod template, and outlives the pods that are made from it: a Deployment's
+ReplicaSet, the ControllerRevision of a StatefulSet or DaemonSet, or a Job. `wait-for` remembers Jobs per revision.
+
+A *restart* is a change of the template by `kubectl rollout restart` or by Stakater's Reloader.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +24,11 @@ __all__ = ["OF_WORKLOADS", "REVISIONS", "Revision", "RevisionRef", "revision_of"
 REVISIONS: Final = ("ReplicaSet", "ControllerRevision", "Job", "Pod")
 """The kinds of revisions. A Job is its own only revision, and so is a pod that has no other."""
 OF_WORKLOADS: Final = ("ReplicaSet", "ControllerRevision")
-"""The kinds whose names are the name of their workload and a hash of their template."""
+"""The kinds of revisions that belong to a workload. Their names are the workload's name and a hash of the template."""
 
-_REVISION_HASH: Final = "controller-revision-hash"
-_NUMBER: Final = "deployment.kubernetes.io/revision"
-_TEMPLATE_HASH: Final = "pod-template-hash"
+_REVISION_HASH_LABEL: Final = "controller-revision-hash"
+_REVISION_NUMBER_ANNOTATION: Final = "deployment.kubernetes.io/revision"
+_TEMPLATE_HASH_LABEL: Final = "pod-template-hash"
 _RESTART_ANNOTATIONS: Final = frozenset(
     {"kubectl.kubernetes.io/restartedAt", "reloader.stakater.com/last-reloaded-from"}
 )
@@ -31,20 +37,23 @@ _RELOADER_VARIABLE: Final = re.compile(r"STAKATER_\w+_(CONFIGMAP|SECRET|SECRETPR
 
 
 class RevisionRef(NamedTuple):
-    """The name of a pod's revision, and the uid of the pod's owner. If that is a `stateful_set`, also its name."""
+    """Names a pod's revision, as far as the pod itself shows it. Also used for the owner of a WaitRecord."""
 
     ref: ObjectRef
     owner_uid: str
+    """The uid in the owner reference. For a pod of a StatefulSet or DaemonSet, that is the workload's uid."""
     stateful_set: ObjectRef | None = None
+    """The pod's StatefulSet, if it has one."""
 
 
 def revision_of(pod: KubePod) -> RevisionRef | None:
     """Return the revision that has made a pod. A bare pod has none, and neither has the pod of an operator."""
-    owner, revision_hash = pod.controller, pod.labels.get(_REVISION_HASH)
+    owner, revision_hash = pod.controller, pod.labels.get(_REVISION_HASH_LABEL)
     match owner.get("apiVersion"), owner.get("kind"):
         case ("apps/v1", "ReplicaSet") | ("batch/v1", "Job"):
             kind, name = owner["kind"], owner["name"]
         case ("apps/v1", "StatefulSet") if revision_hash:
+            # For a StatefulSet, the label has the whole name of the revision, and not only the hash.
             stateful_set = ObjectRef("StatefulSet", pod.namespace, owner["name"])
             return RevisionRef(
                 ObjectRef("ControllerRevision", pod.namespace, revision_hash), owner["uid"], stateful_set
@@ -57,39 +66,44 @@ def revision_of(pod: KubePod) -> RevisionRef | None:
 
 
 class Revision(NamedTuple):
-    """A revision. Its `template` lacks what a restart changes.
-
-    `workload_uid` is that of its Deployment, StatefulSet or DaemonSet, or else its own. `number` is its place in the
-    history of that workload, or 0.
-    """
+    """A revision, or another object that can own WaitRecords, such as a workload or a pod."""
 
     ref: ObjectRef
     uid: str
     workload_uid: str
+    """The uid of the revision's Deployment, StatefulSet or DaemonSet, or else the object's own uid."""
     template: tuple[Json, ...] = ()
+    """The pod template's labels, annotations and spec, without what a restart changes.
+
+    It is empty except for a ReplicaSet or a ControllerRevision.
+    """
     number: int = 0
+    """The revision's position in its workload's history, or 0."""
     wait_for: str = ""
+    """The template's annotation `wait-for`, as it is written."""
 
     @classmethod
     def of(cls, kind: str, body: Json) -> Revision:
-        """Return the revision in an answer of the API."""
+        """Parse a revision, a workload or a pod from the API."""
         revision = KubeObject(body)
         if kind not in OF_WORKLOADS:
             return cls(revision.ref(kind), revision.uid, revision.uid)
         template = template_of(kind, body)
-        labels = {name: value for name, value in template.labels.items() if name != _TEMPLATE_HASH}
+        labels = {name: value for name, value in template.labels.items() if name != _TEMPLATE_HASH_LABEL}
         annotations = {name: value for name, value in template.annotations.items() if name not in _RESTART_ANNOTATIONS}
         containers = [*map(_without_reloader, template.app_containers)]
         init_containers = [*map(_without_reloader, template.init_containers)]
         spec = {**template.spec, "containers": containers, "initContainers": init_containers}
         workload_uid = revision.controller.get("uid", revision.uid)
         wait_for = annotations.get(Annotation.WAIT_FOR, "")
-        text = str(revision.annotations.get(_NUMBER) if kind == "ReplicaSet" else body.get("revision"))
-        number = int(text) if text.isdecimal() else 0
+        number_text = str(
+            revision.annotations.get(_REVISION_NUMBER_ANNOTATION) if kind == "ReplicaSet" else body.get("revision")
+        )
+        number = int(number_text) if number_text.isdecimal() else 0
         return cls(revision.ref(kind), revision.uid, workload_uid, (labels, annotations, spec), number, wait_for)
 
     def follows_other_template(self, other: Revision) -> bool:
-        """Tell if `other` is the revision just before this one, and differs from it by more than a restart."""
+        """Return whether `other` is the revision just before this one, and differs from it by more than a restart."""
         is_previous = other.workload_uid == self.workload_uid and 0 < other.number == self.number - 1
         return is_previous and other.template != self.template
 
@@ -99,7 +113,7 @@ class Revision(NamedTuple):
 
 
 def template_of(kind: str, body: Json) -> KubePod:
-    """Return the pod template of a revision or a workload."""
+    """Return the pod template of a revision or a workload. A pod is its own template."""
     if kind == "Pod":
         return KubePod(body)
     workload = mapping(body, "data") if kind == "ControllerRevision" else body
@@ -107,5 +121,9 @@ def template_of(kind: str, body: Json) -> KubePod:
 
 
 def _without_reloader(container: Json) -> Json:
+    """Return a container without the environment variables that Reloader adds."""
     variables = container.get("env") or ()
-    return {**container, "env": [each for each in variables if not _RELOADER_VARIABLE.fullmatch(each["name"])]}
+    return {
+        **container,
+        "env": [variable for variable in variables if not _RELOADER_VARIABLE.fullmatch(variable["name"])],
+    }

@@ -1,6 +1,7 @@
-"""Decides about the pod of a StatefulSet that waits for the Job of an outdated revision. Pure.
+"""Decides whether to delete a StatefulSet's pod that waits for a Job, and has an outdated revision. Does no I/O.
 
-Kubernetes updates no pod of a StatefulSet that is not ready, so such a pod would keep the corrected release down.
+Kubernetes does not update a StatefulSet's pod that is not ready. If `db-0` waits for a failed migration, it would
+therefore block the corrected release.
 """
 
 from typing import NamedTuple
@@ -13,14 +14,19 @@ __all__ = ["Outdated", "judge_outdated"]
 
 
 class Outdated(NamedTuple):
-    """The StatefulSet has a `newer` revision. With a `remedy`, the pod must stay until its user acts."""
+    """The verdict that a pod's StatefulSet has moved on to another revision."""
 
     newer: str
+    """The name of that revision."""
     remedy: str = ""
+    """What the user must do, if the pod has to stay until then. Empty if the pod can be deleted."""
 
 
 def judge_outdated(pod: str, revision: RevisionRef, body: Json) -> Outdated | None:
-    """Return None unless the StatefulSet in `body` is known to want this pod, and to have another revision by now."""
+    """Return the verdict on the pod of this name, if the StatefulSet in `body` has moved on from its revision.
+
+    Return None unless the StatefulSet is known to want a pod of that ordinal, and to have another revision by now.
+    """
     workload = KubeObject(body)
     newer = workload.status.get("updateRevision")
     if workload.uid != revision.owner_uid or workload.is_deleting or not workload.is_observed:
@@ -28,15 +34,15 @@ def judge_outdated(pod: str, revision: RevisionRef, body: Json) -> Outdated | No
     ordinal = pod.rpartition("-")[2]
     if not newer or newer == revision.ref.name or not ordinal.isdecimal():
         return None
-    place = int(ordinal) - (mapping(workload.spec, "ordinals").get("start") or 0)
-    if not 0 <= place < workload.replicas:
+    position = int(ordinal) - (mapping(workload.spec, "ordinals").get("start") or 0)
+    if not 0 <= position < workload.replicas:
         return None
     strategy, name = mapping(workload.spec, "updateStrategy"), f"statefulset/{workload.name}"
     if strategy.get("type") == "OnDelete":
         return Outdated(newer, f"{name} has the strategy OnDelete: kubectl -n {workload.namespace} delete pod {pod}")
-    rolling = strategy.get("rollingUpdate")
-    # Kubernetes makes the pods below this place from `currentRevision`. To delete one of them could loop.
-    kept = workload.count("currentReplicas") if rolling is None else rolling.get("partition") or 0
-    if place < kept and workload.status.get("currentRevision") != newer:
-        return Outdated(newer, f"set spec.updateStrategy.rollingUpdate.partition of {name} to {place}")
+    rolling_update = strategy.get("rollingUpdate")
+    # Kubernetes recreates the pods below the partition from `currentRevision`. Deleting one of them could loop.
+    partition = workload.count("currentReplicas") if rolling_update is None else rolling_update.get("partition") or 0
+    if position < partition and workload.status.get("currentRevision") != newer:
+        return Outdated(newer, f"set spec.updateStrategy.rollingUpdate.partition of {name} to {position}")
     return Outdated(newer)

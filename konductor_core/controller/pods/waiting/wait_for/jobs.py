@@ -55,7 +55,7 @@ class JobEntry:
     stored: JobOutcome | None = None
     exists: bool = False
     last_present: float = 0.0
-    run_and_work: tuple[str, str] | None = None
+    run_and_attempt_group: tuple[str, str] | None = None
     """Of a CronJob's Job, once that CronJob was read."""
     verified: _Verified | None = None
 
@@ -72,8 +72,8 @@ class JobEntry:
         job, observed_state = self.seen.known, self.seen.known.observed_state
         if self.verified and self.verified.status == observed_state:
             observed_state = self.verified.observed_state
-        if self.run_and_work:
-            run, attempt_group = self.run_and_work
+        if self.run_and_attempt_group:
+            run, attempt_group = self.run_and_attempt_group
             job = job._replace(observed_state=replace(observed_state, run=run), attempt_group=attempt_group)
         elif observed_state is not job.observed_state:
             job = job._replace(observed_state=observed_state)
@@ -152,7 +152,9 @@ class JobCache:
             if not cron_jobs:
                 return entries
             siblings = [entry for entry in self._all(target.namespace) if entry.latest.cron_job in cron_jobs]
-            unresolved = [entry for entry in siblings if entry.seen and entry.seen.schedule and not entry.run_and_work]
+            unresolved = [
+                entry for entry in siblings if entry.seen and entry.seen.schedule and not entry.run_and_attempt_group
+            ]
             if not unresolved:
                 break
             await self._resolve(target.namespace, unresolved)  # and look again, as more Jobs may come meanwhile
@@ -234,9 +236,11 @@ class JobCache:
         others = [entry.seen.schedule for entry in self._all(namespace) if entry.seen and entry.seen.schedule]
         for entry in entries:
             if entry.stored:  # the CronJob may have changed since
-                entry.run_and_work = entry.stored.job.observed_state.run, entry.stored.job.attempt_group
+                entry.run_and_attempt_group = entry.stored.job.observed_state.run, entry.stored.job.attempt_group
             elif entry.seen and entry.seen.schedule:
-                entry.run_and_work = entry.seen.schedule.run_and_work(cron_jobs.get(entry.latest.cron_job), others)
+                entry.run_and_attempt_group = entry.seen.schedule.run_and_attempt_group(
+                    cron_jobs.get(entry.latest.cron_job), others
+                )
 
     def _of_matching_names(self, target: ObjectRef) -> list[JobEntry]:
         by_name = self._namespaces[target.namespace].entries
