@@ -74,10 +74,11 @@ class Dependent(NamedTuple):
     @classmethod
     def of(cls, source: Revision, created_ms: int, owner: Revision, run: str, conditions: Iterable[Condition]) -> Self:
         """Return the dependent that awaits those of the `conditions` that are about the end of a Job."""
-        remembered, namespace = [*filter(is_remembered, conditions)], owner.ref.namespace
+        namespace = owner.ref.namespace
+        remembered = [condition for condition in conditions if is_remembered(condition)]
         targets = tuple(dict.fromkeys(reference_of(condition, namespace) for condition in remembered))
-        complete = record_key(owner, record_spec(remembered, namespace, run), is_complete=True)
-        return cls(source, created_ms, owner, run, targets, complete, dependent_id_of(complete))
+        complete_record = record_key(owner, record_spec(remembered, namespace, run), is_complete=True)
+        return cls(source, created_ms, owner, run, targets, complete_record, dependent_id_of(complete_record))
 
     def accepts_outcome(self, job: KnownJob, *, has_coexisted: bool) -> bool:
         """Return whether the outcome of an awaited Job counts for this dependent.
@@ -97,9 +98,8 @@ class Dependent(NamedTuple):
         # Without a shared run, a Job that has ended before the pod's wait may be that of the last release.
         if self.source.ref.kind != "Pod":
             return False
-        return has_ended_since(job, self.created_ms) or (
-            has_coexisted and job.observed_state.ended_ms == self.created_ms
-        )
+        has_ended_in_same_second = job.observed_state.ended_ms == self.created_ms
+        return has_ended_since(job, self.created_ms) or (has_coexisted and has_ended_in_same_second)
 
 
 class Template(NamedTuple):
@@ -135,9 +135,8 @@ class Template(NamedTuple):
         except InvalidInput:
             return None
         try:
-            requested = ParsedAnnotations.from_annotations(
-                {Annotation.WAIT_FOR: self.variables.value_of(Annotation.WAIT_FOR)}
-            )
+            wait_for = self.variables.value_of(Annotation.WAIT_FOR)
+            requested = ParsedAnnotations.from_annotations({Annotation.WAIT_FOR: wait_for})
         except InvalidInput:
             # Each pod may name another Job, as by its completion index. So await all Jobs of the run.
             dependent = Dependent.of(self.owner, self.created_ms, self.owner, run, ())

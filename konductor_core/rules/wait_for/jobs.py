@@ -37,12 +37,12 @@ class CronJobMetadata(NamedTuple):
 
         `others` are the namespace's Jobs of CronJobs. A Job that was made by hand may repeat one of them.
         """
-        scheduled, attempt_group = time_and_work(self.job, self.pod, cron_job, (other.job for other in others))
+        scheduled, scheduled_name = time_and_work(self.job, self.pod, cron_job, (other.job for other in others))
         variables = Variables(self.pod["labels"], self.pod["annotations"], scheduled)
-        # The slash keeps the work apart from all names of Jobs.
-        return template_value(
-            variables, Annotation.RUN
-        ), f"{attempt_group}/{template_value(variables, Annotation.ARRIVAL_ID)}"
+        run = template_value(variables, Annotation.RUN)
+        arrival_id = template_value(variables, Annotation.ARRIVAL_ID)
+        # The attempt group of any other Job is its name, which cannot contain a slash.
+        return run, f"{scheduled_name}/{arrival_id}"
 
 
 class SeenJob(NamedTuple):

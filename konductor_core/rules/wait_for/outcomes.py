@@ -159,27 +159,33 @@ def needed_outcomes(outcomes: Iterable[JobOutcome], runs_of: Callable[[JobOutcom
     `runs_of` returns the runs of the dependents for which an outcome counts. Such an outcome is needed. So is its
     *repeat*, the newest attempt that voids it: without the repeat, an earlier success would count again.
     """
-    needed: set[str] = set()
-    counting: set[str] = set()
-    newer: defaultdict[str, list[KnownJob]] = defaultdict(list)
-    of_cron_jobs: defaultdict[tuple[str, str], int] = defaultdict(int)
+    needed_uids: set[str] = set()
+    counting_uids: set[str] = set()  # the Jobs that count for some dependent
+    newer_jobs: defaultdict[str, list[KnownJob]] = defaultdict(list)  # by name, and by attempt group
+    deleted_counts: defaultdict[tuple[str, str], int] = defaultdict(int)  # by CronJob and run
     for outcome in sorted(outcomes, key=lambda outcome: outcome.job.order, reverse=True):
         job = outcome.job
         if job.cron_job and job.is_deleted:
-            of_cron_jobs[job.cron_job, job.observed_state.run] += 1
-            if of_cron_jobs[job.cron_job, job.observed_state.run] > KEPT_OF_CRON_JOB:
+            cron_job_and_run = job.cron_job, job.observed_state.run
+            deleted_counts[cron_job_and_run] += 1
+            if deleted_counts[cron_job_and_run] > KEPT_OF_CRON_JOB:
                 continue
         for run in runs_of(outcome):
-            counting.add(job.uid)
-            attempts = (*newer[job.name], *newer[job.attempt_group])
-            repeat = next(
-                (other for other in attempts if is_of_run(other.observed_state.run, run, is_selected=False)), None
-            )
+            counting_uids.add(job.uid)
+            repeat = _first_of_run([*newer_jobs[job.name], *newer_jobs[job.attempt_group]], run)
             if repeat:
-                needed.add(repeat.uid)
+                needed_uids.add(repeat.uid)
             # A void outcome stays as the reason to keep its repeat, unless the repeat has a reason of its own.
-            if not (repeat and repeat.name == job.name and repeat.uid in counting):
-                needed.add(job.uid)
+            is_replaced = repeat and repeat.name == job.name and repeat.uid in counting_uids
+            if not is_replaced:
+                needed_uids.add(job.uid)
         for name in {job.name, job.attempt_group}:
-            newer[name].append(job)
-    return needed
+            newer_jobs[name].append(job)
+    return needed_uids
+
+
+def _first_of_run(jobs: Iterable[KnownJob], run: str) -> KnownJob | None:
+    for job in jobs:
+        if is_of_run(job.observed_state.run, run, is_selected=False):
+            return job
+    return None

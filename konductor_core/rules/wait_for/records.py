@@ -68,12 +68,16 @@ class WaitRecord(NamedTuple):
     @classmethod
     def of(cls, body: Json) -> Self:
         """Parse a WaitRecord from the API."""
-        record, owner = KubeObject(body), None
+        record = KubeObject(body)
+        owner = None
         if record.owners:
             first = record.owners[0]
             owner = RevisionRef(ObjectRef(first["kind"], record.namespace, first["name"]), first["uid"])
-        writes = [each for each in record.metadata.get("managedFields") or () if each.get("manager") == CONTROLLER]
-        run, outcome, proof = record.spec.get("run", ""), record.spec.get("outcome"), record.spec.get("proof")
+        managed_fields = record.metadata.get("managedFields") or ()
+        controller_writes = [entry for entry in managed_fields if entry.get("manager") == CONTROLLER]
+        run = record.spec.get("run", "")
+        outcome = record.spec.get("outcome")
+        proof = record.spec.get("proof")
         return cls(
             key=record.ref(KIND),
             version=record.version,
@@ -83,7 +87,8 @@ class WaitRecord(NamedTuple):
             workload_uid=record.labels.get(WORKLOAD_LABEL, ""),
             # A backup tool may restore `managedFields`, but their times are then older than the object.
             was_owned_here=any(
-                moment_ms(each.get("time")) + _ADMISSION_TOLERANCE_MS >= record.created_ms for each in writes
+                moment_ms(write.get("time")) + _ADMISSION_TOLERANCE_MS >= record.created_ms
+                for write in controller_writes
             ),
             home=record.annotations.get(HOME_ANNOTATION, ""),
             uid=record.uid,

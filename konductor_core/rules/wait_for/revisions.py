@@ -48,7 +48,8 @@ class RevisionRef(NamedTuple):
 
 def revision_of(pod: KubePod) -> RevisionRef | None:
     """Return the revision that has made a pod. A bare pod has none, and neither has the pod of an operator."""
-    owner, revision_hash = pod.controller, pod.labels.get(_REVISION_HASH_LABEL)
+    owner = pod.controller
+    revision_hash = pod.labels.get(_REVISION_HASH_LABEL)
     match owner.get("apiVersion"), owner.get("kind"):
         case ("apps/v1", "ReplicaSet") | ("batch/v1", "Job"):
             kind, name = owner["kind"], owner["name"]
@@ -91,8 +92,8 @@ class Revision(NamedTuple):
         template = template_of(kind, body)
         labels = {name: value for name, value in template.labels.items() if name != _TEMPLATE_HASH_LABEL}
         annotations = {name: value for name, value in template.annotations.items() if name not in _RESTART_ANNOTATIONS}
-        containers = [*map(_without_reloader, template.app_containers)]
-        init_containers = [*map(_without_reloader, template.init_containers)]
+        containers = [_without_reloader(container) for container in template.app_containers]
+        init_containers = [_without_reloader(container) for container in template.init_containers]
         spec = {**template.spec, "containers": containers, "initContainers": init_containers}
         workload_uid = revision.controller.get("uid", revision.uid)
         wait_for = annotations.get(Annotation.WAIT_FOR, "")

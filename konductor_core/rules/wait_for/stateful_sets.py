@@ -37,7 +37,8 @@ def judge_outdated(pod: str, revision: RevisionRef, body: Json) -> Outdated | No
     position = int(ordinal) - (mapping(workload.spec, "ordinals").get("start") or 0)
     if not 0 <= position < workload.replicas:
         return None
-    strategy, name = mapping(workload.spec, "updateStrategy"), f"statefulset/{workload.name}"
+    strategy = mapping(workload.spec, "updateStrategy")
+    name = f"statefulset/{workload.name}"
     if strategy.get("type") == "OnDelete":
         return Outdated(newer, f"{name} has the strategy OnDelete: kubectl -n {workload.namespace} delete pod {pod}")
     rolling_update = strategy.get("rollingUpdate")
