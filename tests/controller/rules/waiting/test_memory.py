@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core.conditions.evaluate import GATES_FROM
 from konductor_core.controller.pods.arrivals import attempt_cache
-from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY
+from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY_SECONDS
 from konductor_core.controller.watches.cluster_cache import Namespace
 from konductor_core.controller.watches.reflector import LONGEST_PAUSE
 from konductor_core.kube_client import Forbidden
@@ -369,7 +369,7 @@ async def test_a_refused_read_is_reported_and_tried_again(world, refused):
     await world.wait(120)
     assert [event["reason"] for event in world.events()].count("WaitNotRecorded") == 1
     world.api.refusals.clear()
-    await world.wait(RETRY + LONGEST_PAUSE + SOON)
+    await world.wait(RETRY_SECONDS + LONGEST_PAUSE + SOON)
     assert not is_gated(world)
 
 

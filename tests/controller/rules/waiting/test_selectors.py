@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY
+from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY_SECONDS
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED
 from konductor_core.rules.schedules import BY_HAND, SCHEDULED
 from konductor_core.values.identity import ObjectRef
@@ -53,7 +53,7 @@ async def test_the_pod_does_not_start_between_a_jobs_deletion_and_its_correction
     assert is_gated(world)
     if is_corrected:
         await extract(world, "b", "Running", uid="corrected")
-    await world.wait(2 * RETRY)
+    await world.wait(2 * RETRY_SECONDS)
     assert is_gated(world) == is_corrected
 
 
@@ -169,5 +169,5 @@ async def test_the_attempts_of_one_night_count_once(world, by_hand, *, first, re
     await night(world, "orders-again", *repeat, by_hand=by_hand, **more)
     await restart_controller(world)
     await database(world, is_ready=True)
-    await world.wait(2 * RETRY)
+    await world.wait(2 * RETRY_SECONDS)
     assert is_gated(world) != is_met

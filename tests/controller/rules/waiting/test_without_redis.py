@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core.controller.pods.reporting import redis_outage
 from konductor_core.controller.pods.waiting.wait_for import record_collector
-from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY
+from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY_SECONDS
 from konductor_core.errors import WaitTimeout
 from konductor_core.values.identity import ObjectRef
 from tests.controller.rules.gated import is_gated
@@ -92,7 +92,7 @@ async def test_a_failure_whose_cause_only_redis_knows_meets_no_condition_until_r
     assert not await starts(world, wait_for="job/migrate=Failed")
     assert "Redis is needed" in events(world)[0][1]
     world.store.is_down, replica.controller.redis_check.outage = False, ""
-    await world.wait(RETRY + SOON)
+    await world.wait(RETRY_SECONDS + SOON)
     assert not is_gated(world)
 
 
@@ -111,7 +111,7 @@ async def test_two_replicas_write_each_event_once_and_the_standby_leaves_a_quick
     for state in ("Running", "Failed", "Running", "Complete"):
         await job(world, state)
     assert [reason for reason, _ in events(world)] == ["Waiting", "Waiting", "WaitBlocked", "Waiting"]
-    await world.wait(2 * record_collector.DELAY)
+    await world.wait(2 * record_collector.COLLECTION_DELAY_SECONDS)
     world.api.calls.clear()
     assert await starts(world, "quick")
     assert world.api.calls == ["list Job", "patch Pod"]

@@ -1,7 +1,11 @@
-"""Judges the conditions of one pod.
+"""Finds out which conditions of `wait-for` are unmet for one pod.
 
 A new pod is judged by what the API says now, so a pod that need not wait starts no watch. A waiting pod is judged from
-the watches, and the API confirms that its conditions are met: a watch may still show the Job of the last release.
+the watches. When those show all its conditions as met, a *confirmation* reads the objects from the API before the pod
+may start, because a watch may still show the Job of the last release.
+
+A list of Jobs by label may take seconds. No worker waits for such a list, as that would hold up other pods: the pod is
+judged again when the list is done.
 """
 
 from __future__ import annotations
@@ -28,12 +32,12 @@ if TYPE_CHECKING:
     from konductor_core.rules.wait_for.dependents import JobListing
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["RETRY", "ConditionEvaluator", "PodState"]
+__all__ = ["RETRY_SECONDS", "ConditionEvaluator", "PodState"]
 
-RETRY: Final = 10.0
-"""Seconds after which a pod is judged again if a Job's state is unverified, or a read was refused."""
-CONFIRMED_FOR: Final = 10.0
-"""Seconds for which a fresh reading can let a pod start. The pod's turn may come much later, as after an outage."""
+RETRY_SECONDS: Final = 10.0
+"""The time after which a pod is judged again if a Job's state is provisional, or a read was refused."""
+CONFIRMATION_VALID_SECONDS: Final = 10.0
+"""How long a list of Jobs can let a pod start. The pod's next check may come much later, as after an outage."""
 
 _NEEDED_AGAIN: Final = "an earlier revision has passed it, but this revision needs it again"
 _RUN_AGAIN: Final = f"run the Job again; only a restart, or a revision with the same {Annotation.RUN}, does without it"
@@ -41,14 +45,14 @@ _RUN_AGAIN: Final = f"run the Job again; only a restart, or a revision with the 
 
 @dataclass(slots=True)
 class _Confirmation:
-    """A judgement from the API, with the `verdicts` so far. The `requests` for its selectors may take seconds.
-
-    It `is_outdated` once something has changed that it may not show.
-    """
+    """A judgement of one pod from the API, which is under way."""
 
     verdicts: dict[Condition, list[Unmet]] = field(default_factory=dict)
+    """For each condition that has been judged: a list with its `Unmet`, or an empty list if it is met."""
     requests: dict[Condition, asyncio.Future[JobSnapshot]] = field(default_factory=dict)
+    """For each condition with a selector: the requested list of its Jobs."""
     is_outdated: bool = False
+    """True if an awaited object or a WaitRecord has changed since the confirmation began."""
 
 
 @dataclass(slots=True)
@@ -56,14 +60,20 @@ class PodState:
     """What is kept of a pod from one judgement to the next."""
 
     pod_records: PodRecords = field(default_factory=PodRecords)
+    """What the WaitRecords say about the pod's Jobs."""
     is_new: bool = True
+    """True if the next judgement must skip the watches: at the first judgement, and after an error."""
     confirmation: _Confirmation | None = None
     listings: dict[ObjectRef, JobListing] = field(default_factory=dict)
-    """What the fresh readings of the present judgement have found."""
+    """The lists of Jobs that the present judgement has read, by target. The `OutcomeRecorder` reuses them."""
 
 
 class ConditionEvaluator:
-    """`judge_again` gets the key of a pod whose verdict may change without any event, and the seconds until then."""
+    """Judges the conditions of pods.
+
+    It calls `judge_again` with a pod's key and a delay in seconds when the pod's verdict may change without a watch
+    event.
+    """
 
     def __init__(
         self,
@@ -76,7 +86,7 @@ class ConditionEvaluator:
         self._judge_again = judge_again
 
     async def unmet(self, pod: Pod, state: PodState, conditions: Sequence[Condition]) -> list[Unmet] | None:
-        """Return the unmet conditions, or None while lists are under way. Raises `ApiError`."""
+        """Return the pod's unmet conditions, or None while its Jobs are being listed. Raises `ApiError`."""
         if not state.is_new and not state.confirmation:
             unmet = await self._from_watches(pod, state, conditions)
             if unmet:
@@ -85,7 +95,7 @@ class ConditionEvaluator:
         return await self._from_api(pod, state, conditions)
 
     async def _from_watches(self, pod: Pod, state: PodState, conditions: Sequence[Condition]) -> list[Unmet]:
-        """Return the unmet conditions, or none if only the API can tell."""
+        """Return the conditions that the watches show as unmet. The result is also empty if some Job is not watched."""
         targets = [self._job_target(pod, condition) for condition in conditions]
         if not all(map(self._state_reader.is_watched, filter(None, targets))):
             return []
@@ -96,34 +106,33 @@ class ConditionEvaluator:
                 continue
             job_snapshot = await self._snapshot_reader.watched(target, pod.requested.run)
             if job_snapshot.is_outdated:
-                self._judge_again(pod.key, job_snapshot.grace)
+                self._judge_again(pod.key, job_snapshot.reuse_seconds_left)
             unmet += self._judge_jobs(pod, state, condition, job_snapshot)
         return unmet
 
     async def _from_api(self, pod: Pod, state: PodState, conditions: Sequence[Condition]) -> list[Unmet] | None:
-        """Begin or finish a confirmation. No worker waits for a long list, as that would hold up other pods."""
+        """Begin or finish a confirmation. Return the unmet conditions, or None while Jobs are being listed."""
         confirmation = state.confirmation or await self._begin_confirmation(pod, state, conditions)
         if not all(request.done() for request in confirmation.requests.values()):
             return None
         state.confirmation = None
-        snapshot_reader = {condition: request.result() for condition, request in confirmation.requests.items()}
-        is_too_old = snapshot_reader and all(
-            now() > job_snapshot.made_at + CONFIRMED_FOR for job_snapshot in snapshot_reader.values()
+        job_snapshots = {condition: request.result() for condition, request in confirmation.requests.items()}
+        is_too_old = job_snapshots and all(
+            now() > job_snapshot.made_at + CONFIRMATION_VALID_SECONDS for job_snapshot in job_snapshots.values()
         )
-        if is_too_old or not {*conditions} <= {*confirmation.verdicts, *snapshot_reader}:
+        if is_too_old or not {*conditions} <= {*confirmation.verdicts, *job_snapshots}:
             return await self._from_api(pod, state, conditions)
-        for condition, job_snapshot in snapshot_reader.items():
+        for condition, job_snapshot in job_snapshots.items():
             confirmation.verdicts[condition] = self._judge_jobs(pod, state, condition, job_snapshot)
         unmet = [unmet for condition in conditions for unmet in confirmation.verdicts[condition]]
         if confirmation.is_outdated and unmet:
             self._judge_again(pod.key, 0.0)
-        elif (
-            confirmation.is_outdated and snapshot_reader
-        ):  # a Service may have failed, or a Job begun, during the lists
+        elif confirmation.is_outdated and job_snapshots:  # a Service may have failed, or a Job begun, during the lists
             return await self._from_watches(pod, state, conditions)
         return unmet
 
     async def _begin_confirmation(self, pod: Pod, state: PodState, conditions: Sequence[Condition]) -> _Confirmation:
+        """Judge the conditions on named objects from the API, and request the lists of Jobs for the selectors."""
         confirmation = state.confirmation = _Confirmation()
         selectors = {}
         for condition in conditions:
@@ -142,20 +151,22 @@ class ConditionEvaluator:
         return confirmation
 
     def _job_target(self, pod: Pod, condition: Condition) -> ObjectRef | None:
-        """Return the Job or the selector of a condition, if the pod may read it."""
+        """Return the Job or selector that a condition names. None for other kinds, or if the pod may not read it."""
         target = reference_of(condition, pod.key.namespace)
         return target if target.kind == "Job" and self._state_reader.may_read(target, pod.key.namespace) else None
 
     async def _judge_object(self, pod: Pod, condition: Condition, *, fresh: bool) -> list[Unmet]:
+        """Judge a condition that has no `_job_target`. Return a list with its `Unmet`, or an empty list."""
         home = pod.key.namespace
         observed_states = await self._state_reader.read(
             [reference_of(condition, home)], home, fresh=fresh, may_lack_redis=True
         )
         if any(observed_state.is_unverified for observed_state in observed_states.values()):
-            self._judge_again(pod.key, RETRY)
+            self._judge_again(pod.key, RETRY_SECONDS)
         return unmet_conditions([condition], home, pod.requested.run, observed_states)
 
     def _judge_jobs(self, pod: Pod, state: PodState, condition: Condition, job_snapshot: JobSnapshot) -> list[Unmet]:
+        """Judge a condition on Jobs. Return a list with its `Unmet`, or an empty list."""
         pod_records, own_job = state.pod_records, job_snapshot.jobs.get(pod.job_uid)
         if job_snapshot.listing:
             state.listings[job_snapshot.target] = job_snapshot.listing
@@ -167,12 +178,13 @@ class ConditionEvaluator:
         )
         unmet, is_unverified = job_snapshot.judge(condition, pod.key.namespace, pod_context)
         if unmet and is_unverified:
-            self._judge_again(pod.key, RETRY)
+            self._judge_again(pod.key, RETRY_SECONDS)
         if unmet and not unmet[0].summary and condition in pod_records.passed_by_others:
-            return [_needed_again(unmet[0])]
+            return [_explain_needed_again(unmet[0])]
         return unmet
 
 
-def _needed_again(unmet: Unmet) -> Unmet:
+def _explain_needed_again(unmet: Unmet) -> Unmet:
+    """Add to the report of a missing Job that only another revision has passed it, and what to do."""
     message = f"{unmet.check.message}; {_NEEDED_AGAIN}"
     return unmet._replace(check=replace(unmet.check, message=message, remedy=_RUN_AGAIN))

@@ -1,6 +1,8 @@
-"""Readings: the Jobs of one name or selector and one run, at one moment. The pods that wait for them share a reading.
+"""Reads the Jobs that one condition of `wait-for` means, once for all pods that wait for them.
 
-A reading from the watches can hold a pod back. Only a fresh one, from the API, can let a pod start.
+A *snapshot* has the existing and deleted Jobs of one *target* (a Job's name, or a selector) for one run, at one moment.
+A snapshot from the watches may lag, so it can only hold a pod back. Only a *fresh* snapshot, from the API, can let a
+pod start.
 """
 
 import asyncio
@@ -11,7 +13,7 @@ from typing import Final
 
 from konductor_core.conditions.selections import KnownJob, is_of_run
 from konductor_core.conditions.wait_for import PodContext, Unmet, deciding_state, unmet_conditions
-from konductor_core.controller.pods.waiting.wait_for.jobs import FAILURE_KEPT, JobCache, JobEntry, now
+from konductor_core.controller.pods.waiting.wait_for.jobs import FAILURE_RECHECK_SECONDS, JobCache, JobEntry, now
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
 from konductor_core.controller.watches.cluster_cache import ClusterCache
 from konductor_core.controller.work_queue import WorkQueue
@@ -26,10 +28,13 @@ from konductor_core.values.shapes import Json
 
 __all__ = ["JobSnapshot", "JobSnapshotReader"]
 
-JOBS_PER_SECOND: Final = 2_000
-"""An outdated reading of this many Jobs serves for a second. Else each change of one Job would go through them all."""
-FEW_JOBS: Final = 100
-"""A reading of fewer Jobs never serves once it is outdated."""
+JOBS_PER_SECOND_OF_REUSE: Final = 2_000
+"""A snapshot of this many Jobs is reused for a second after it was made, even if it is outdated.
+
+Otherwise each change of one Job would cause a pass through all Jobs.
+"""
+MIN_JOBS_FOR_REUSE: Final = 100
+"""A snapshot of fewer Jobs is never reused once it is outdated."""
 
 _Selection = tuple[ObjectRef, str]
 """A target and a run."""
@@ -37,25 +42,34 @@ _Selection = tuple[ObjectRef, str]
 
 @dataclass(slots=True)
 class JobSnapshot:
-    """The `jobs` of a `target` by their uids, and the `outcomes` of the deleted ones. If fresh, it has a `listing`."""
+    """The Jobs of one target and run at one moment."""
 
     target: ObjectRef
     made_at: float
+    """The time of the event loop."""
     jobs: dict[str, KnownJob] = field(default_factory=dict)
+    """The existing and the deleted Jobs, by uid."""
     outcomes: list[JobOutcome] = field(default_factory=list)
+    """The last states of the deleted Jobs."""
     listing: JobListing | None = None
+    """The list from the API behind a fresh snapshot. None for a snapshot from the watches."""
     is_outdated: bool = False
+    """True if a Job of the namespace has changed since the snapshot was made."""
     _verdicts: dict[tuple[Condition, str, PodContext], tuple[list[Unmet], bool]] = field(default_factory=dict)
+    """The cached results of `judge`, by its arguments."""
 
     @property
-    def grace(self) -> float:
-        """The seconds for which the reading still serves although it is outdated."""
-        if len(self.jobs) < FEW_JOBS:
+    def reuse_seconds_left(self) -> float:
+        """How much longer the snapshot may be reused although it is outdated."""
+        if len(self.jobs) < MIN_JOBS_FOR_REUSE:
             return 0.0
-        return max(0.0, self.made_at + len(self.jobs) / JOBS_PER_SECOND - now())
+        return max(0.0, self.made_at + len(self.jobs) / JOBS_PER_SECOND_OF_REUSE - now())
 
     def proven(self, proofs: Collection[Proof], created_ms: int) -> frozenset[str]:
-        """Return the uids of the deleted Jobs that count for a pod with these proofs and this time of creation."""
+        """Return the uids of the deleted Jobs whose outcomes count for a pod that was created at `created_ms`.
+
+        An outcome counts if the Job ended after the pod's creation, or if one of the pod's `proofs` covers it.
+        """
         return frozenset(
             outcome.job.uid
             for outcome in self.outcomes
@@ -63,7 +77,10 @@ class JobSnapshot:
         )
 
     def judge(self, condition: Condition, home: str, pod: PodContext) -> tuple[list[Unmet], bool]:
-        """Return the condition if it is unmet for a pod of the namespace `home`, and whether time may change that."""
+        """Judge a condition for a pod of the namespace `home`.
+
+        Return a list with the `Unmet` if there is one, and whether the verdict may change without a watch event.
+        """
         if (condition, home, pod) not in self._verdicts:
             observed_state = deciding_state(condition, list(self.jobs.values()), pod)
             unmet = unmet_conditions(
@@ -74,7 +91,7 @@ class JobSnapshot:
 
 
 class JobSnapshotReader:
-    """Makes and shares readings. All methods that wait raise `ApiError`."""
+    """Makes snapshots of Jobs, and shares them among pods. Its coroutines and futures raise `ApiError`."""
 
     def __init__(self, cache: ClusterCache, api: KubernetesClient, jobs: JobCache, records: WaitRecordCache) -> None:
         self._cache = cache
@@ -82,10 +99,13 @@ class JobSnapshotReader:
         self._jobs = jobs
         self._records = records
         self._watched: dict[_Selection, tuple[int, JobSnapshot]] = {}
-        """The last reading of each selection, with the number of `_changes` in its namespace before it."""
-        self._changes: defaultdict[str, int] = defaultdict(int)
+        """For each selection: its namespace's count of changes before the last snapshot, and that snapshot."""
+        self._change_counts: defaultdict[str, int] = defaultdict(int)
+        """How often the Jobs of each namespace have changed."""
         self._requests: dict[_Selection, asyncio.Future[JobSnapshot]] = {}
+        """The requested fresh snapshots whose reading has not begun yet."""
         self._served: set[_Selection] = set()
+        """The selections that the queue has served since the last sweep."""
         self._queue: WorkQueue[_Selection] = WorkQueue(
             self._serve, spacing=0.05, longest_spacing=0.2, group=lambda key: key[0].namespace
         )
@@ -93,26 +113,32 @@ class JobSnapshotReader:
         jobs.event_handlers.append(self._job_changed)
 
     async def watched(self, target: ObjectRef, run: str) -> JobSnapshot:
-        """Return what the watches show. If that `is_outdated`, ask again after its `grace`."""
-        changes = self._changes[target.namespace]
+        """Return a snapshot from the watches. If it `is_outdated`, ask again after its `reuse_seconds_left`."""
+        changes = self._change_counts[target.namespace]
         if last := self._watched.get((target, run)):
             earlier_changes, job_snapshot = last
             job_snapshot.is_outdated = earlier_changes != changes
-            if job_snapshot.grace or (not job_snapshot.is_outdated and now() < job_snapshot.made_at + FAILURE_KEPT):
+            # Even an unchanged snapshot expires, because Redis may by now show that a failed Job was superseded.
+            if job_snapshot.reuse_seconds_left or (
+                not job_snapshot.is_outdated and now() < job_snapshot.made_at + FAILURE_RECHECK_SECONDS
+            ):
                 return job_snapshot
-        job_snapshot = await self._read(target, run, None)
+        job_snapshot = await self._make_snapshot(target, run, None)
         self._watched[target, run] = changes, job_snapshot
         return job_snapshot
 
     def request(self, target: ObjectRef, run: str) -> asyncio.Future[JobSnapshot]:
-        """Return the next fresh reading. It begins after this call: one under way may predate the caller's Jobs."""
+        """Return a future for the next fresh snapshot, which all callers share until its reading begins.
+
+        A reading that is already under way is not shared, because it may predate the caller's Jobs.
+        """
         if (target, run) not in self._requests:
             self._requests[target, run] = asyncio.get_running_loop().create_future()
             self._queue.add((target, run))
         return self._requests[target, run]
 
     async def fresh(self, target: ObjectRef, run: str) -> JobSnapshot:
-        """Read the API for one caller."""
+        """Return a snapshot from the API, which is not shared. The listed Jobs also go into the `JobCache`."""
         began = now()
 
         def note(body: Json) -> tuple[str, bool]:
@@ -120,28 +146,29 @@ class JobSnapshotReader:
             self._jobs.note(seen, began)
             return seen.known.uid, seen.known.observed_state.is_deleting
 
-        found, version = await self._api.snapshot(_scope(target), note)
-        listed = dict(found)
-        job_snapshot = await self._read(target, run, listed)
+        uids_and_deleting, version = await self._api.snapshot(_scope(target), note)
+        is_deleting_by_uid = dict(uids_and_deleting)
+        job_snapshot = await self._make_snapshot(target, run, is_deleting_by_uid)
         if any(outcome.job.observed_state.is_final for outcome in job_snapshot.outcomes):
             # The watches may lag behind a newer attempt that has come and gone, and that another replica has stored.
             is_one_name = not is_selector(target.name) and not any(
                 outcome.job.cron_job for outcome in job_snapshot.outcomes
             )
             await self._records.refresh_outcomes(target.namespace, target.name if is_one_name else "")
-            job_snapshot = await self._read(target, run, listed)
-        living = frozenset(uid for uid, is_terminating in listed.items() if not is_terminating)
-        job_snapshot.listing = JobListing(living, version_number(version))
+            job_snapshot = await self._make_snapshot(target, run, is_deleting_by_uid)
+        living_uids = frozenset(uid for uid, is_terminating in is_deleting_by_uid.items() if not is_terminating)
+        job_snapshot.listing = JobListing(living_uids, version_number(version))
         return job_snapshot
 
     def sweep(self) -> None:
-        """Forget the shared readings, and the pace of the selections that nobody has asked for."""
+        """Forget the snapshots from the watches, and the queue's backoff for selections without an open request."""
         self._watched.clear()
         for selection in self._served - self._requests.keys():
             self._queue.forget(selection)
         self._served.clear()
 
     async def _serve(self, selection: _Selection) -> None:
+        """Read a requested snapshot, and complete its future in every case."""
         if (request := self._requests.pop(selection, None)) is None:
             return
         try:
@@ -149,21 +176,26 @@ class JobSnapshotReader:
         except Exception as error:  # noqa: BLE001 - each caller gets it, with its traceback
             request.set_exception(error)
         finally:
-            if not request.done():
+            if not request.done():  # the read was cancelled, as by the queue's timeout
                 request.set_exception(ApiUnavailable("the list of Jobs was not finished in time"))
             request.exception()  # else asyncio logs an error that no caller is left to read
             self._served.add(selection)
 
-    async def _read(self, target: ObjectRef, run: str, listed: Mapping[str, bool] | None) -> JobSnapshot:
-        """`listed` tells for the uid of each Job in the API whether it is being deleted. Without it, the watches do."""
+    async def _make_snapshot(self, target: ObjectRef, run: str, listed: Mapping[str, bool] | None) -> JobSnapshot:
+        """Make a snapshot from the `JobCache`.
+
+        `listed` maps the uid of each Job that the API has just listed to whether the Job is being deleted. If `listed`
+        is None, the watches decide which Jobs exist.
+        """
         entries = await self._jobs.matching(target)
         is_named = not is_selector(target.name)
-        if not is_named:  # a Job without a run is not selected, but can void an outcome
+        # Drop the Jobs of other runs. A Job without a run stays: it is not selected, but it can void an outcome.
+        if not is_named:
             entries = [entry for entry in entries if is_of_run(entry.job.observed_state.run, run, is_selected=False)]
         jobs = await self._jobs.verify(target.namespace, entries, with_unfinished=is_named and listed is not None)
         job_snapshot = JobSnapshot(target, now())
         for entry, job in zip(entries, jobs, strict=True):
-            is_deleted, is_terminating = self._presence(target.namespace, entry, job, listed)
+            is_deleted, is_terminating = self._deletion_flags(target.namespace, entry, job, listed)
             job_snapshot.jobs[job.uid] = job
             if is_deleted:
                 job_snapshot.jobs[job.uid] = job._replace(
@@ -174,10 +206,10 @@ class JobSnapshotReader:
                 )
         return job_snapshot
 
-    def _presence(
+    def _deletion_flags(
         self, namespace: str, entry: JobEntry, job: KnownJob, listed: Mapping[str, bool] | None
     ) -> tuple[bool, bool]:
-        """Return `is_deleted` and `is_terminating` of a Job."""
+        """Return whether a Job's deletion has begun, and whether the API still shows that deleted Job."""
         if listed is not None:
             return listed.get(job.uid, True), listed.get(job.uid, False)
         if entry.exists:
@@ -186,10 +218,11 @@ class JobSnapshotReader:
         return True, watched is not None and watched.uid == job.uid
 
     def _job_changed(self, namespace: str, _job: KnownJob) -> None:
-        self._changes[namespace] += 1
+        self._change_counts[namespace] += 1
 
 
 def _scope(target: ObjectRef) -> Scope:
+    """Return the scope that lists the Jobs of a name, or of a selector such as `[app=shop]`."""
     if is_selector(target.name):
         return Scope("Job", target.namespace, labels=target.name[1:-1])
     # Unlike a get, a list has a resource version even if the Job is missing.

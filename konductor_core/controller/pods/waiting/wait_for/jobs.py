@@ -1,7 +1,11 @@
-"""All that one replica knows of Jobs: from its watches, from its reads of the API, and from stored outcomes.
+"""Caches all that one replica knows of Jobs: from its watches, from its reads of the API, and from stored outcomes.
 
-A deleted Job stays here while its outcome is stored or about to be. Helm deletes a hook before any read could find it
-complete, but the watch has shown its end.
+An *outcome* is the last state of a Job, stored in a WaitRecord. A deleted Job stays in the cache while its outcome is
+stored or about to be. Helm, for example, deletes a hook before any read could find it complete, but the watch has shown
+its end.
+
+A Job's status alone can mislead: a pod that Konductor has stopped may count as a success, and a failed Job may only
+have been superseded by a mutex's `onConflict`. To *verify* a Job is to check its status against its pods.
 """
 
 import asyncio
@@ -31,42 +35,51 @@ __all__ = ["JobCache", "JobEntry", "now"]
 
 log = logging.getLogger(__name__)
 
-KEPT: Final = 60.0
-"""Seconds for which a deleted Job is kept without an outcome. Another watch may yet show its waiter."""
-FAILURE_KEPT: Final = 5.0
-"""Seconds after which the cause of a failure is read again. Redis may yet show that the Job was superseded."""
-_PAUSE: Final = REPLACEMENT_MS / SECOND
+DELETED_JOB_KEPT_SECONDS: Final = 60.0
+"""How long a deleted Job without an outcome is kept. Another watch may yet show a pod or template that awaits it."""
+FAILURE_RECHECK_SECONDS: Final = 5.0
+"""The time after which the cause of a failure is read again. Redis may yet show that the Job was superseded."""
+_REPLACEMENT_GRACE_SECONDS: Final = REPLACEMENT_MS / SECOND
+"""The time after a Job's deletion in which a corrected Job may take its place."""
 
 
-class _Verified(NamedTuple):
-    """The state that a Job's pods have shown, while the Job had this `status` and that many `stopped_pods`."""
+class _Verification(NamedTuple):
+    """The result of checking a Job against its pods, and what that result is valid for."""
 
     observed_state: ObservedState
+    """The state that the Job's pods have shown."""
     status: ObservedState
+    """The state in the Job's own status at that time."""
     stopped_pods: int
+    """How many of the Job's pods Konductor was known to have stopped."""
     until: float
+    """The time of the event loop at which the result expires."""
 
 
 @dataclass(slots=True, eq=False)
 class JobEntry:
-    """One Job: as this replica has `seen` it before its deletion began, as it is `stored`, or both."""
+    """All that is known of one Job. At least one of `seen` and `stored` is set."""
 
     seen: SeenJob | None = None
+    """The Job as this replica last saw it before its deletion began."""
     stored: JobOutcome | None = None
+    """The Job's outcome in a WaitRecord, which another replica may have written."""
     exists: bool = False
+    """True if the Job is known to exist, and is not being deleted."""
     last_present: float = 0.0
+    """The time of the event loop at which the Job was last seen, or at which its deletion was noticed."""
     run_and_attempt_group: tuple[str, str] | None = None
-    """Of a CronJob's Job, once that CronJob was read."""
-    verified: _Verified | None = None
+    """Set only for a CronJob's Job, once that CronJob has been read."""
+    verified: _Verification | None = None
 
     @property
     def latest(self) -> KnownJob:
-        """The Job's name, labels and CronJob, without the cost of `job`."""
+        """The Job as seen, or else as stored. Cheaper than `job`, and enough for name, labels and CronJob."""
         return self.seen.known if self.seen else cast("JobOutcome", self.stored).job
 
     @property
     def job(self) -> KnownJob:
-        """The best report of the Job. It can be trusted only after `JobCache.verify`."""
+        """The Job with its best known state, seen or stored. The state can be trusted only after `JobCache.verify`."""
         if self.seen is None:
             return self.latest
         job, observed_state = self.seen.known, self.seen.known.observed_state
@@ -84,26 +97,33 @@ class JobEntry:
 
     @property
     def seen_version(self) -> int:
-        """The last version that this replica has seen before the deletion. A stored one may be of another cluster."""
+        """The last `resourceVersion` that this replica has seen before the Job's deletion, or 0.
+
+        The version in a stored outcome is not used, because after a restore it may be that of another cluster.
+        """
         if self.seen is None or self.seen.known.observed_state.is_deleting:
             return 0
         return self.seen.known.version
 
     @property
     def is_recent(self) -> bool:
-        """True while the watch shows the Job, and for a pause after that."""
-        return self.exists or now() < self.last_present + _PAUSE
+        """True while the Job exists, and during the replacement grace after its deletion."""
+        return self.exists or now() < self.last_present + _REPLACEMENT_GRACE_SECONDS
 
 
 @dataclass(slots=True)
-class _Namespace:
+class _NamespaceJobs:
     entries: dict[str, dict[str, JobEntry]] = field(default_factory=dict)
     """By name and uid."""
     verifying: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Held while pods are read, so that concurrent callers do not verify the same Jobs."""
 
 
 class JobCache:
-    """Each function in `event_handlers` gets the namespace of a Job that has changed, and the Job."""
+    """Has an entry for each Job that was seen or has a stored outcome.
+
+    Each function in `event_handlers` is called with the namespace of a Job that has changed, and with the Job.
+    """
 
     def __init__(
         self,
@@ -115,49 +135,59 @@ class JobCache:
         self._cache = cache
         self._api = api
         self._state_reader = state_reader
-        self._namespaces: defaultdict[str, _Namespace] = defaultdict(_Namespace)
+        self._namespaces: defaultdict[str, _NamespaceJobs] = defaultdict(_NamespaceJobs)
         self.event_handlers: list[Callable[[str, KnownJob], None]] = [state_reader.job_changed]
-        cache.workloads.event_handlers.append(self._subject_changed)
+        cache.workloads.event_handlers.append(self._workload_changed)
         cache.pods.event_handlers.append(self._pod_changed)
         records.event_handlers.append(self._record_changed)
 
     def exists(self, namespace: str, job: KnownJob) -> bool:
-        """Tell if a Job is known to exist."""
+        """Return whether a Job is known to exist."""
         entry = self._namespaces[namespace].entries.get(job.name, {}).get(job.uid)
         return entry is not None and entry.exists
 
     def note(self, seen: SeenJob, read_at: float = -inf) -> None:
-        """Take in a Job from a watch, or from a read that began at `read_at`. Either may overtake the other."""
+        """Take in a Job from a watch, or from a read of the API that began at `read_at`.
+
+        A watch and a read may overtake each other, so the higher `resourceVersion` normally wins.
+        """
         namespace, job = seen.progress.namespace, seen.known
-        entry = self._entry(namespace, job)
+        entry = self._get_or_create_entry(namespace, job)
         earlier = entry.seen
         if job.observed_state.is_deleting:
             entry.seen = earlier or seen.unfinished()
             self._note_deletion(entry)
-        # A read that nothing has overtaken is right even with a lower version, as after a restore of etcd.
+        # A read that began after the last news of the Job wins even with a lower version, as after a restore of etcd.
         elif earlier is None or job.version > entry.seen_version or entry.last_present < read_at:
             entry.exists, entry.last_present = True, now()
             if earlier is None or job.version != entry.seen_version:
                 entry.seen = seen
+        # A selector that matched only the old labels has lost this Job.
         if earlier and earlier.known.labels != job.labels:
-            self._changed(namespace, earlier.known)
+            self._notify_changed(namespace, earlier.known)
         if entry.seen is not earlier:
-            self._changed(namespace, job)
+            self._notify_changed(namespace, job)
 
     async def matching(self, target: ObjectRef) -> list[JobEntry]:
-        """Return the Jobs of a name or a selector, and their other attempts. All have their run and work."""
+        """Return the Jobs of a name or a selector, and their other attempts.
+
+        *Attempts* share a name, or a CronJob and a scheduled time. The CronJobs are read as needed, so that every
+        returned Job has its run and its attempt group.
+        """
         while True:
             entries = self._of_matching_names(target)
             cron_jobs = {entry.latest.cron_job for entry in entries} - {""}
             if not cron_jobs:
                 return entries
-            siblings = [entry for entry in self._all(target.namespace) if entry.latest.cron_job in cron_jobs]
+            siblings = [entry for entry in self._all_entries(target.namespace) if entry.latest.cron_job in cron_jobs]
             unresolved = [
                 entry for entry in siblings if entry.seen and entry.seen.schedule and not entry.run_and_attempt_group
             ]
             if not unresolved:
                 break
-            await self._resolve(target.namespace, unresolved)  # and look again, as more Jobs may come meanwhile
+            await self._resolve_attempt_groups(
+                target.namespace, unresolved
+            )  # and look again, as more Jobs may come meanwhile
         attempt_groups = {entry.job.attempt_group for entry in entries}
         return list(
             dict.fromkeys([*entries, *(entry for entry in siblings if entry.job.attempt_group in attempt_groups)])
@@ -166,9 +196,10 @@ class JobCache:
     async def verify(
         self, namespace: str, entries: Collection[JobEntry], *, with_unfinished: bool = False
     ) -> list[KnownJob]:
-        """Return the Jobs with the states that their pods show. The pods of one end are read only once.
+        """Return the Jobs of `entries`, in order, with the states that their pods show. Raises `ApiError`.
 
-        `with_unfinished`, the completions of an unfinished Job are verified too. Raises `ApiError`.
+        The result for a Job's end is cached, so that its pods are not read for every caller. If `with_unfinished` is
+        true, the completions of an unfinished Job are verified too.
         """
         began = now()
         jobs, due = await self._partition_unverified(entries, began, with_unfinished=with_unfinished)
@@ -181,12 +212,12 @@ class JobCache:
                 )
                 for (entry, (seen, stopped_pods)), observed_state in zip(due.items(), observed_states, strict=True):
                     may_change = observed_state.is_unverified or ("Failed" in observed_state.states and entry.exists)
-                    until = now() + FAILURE_KEPT if may_change else inf
+                    until = now() + FAILURE_RECHECK_SECONDS if may_change else inf
                     is_news = entry.verified and entry.verified.observed_state != observed_state
-                    entry.verified = _Verified(observed_state, seen.known.observed_state, stopped_pods, until)
+                    entry.verified = _Verification(observed_state, seen.known.observed_state, stopped_pods, until)
                     jobs[entry] = replace(before[entry], verified=entry.verified).job
                     if is_news:
-                        self._changed(namespace, seen.known)
+                        self._notify_changed(namespace, seen.known)
         return [jobs[entry] for entry in entries]
 
     async def cron_job(self, namespace: str, name: str) -> Json | None:
@@ -198,26 +229,32 @@ class JobCache:
             return None
 
     def sweep(self, unrecorded: Container[ObjectRef]) -> None:
-        """Forget the deleted Jobs that have no outcome, unless they are `unrecorded` only so far."""
-        for namespace, known in tuple(self._namespaces.items()):
-            for name, attempts in tuple(known.entries.items()):
+        """Forget the Jobs that were deleted a while ago, except for their stored outcomes.
+
+        The Jobs in `unrecorded` stay, because their outcomes may still have to be written.
+        """
+        for namespace, namespace_jobs in tuple(self._namespaces.items()):
+            for name, attempts in tuple(namespace_jobs.entries.items()):
                 key = ObjectRef("Job", namespace, name)
                 watched = self._cache.workloads.items.get(key)
                 for uid, entry in tuple(attempts.items()):
-                    if (watched and watched.uid == uid) or now() < entry.last_present + _PAUSE:
+                    if (watched and watched.uid == uid) or now() < entry.last_present + _REPLACEMENT_GRACE_SECONDS:
                         continue
                     if entry.exists:  # only a read has shown it, so no watch may ever report its deletion
                         entry.exists = False
-                        self._changed(namespace, entry.job)
-                    elif now() > entry.last_present + KEPT and key not in unrecorded:
+                        self._notify_changed(namespace, entry.job)
+                    elif now() > entry.last_present + DELETED_JOB_KEPT_SECONDS and key not in unrecorded:
                         self._forget(namespace, entry, keeps_outcome=True)
-            if not known.entries:
+            if not namespace_jobs.entries:
                 del self._namespaces[namespace]
 
     async def _partition_unverified(
         self, entries: Iterable[JobEntry], began: float, *, with_unfinished: bool
     ) -> tuple[dict[JobEntry, KnownJob], dict[JobEntry, tuple[SeenJob, int]]]:
-        """Return the Jobs whose states are known, and the others with the number of their stopped pods."""
+        """Split the entries into those whose states are known, and those whose pods must be read.
+
+        The first dictionary has the Jobs. The second has each Job as it was seen, and the number of its stopped pods.
+        """
         jobs, due = {}, {}
         for entry in entries:
             stopped_pods = await self._state_reader.stopped_pods(entry.seen.known.uid) if entry.seen else 0
@@ -230,10 +267,11 @@ class JobCache:
             jobs[entry] = entry.job
         return jobs, due
 
-    async def _resolve(self, namespace: str, entries: Collection[JobEntry]) -> None:
+    async def _resolve_attempt_groups(self, namespace: str, entries: Collection[JobEntry]) -> None:
+        """Read the CronJobs of these Jobs, and set the `run_and_attempt_group` of each entry."""
         names = {entry.latest.cron_job for entry in entries}
         cron_jobs = {name: await self.cron_job(namespace, name) for name in sorted(names)}
-        others = [entry.seen.schedule for entry in self._all(namespace) if entry.seen and entry.seen.schedule]
+        others = [entry.seen.schedule for entry in self._all_entries(namespace) if entry.seen and entry.seen.schedule]
         for entry in entries:
             if entry.stored:  # the CronJob may have changed since
                 entry.run_and_attempt_group = entry.stored.job.observed_state.run, entry.stored.job.attempt_group
@@ -243,6 +281,7 @@ class JobCache:
                 )
 
     def _of_matching_names(self, target: ObjectRef) -> list[JobEntry]:
+        """Return all Jobs with the target's name, or with the name of a Job that the target's selector matches."""
         by_name = self._namespaces[target.namespace].entries
         if not is_selector(target.name):
             return list(by_name.get(target.name, {}).values())
@@ -252,17 +291,18 @@ class JobCache:
                 entries += attempts.values()
         return entries
 
-    def _all(self, namespace: str) -> Iterator[JobEntry]:
+    def _all_entries(self, namespace: str) -> Iterator[JobEntry]:
         for attempts in self._namespaces[namespace].entries.values():
             yield from attempts.values()
 
-    def _entry(self, namespace: str, job: KnownJob) -> JobEntry:
+    def _get_or_create_entry(self, namespace: str, job: KnownJob) -> JobEntry:
         attempts = self._namespaces[namespace].entries.setdefault(job.name, {})
         if job.uid not in attempts:
             attempts[job.uid] = JobEntry(last_present=now())
         return attempts[job.uid]
 
     def _forget(self, namespace: str, entry: JobEntry, *, keeps_outcome: bool) -> None:
+        """Remove an entry. If `keeps_outcome` is true, an entry with a stored outcome only loses what was seen."""
         if entry.stored and keeps_outcome:
             entry.seen = entry.verified = None
             return
@@ -271,49 +311,54 @@ class JobCache:
         if not entries[job.name]:
             del entries[job.name]
 
-    def _changed(self, namespace: str, job: KnownJob) -> None:
+    def _notify_changed(self, namespace: str, job: KnownJob) -> None:
         notify(self.event_handlers, namespace, job)
 
     def _note_deletion(self, entry: JobEntry) -> None:
         if entry.exists:
             entry.exists, entry.last_present = False, now()
 
-    def _subject_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
+    def _workload_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
+        # The Job is gone, or another Job has taken its name.
         if before and before.job and (after is None or after.uid != before.uid):
-            self._note_deletion(self._entry(key.namespace, before.job.known))
-            self._changed(key.namespace, before.job.known)
+            self._note_deletion(self._get_or_create_entry(key.namespace, before.job.known))
+            self._notify_changed(key.namespace, before.job.known)
         if after and after.job:
             self.note(after.job)
-            self._entry(key.namespace, after.job.known).exists = not after.observed_state.is_deleting
-            self._changed(key.namespace, after.job.known)
+            self._get_or_create_entry(key.namespace, after.job.known).exists = not after.observed_state.is_deleting
+            self._notify_changed(key.namespace, after.job.known)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        """Report a Job as changed if one of its pods was stopped by Konductor, or took locks and has just ended."""
         pod = after or before
         if pod is None or not pod.job_uid:
             return
-        has_gone = before and not before.ended and (after is None or after.ended)
+        has_just_ended = before and not before.ended and (after is None or after.ended)
         is_stopped = pod.attempt and pod.attempt.is_ended_by_konductor
         entry = self._namespaces[key.namespace].entries.get(pod.job, {}).get(pod.job_uid)
-        if entry and (is_stopped or (has_gone and pod.requested.acquires)):
+        if entry and (is_stopped or (has_just_ended and pod.requested.acquires)):
             if entry.verified and entry.verified.observed_state.is_unverified:
                 entry.verified = None
-            self._changed(key.namespace, entry.job)
+            self._notify_changed(key.namespace, entry.job)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
+        """Keep the `stored` of each entry equal to the outcome in the WaitRecords."""
         record = after or before
         if record is None or record.outcome is None:
             return
-        entry = self._entry(key.namespace, record.outcome.job)
+        entry = self._get_or_create_entry(key.namespace, record.outcome.job)
+        # Also for a deleted record: `_forget` needs the Job, and an entry that was never seen has it only here.
         entry.stored = record.outcome
         if after is None and entry.seen:
             entry.stored = None
         elif after is None:
             self._forget(key.namespace, entry, keeps_outcome=False)
         if not entry.exists:
-            self._changed(key.namespace, record.outcome.job)
+            self._notify_changed(key.namespace, record.outcome.job)
 
 
 def _needs_pods(seen: SeenJob, stopped_pods: int, *, with_unfinished: bool) -> bool:
+    """Return whether a Job's state must be verified against its pods."""
     observed_state = seen.known.observed_state
     if stopped_pods or "Failed" in observed_state.states:
         return True

@@ -1,7 +1,11 @@
-"""Stores the outcomes of awaited Jobs, and the proofs that say for whom they count. Every replica does.
+"""Stores what awaited Jobs did, so that `wait-for: job/migrate` can be met after `migrate` is deleted.
 
-For each new waiter, its Jobs are listed once. That list begins after the waiter was seen, so the waiter has existed
-together with each Job in the list, and with each Job that has a later resource version.
+An *outcome* records the last state of a Job. A *dependent* is a gated pod or a pod template that awaits Jobs, and its
+*proof* says which outcomes count for it. Both are WaitRecords, and every replica writes them.
+
+Whether an outcome counts may depend on whether the Job and the dependent existed together. So the Jobs of each new
+dependent are listed once. That list begins after the dependent was seen, so the dependent has existed together with
+each Job in the list, and with each Job that has a later `resourceVersion`.
 """
 
 import asyncio
@@ -25,23 +29,29 @@ from konductor_core.values.identity import ObjectRef
 
 __all__ = ["OutcomeRecorder"]
 
-RETRY: Final = 10.0
-"""Seconds until the next attempt if the API server refuses records, or a Job's state is unverified."""
-JOBS_AT_ONCE: Final = 100
-"""The Jobs that a proof goes through before other tasks get a turn. A pod's release takes a dozen such turns."""
+RETRY_SECONDS: Final = 10.0
+"""The time until the next try if the API server refuses records, or a Job's state is provisional."""
+JOBS_BETWEEN_YIELDS: Final = 100
+"""How many Jobs are checked for a proof before other tasks may run.
+
+Removing a pod's scheduling gate takes a dozen turns of the event loop, so each turn must be short.
+"""
 
 
 @dataclass(slots=True, eq=False)
 class _TrackedDependent:
-    """A waiter, with the list of each target that was made for it, or that it has requested."""
+    """A dependent for which outcomes are being recorded."""
 
     dependent: Dependent
     listings: dict[ObjectRef, JobListing]
+    """For each awaited Job or selector: a list of its Jobs that began after the dependent was seen."""
     requests: dict[ObjectRef, asyncio.Future[JobSnapshot]] = field(default_factory=dict)
+    """The lists that were requested, and are not in `listings` yet."""
     is_warned: bool = False
+    """True once the dependent has got the Event `WaitNotRecorded`."""
 
     def accepts_outcome(self, target: ObjectRef, entry: JobEntry, job: KnownJob) -> bool:
-        """Tell if the outcome of a Job counts for the waiter because of one target."""
+        """Return whether a Job's outcome counts for the dependent through `target`. False until that is listed."""
         if target not in self.listings or not job.counts_for(target.name, self.dependent.run):
             return False
         has_coexisted = self.listings[target].has_coexisted(job.uid, entry.seen_version)
@@ -49,7 +59,7 @@ class _TrackedDependent:
 
 
 class OutcomeRecorder:
-    """Follows the waiters that it is given. `unrecorded` has the Jobs that it has yet to look at."""
+    """Writes proofs for the dependents that it is told to `follow`, and the outcomes of their Jobs."""
 
     def __init__(
         self,
@@ -67,11 +77,14 @@ class OutcomeRecorder:
         self._jobs = jobs
         self._snapshot_reader = snapshot_reader
         self._records = records
-        self._followed: dict[ObjectRef, _TrackedDependent] = {}
+        self._tracked: dict[ObjectRef, _TrackedDependent] = {}
+        """The dependents, by the key of their pod, workload or revision."""
         self._awaiting: dict[str, dict[ObjectRef, dict[ObjectRef, _TrackedDependent]]] = {}
-        """The same, by the namespace of each target, and by the target."""
-        self._unproven = object_queue(self._prove, workers=4, spacing=0.02)
-        self.unrecorded = object_queue(self._record, workers=4, spacing=0.02)
+        """The dependents by the namespace of each awaited target, then by that target, then by their own key."""
+        self._unproven = object_queue(self._prove_earlier_jobs, workers=4, spacing=0.02)
+        """The queue of the dependents that may need a proof."""
+        self.unrecorded = object_queue(self._record_job, workers=4, spacing=0.02)
+        """The queue of the names of changed Jobs, whose outcomes may have to be written."""
         jobs.event_handlers.append(self._job_changed)
         records.table.event_handlers.append(self._record_changed)
 
@@ -83,31 +96,35 @@ class OutcomeRecorder:
             tasks.create_task(self.unrecorded.run())
 
     def follow(self, dependent: Dependent, listings: Mapping[ObjectRef, JobListing]) -> None:
-        """Record outcomes for a waiter from now on. `listings` are of reads that began after it was seen."""
+        """Record outcomes for a dependent from now on.
+
+        `listings` has the lists of its Jobs that the caller already has. They must have begun after the dependent was
+        seen.
+        """
         key = dependent.source.ref
-        if key in self._followed and self._followed[key].dependent == dependent:
+        if key in self._tracked and self._tracked[key].dependent == dependent:
             return
         self.forget(key)
         if not dependent.targets or dependent.complete_record in self._records.table.items:
             return
-        followed = self._followed[key] = _TrackedDependent(dependent, dict(listings))
+        tracked = self._tracked[key] = _TrackedDependent(dependent, dict(listings))
         for target in dependent.targets:
-            self._awaiting.setdefault(target.namespace, {}).setdefault(target, {})[key] = followed
-        self._state_reader.watch(_as_watcher(key), dependent.targets)
+            self._awaiting.setdefault(target.namespace, {}).setdefault(target, {})[key] = tracked
+        self._state_reader.watch(_watcher_key(key), dependent.targets)
         self._unproven.add(key)
 
     def forget(self, key: ObjectRef) -> None:
         """Record no further outcomes for a pod or a template."""
-        if (followed := self._followed.pop(key, None)) is None:
+        if (tracked := self._tracked.pop(key, None)) is None:
             return
-        for target in followed.dependent.targets:
+        for target in tracked.dependent.targets:
             targets = self._awaiting[target.namespace]
             del targets[target][key]
             if not targets[target]:
                 del targets[target]
             if not targets:
                 del self._awaiting[target.namespace]
-        self._state_reader.watch(_as_watcher(key), ())
+        self._state_reader.watch(_watcher_key(key), ())
         self._unproven.forget(key)
 
     def _job_changed(self, namespace: str, job: KnownJob) -> None:
@@ -116,85 +133,92 @@ class OutcomeRecorder:
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
         record = after or before
-        if record and record.outcome:  # this replica may know of a newer attempt, or of a waiter that needs it
+        if record and record.outcome:  # this replica may know of a newer attempt, or of a dependent that needs it
             self._job_changed(key.namespace, record.outcome.job)
 
-    # ------------------------------------------------------------------------------------------------ a new waiter
+    # ------------------------------------------------------------------------------------------- a new dependent
 
-    async def _prove(self, key: ObjectRef) -> float | None:
-        followed = self._followed.get(key)
-        if followed is None:
+    async def _prove_earlier_jobs(self, key: ObjectRef) -> float | None:
+        """Write a proof that lists the known Jobs which count for a dependent, and queue their outcomes.
+
+        Return the seconds until the next try, or None.
+        """
+        tracked = self._tracked.get(key)
+        if tracked is None:
             self._unproven.forget(key)
             return None
-        dependent = followed.dependent
+        dependent = tracked.dependent
         readable = [target for target in dependent.targets if self._state_reader.may_read(target, key.namespace)]
         uncovered, unstored = set(), []
         for target in readable:
-            if not self._has_listing(followed, target):
+            if not self._has_listing(tracked, target):
                 continue
             entries = await self._jobs.matching(target)
             proofs = self._records.proofs_of(dependent)
             for position, entry in enumerate(entries):
-                if position % JOBS_AT_ONCE == 0:
+                if position % JOBS_BETWEEN_YIELDS == 0:
                     await asyncio.sleep(0)
                 job = entry.job
-                if not followed.accepts_outcome(target, entry, job):
+                if not tracked.accepts_outcome(target, entry, job):
                     continue
                 if not any(proof.covers(entry.stored or JobOutcome(job)) for proof in proofs):
                     uncovered.add(job.uid)
                 if entry.stored is None:
                     unstored.append(target._replace(name=job.name))
-        is_written = not uncovered or await self._write_proof(followed, uncovered)
+        is_written = not uncovered or await self._write_proof(tracked, uncovered)
         for job_key in unstored:
             self.unrecorded.add(job_key)
-        return None if is_written and len(readable) == len(dependent.targets) else RETRY
+        return None if is_written and len(readable) == len(dependent.targets) else RETRY_SECONDS
 
-    def _has_listing(self, followed: _TrackedDependent, target: ObjectRef) -> bool:
-        """Request the list that a waiter lacks, or take its result. Raises the `ApiError` of that list."""
-        if target in followed.listings:
+    def _has_listing(self, tracked: _TrackedDependent, target: ObjectRef) -> bool:
+        """Return whether the target's Jobs have been listed for the dependent, and request that list if not.
+
+        Raises the `ApiError` of a list that has failed.
+        """
+        if target in tracked.listings:
             return True
-        if target not in followed.requests:
-            followed.requests[target] = self._snapshot_reader.request(target, followed.dependent.run)
-            followed.requests[target].add_done_callback(lambda _: self._unproven.add(followed.dependent.source.ref))
-        if not followed.requests[target].done():
+        if target not in tracked.requests:
+            tracked.requests[target] = self._snapshot_reader.request(target, tracked.dependent.run)
+            tracked.requests[target].add_done_callback(lambda _: self._unproven.add(tracked.dependent.source.ref))
+        if not tracked.requests[target].done():
             return False
-        followed.listings[target] = followed.requests.pop(target).result().listing or JobListing()
+        tracked.listings[target] = tracked.requests.pop(target).result().listing or JobListing()
         return True
 
-    async def _write_proof(self, followed: _TrackedDependent, jobs: Collection[str]) -> bool:
-        """Return False if the API server refuses the proof."""
-        dependent = followed.dependent
+    async def _write_proof(self, tracked: _TrackedDependent, job_uids: Collection[str]) -> bool:
+        """Write a proof that lists these uids, if the dependent still needs one. Return False at a refusal."""
+        dependent = tracked.dependent
         if (
-            self._followed.get(dependent.source.ref) is not followed
+            self._tracked.get(dependent.source.ref) is not tracked
             or dependent.complete_record in self._records.table.items
         ):
             return True
         try:
             await self._records.write_proof(
-                dependent, Proof(dependent.owner.ref.kind, dependent.dependent_id, frozenset(jobs))
+                dependent, Proof(dependent.owner.ref.kind, dependent.dependent_id, frozenset(job_uids))
             )
         except ApiUnavailable:
             raise
         except ApiError as error:
-            await self._report([followed], error)
+            await self._warn_once([tracked], error)
             return False
         return True
 
     # --------------------------------------------------------------------------------------------- a changed Job
 
-    async def _record(self, key: ObjectRef) -> float | None:
-        """Store what is needed of all attempts of a Job."""
+    async def _record_job(self, key: ObjectRef) -> float | None:
+        """Store the needed outcomes of all attempts of a Job. Return the seconds until the next try, or None."""
         entries = await self._jobs.matching(key)
         is_done = True
-        if any(entry.stored or self._dependent_ids(key.namespace, entry, entry.job) for entry in entries):
-            is_done = await self._store(key.namespace, entries)
+        if any(entry.stored or self._dependents_to_add(key.namespace, entry, entry.job) for entry in entries):
+            is_done = await self._store_outcomes(key.namespace, entries)
         if not is_done:
-            return RETRY
+            return RETRY_SECONDS
         self.unrecorded.forget(key)
         return None
 
-    async def _store(self, namespace: str, entries: Collection[JobEntry]) -> bool:
-        """Return False if something is left to do."""
+    async def _store_outcomes(self, namespace: str, entries: Collection[JobEntry]) -> bool:
+        """Write those outcomes of a Job's attempts that are needed. Return False if this must be tried again."""
         if self._cache.is_terminating(namespace):  # or so new that the watch has yet to show it
             return False
         owner = self._cache.namespaces.items[namespace]
@@ -206,13 +230,13 @@ class OutcomeRecorder:
         for entry, job in zip(entries, jobs, strict=True):
             known = JobOutcome(job, entry.stored.dependent_ids if entry.stored else frozenset())
             added = set()
-            for followed in self._dependent_ids(namespace, entry, job):
-                proofs = self._records.proofs_of(followed.dependent)
+            for tracked in self._dependents_to_add(namespace, entry, job):
+                proofs = self._records.proofs_of(tracked.dependent)
                 if not proofs:  # first, or the outcome would be taken for needless
-                    is_done &= await self._write_proof(followed, ())
-                    proofs = self._records.proofs_of(followed.dependent)
+                    is_done &= await self._write_proof(tracked, ())
+                    proofs = self._records.proofs_of(tracked.dependent)
                 if proofs and not any(proof.covers(known) for proof in proofs):
-                    added.add(followed.dependent.dependent_id)
+                    added.add(tracked.dependent.dependent_id)
             outcomes.append(JobOutcome(job, known.dependent_ids | added))
         needed = needed_outcomes(outcomes, self._records.runs_of)
         # The newest first: an earlier success must never be stored without the attempt that voids it.
@@ -224,47 +248,54 @@ class OutcomeRecorder:
             except ApiUnavailable:
                 raise
             except ApiError as error:
-                await self._report(self._dependents_of(namespace, outcome.job), error)
-                await self._void(namespace, outcome.job, outcomes[position + 1 :])
+                await self._warn_once(self._dependents_awaiting(namespace, outcome.job), error)
+                await self._delete_voided(namespace, outcome.job, outcomes[position + 1 :])
                 return False
         return is_done
 
-    async def _void(self, namespace: str, repeat: KnownJob, earlier: Collection[JobOutcome]) -> None:
-        """Delete the outcomes that an attempt voids. Without its record, they would count again after a restart."""
+    async def _delete_voided(self, namespace: str, repeat: KnownJob, earlier: Collection[JobOutcome]) -> None:
+        """Delete the `earlier` outcomes that the attempt `repeat` voids, after its own outcome was refused.
+
+        Without a record of the repeat, they would count again after a restart of the controller.
+        """
         for outcome in earlier:
             record = self._records.table.items.get(outcome_key(namespace, outcome.job))
             runs = self._records.runs_of(outcome)
             if record and any(is_of_run(repeat.observed_state.run, run, is_selected=False) for run in runs):
                 await self._records.delete(record)
 
-    def _dependent_ids(self, namespace: str, entry: JobEntry, job: KnownJob) -> list[_TrackedDependent]:
-        """Return the waiters for which the Job's outcome counts, unless the stored outcome names them already."""
-        named = entry.stored.dependent_ids if entry.stored else ()
-        found = []
+    def _dependents_to_add(self, namespace: str, entry: JobEntry, job: KnownJob) -> list[_TrackedDependent]:
+        """Return the dependents for which the Job's outcome counts, and which its stored outcome does not name yet."""
+        stored_ids = entry.stored.dependent_ids if entry.stored else ()
+        to_add = []
         for target, dependents in self._awaiting.get(namespace, {}).items():
-            for followed in dependents.values() if job.matches(target.name) else ():
-                dependent = followed.dependent
-                if dependent.dependent_id in named or dependent.complete_record in self._records.table.items:
+            for tracked in dependents.values() if job.matches(target.name) else ():
+                dependent = tracked.dependent
+                if dependent.dependent_id in stored_ids or dependent.complete_record in self._records.table.items:
                     continue
-                if followed.accepts_outcome(target, entry, job):
-                    found.append(followed)
-        return found
+                if tracked.accepts_outcome(target, entry, job):
+                    to_add.append(tracked)
+        return to_add
 
-    def _dependents_of(self, namespace: str, job: KnownJob) -> list[_TrackedDependent]:
-        found: list[_TrackedDependent] = []
+    def _dependents_awaiting(self, namespace: str, job: KnownJob) -> list[_TrackedDependent]:
+        """Return the dependents that await a Job, whether or not its outcome counts for them."""
+        awaiting: list[_TrackedDependent] = []
         for target, dependents in self._awaiting.get(namespace, {}).items():
-            found += [
-                followed for followed in dependents.values() if job.counts_for(target.name, followed.dependent.run)
+            awaiting += [
+                tracked for tracked in dependents.values() if job.counts_for(target.name, tracked.dependent.run)
             ]
-        return found
+        return awaiting
 
-    async def _report(self, concerned: Collection[_TrackedDependent], error: ApiError) -> None:
-        for followed in concerned:
-            if not followed.is_warned:
-                followed.is_warned = True
-                await report_refusal(self._recorder, followed.dependent.source, error)
+    async def _warn_once(self, dependents: Collection[_TrackedDependent], error: ApiError) -> None:
+        for tracked in dependents:
+            if not tracked.is_warned:
+                tracked.is_warned = True
+                await report_refusal(self._recorder, tracked.dependent.source, error)
 
 
-def _as_watcher(dependent: ObjectRef) -> ObjectRef:
-    """Keep these watches apart from those that judge the same pod, which end as soon as its conditions are met."""
+def _watcher_key(dependent: ObjectRef) -> ObjectRef:
+    """Return the key under which a dependent's Jobs are watched for their outcomes.
+
+    It differs from the pod's own key, whose watches end as soon as the pod's conditions are met.
+    """
     return dependent._replace(key="outcomes")

@@ -1,4 +1,8 @@
-"""Deletes the outdated pod of a StatefulSet that waits for a Job, so that a fix or a rollback can roll out."""
+"""Deletes a StatefulSet's pod that waits for a Job, once the StatefulSet has moved on to another pod template.
+
+Kubernetes does not update a pod that is not ready. If `db-0` waits for a failed migration, it would block both a
+corrected release and a rollback.
+"""
 
 from dataclasses import replace
 from typing import Final
@@ -17,7 +21,7 @@ _REASON: Final = "PodOutdated"
 
 
 class OutdatedPodDeleter:
-    """Call `check` for each verdict on a pod, and after each change of its StatefulSet."""
+    """Deletes outdated pods. Call `check` for each verdict on a pod, and after each change of its StatefulSet."""
 
     def __init__(self, cache: ClusterCache, api: KubernetesClient, recorder: EventRecorder) -> None:
         self._cache = cache
@@ -25,18 +29,26 @@ class OutdatedPodDeleter:
         self._recorder = recorder
 
     async def check(self, pod: Pod, unmet: list[Unmet]) -> list[Unmet]:
-        """Return `unmet`, with the remedy of an outdated pod that stays. Raises `ApiError`."""
+        """Delete the pod if it is outdated and waits for a Job. Raises `ApiError`.
+
+        Return the conditions to report: `unmet`, with a remedy added if the pod is outdated but has to stay.
+        """
         # A running Job counts too: the migration of a withdrawn release may hang for ever.
         job_waits = [condition for condition in unmet if condition.check.type == "Job"]
         if not job_waits or pod.revision is None or pod.revision.stateful_set is None:
             return unmet
-        # The pod is taken first. If it changes after that, the deletion fails.
-        present, body = self._cache.pod(pod.key), await self._api.get(pod.revision.stateful_set)
+        # Look the pod up before the StatefulSet is read. If the pod changes after that, the deletion fails.
+        current_pod, body = self._cache.pod(pod.key), await self._api.get(pod.revision.stateful_set)
         outdated = judge_outdated(pod.key.name, pod.revision, body) if body else None
-        if outdated is None or present is None or present.uid != pod.uid or SCHEDULING_GATE not in present.gates:
+        if (
+            outdated is None
+            or current_pod is None
+            or current_pod.uid != pod.uid
+            or SCHEDULING_GATE not in current_pod.gates
+        ):
             return unmet
         if outdated.remedy:
-            # Its user keeps the pod at its revision on purpose, so a Job that may yet succeed needs no warning.
+            # The user keeps the pod at its revision on purpose, so a Job that may yet succeed needs no warning.
             futile_waits = [condition for condition in job_waits if condition.outlook != "pending"]
             return _with_remedy(unmet, futile_waits, outdated.remedy)
         message = (
@@ -44,7 +56,7 @@ class OutdatedPodDeleter:
             f"{pod.revision.stateful_set.id} has moved on to the revision {outdated.newer}, so the pod is being deleted"
         )
         await self._recorder.emit(pod.key, pod.uid, _REASON, message, identity="once", is_normal=True)
-        if refusal := await delete_gated_pod(self._api, present):
+        if refusal := await delete_gated_pod(self._api, current_pod):
             command = f"kubectl -n {pod.key.namespace} delete pod {pod.key.name}"
             return _with_remedy(unmet, job_waits, f"{command}, as Konductor {refusal}")
         return unmet

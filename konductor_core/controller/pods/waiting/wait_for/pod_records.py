@@ -1,8 +1,11 @@
-"""What the WaitRecords mean for one pod.
+"""Finds out what the WaitRecords say about the Jobs that one pod waits for.
 
-A revision inherits the records of its workload, and of the workload's other revisions, if both have the same run or,
-without runs, if only a restart tells them apart. A watch that lags can only delay a pod, because a record counts by the
-uid of its owner.
+Records belong to a pod, a workload, or a *revision*: one version of a workload's pod template, such as a ReplicaSet. A
+revision has *started* once one of its pods has met all its conditions.
+
+A revision inherits the records of its workload and of the workload's other revisions, if both have the same run
+(`konductor.io/run`). Without runs, it inherits them if only a restart, as by `kubectl rollout restart`, tells the two
+revisions apart. A watch that lags can only delay a pod, because a record counts by the uid of its owner.
 """
 
 from collections.abc import Collection, Iterable
@@ -22,23 +25,24 @@ __all__ = ["PodRecords", "RecordResolver", "own_revision"]
 
 
 class PodRecords(NamedTuple):
-    """Without a `revision`, the pod has none, or that cannot be read.
-
-    If the memory `is_complete`, the pod needs none of its Jobs. Otherwise it does without those that are `passed`, as
-    long as they do not exist. Those `passed_by_others` count only for other revisions of its workload. The `proofs` say
-    which outcomes count for the pod. It `is_restart` if a revision with the same template has started a pod.
-    """
+    """What the WaitRecords say about the Jobs that one pod waits for."""
 
     revision: Revision | None = None
+    """The pod's revision, without its template. None if the pod has none, it was not found, or no Job is awaited."""
     is_complete: bool = False
+    """True if the pod needs no Job at all, because its revision has started or is a rollback to a started revision."""
     passed: frozenset[Condition] = frozenset()
+    """The conditions for which the pod needs no Job, as long as no such Job exists."""
     passed_by_others: frozenset[Condition] = frozenset()
+    """The conditions that only other revisions of the workload have passed. They only explain the pod's wait."""
     proofs: tuple[Proof, ...] = ()
+    """The proofs that say which outcomes of deleted Jobs count for the pod."""
     is_restart: bool = False
+    """True if the revision differs only by a restart from a revision that has started."""
 
 
 class RecordResolver:
-    """Reads the revisions that decide which records count."""
+    """Finds the WaitRecords that count for a pod. It reads the revisions that own them from the API."""
 
     def __init__(self, api: KubernetesClient, records: WaitRecordCache) -> None:
         self._api = api
@@ -54,18 +58,19 @@ class RecordResolver:
         revision = await self._read_revision(pod.revision) if pod.revision else None
         if revision is None:
             return await self._inherit([own_revision(pod)], conditions, run)
-        kept = revision.without_template()
+        bare_revision = revision.without_template()
         if record_key(revision, spec, is_complete=True) in self._records.table.items:
-            return PodRecords(kept, is_complete=True)
-        # Helm's rollback keeps the mark of a restart, so Kubernetes makes a new revision for the old template.
+            return PodRecords(bare_revision, is_complete=True)
+        # Recognize a rollback. Helm's rollback keeps the annotation of a restart, so Kubernetes makes a new revision
+        # for the old template. Unlike a plain restart, that revision follows one with another template.
         has_started_twin = await self._has_started_twin(revision, spec)
         if has_started_twin and await self._follows_other_template(revision):
-            return PodRecords(kept, is_complete=True)
+            return PodRecords(bare_revision, is_complete=True)
         pod_records = await self._inherit([own_revision(pod), revision], conditions, run)
-        return pod_records._replace(revision=kept, is_restart=has_started_twin)
+        return pod_records._replace(revision=bare_revision, is_restart=has_started_twin)
 
     async def _has_started_twin(self, revision: Revision, spec: Json) -> bool:
-        """Tell if a revision that differs only by a restart has started a pod with the same conditions and run."""
+        """Return whether a revision that differs only by a restart has started with the same conditions and run."""
         for record in self._records.of_family(revision) if revision.number else ():
             if record.owner and record.key == record_key(record.revision, spec, is_complete=True):
                 twin = await self._read_revision(record.owner)
@@ -74,53 +79,61 @@ class RecordResolver:
         return False
 
     async def _follows_other_template(self, revision: Revision) -> bool:
+        """Return whether the workload's revision just before this one differs from it by more than a restart."""
         kind, namespace = revision.ref.kind, revision.ref.namespace
-        found, _ = await self._api.snapshot(
+        answers, _ = await self._api.snapshot(
             Scope(kind, namespace), lambda body: revision.follows_other_template(Revision.of(kind, body))
         )
-        return any(found)
+        return any(answers)
 
     async def _inherit(self, heirs: Iterable[Revision], conditions: Collection[Condition], run: str) -> PodRecords:
+        """Collect the passed conditions and the proofs that the `heirs` own or inherit.
+
+        The heirs are the pod itself and, if it has one, its revision.
+        """
         passed: set[Condition] = set()
-        recorded: set[Condition] = set()
+        listed_by_others: set[Condition] = set()
         proofs = []
         for heir in heirs:
             for record in self._records.of_family(heir):
                 listed, elsewhere = record.listed(conditions), record.listed_elsewhere(conditions)
                 if elsewhere and await self._has_same_conditions(heir, record):
                     listed |= elsewhere
-                owner = await self._relative(heir, record) if listed or (record.proof and record.run == run) else None
+                owner = (
+                    await self._related_owner(heir, record) if listed or (record.proof and record.run == run) else None
+                )
                 if owner is None:
                     continue
                 if owner is not heir:
-                    recorded |= listed
+                    listed_by_others |= listed
                 # A stored hash of the template would no longer match once an upgrade of Kubernetes has added a default.
                 if record.run == run and (run or owner.template == heir.template):
                     passed |= listed
                     proofs += [record.proof] if record.proof else []
         return PodRecords(
             passed=frozenset(passed),
-            passed_by_others=frozenset(recorded - passed),
+            passed_by_others=frozenset(listed_by_others - passed),
             proofs=tuple(proofs),
         )
 
     async def _has_same_conditions(self, revision: Revision, record: WaitRecord) -> bool:
+        """Return whether the record's owner is the revision, or has the same annotation `wait-for`."""
         if record.belongs_to(revision):
             return True
         owner = await self._read_revision(record.owner) if record.owner else None
         return owner is not None and owner.wait_for == revision.wait_for
 
-    async def _read_revision(self, named: RevisionRef) -> Revision | None:
-        """Return a pod's revision, or None if that was deleted. Another object may have its name by now."""
-        if named.ref.kind == "Job":
-            return Revision(named.ref, named.owner_uid, named.owner_uid)
-        body = await self._api.get(named.ref)
+    async def _read_revision(self, reference: RevisionRef) -> Revision | None:
+        """Read a revision from the API. Return None if it was deleted, even if another object has its name by now."""
+        if reference.ref.kind == "Job":  # a Job has no other revision to be compared with, so its uid is enough
+            return Revision(reference.ref, reference.owner_uid, reference.owner_uid)
+        body = await self._api.get(reference.ref)
         if body is None:
             return None
-        revision = Revision.of(named.ref.kind, body)
-        return revision if named.owner_uid in {revision.uid, revision.workload_uid} else None
+        revision = Revision.of(reference.ref.kind, body)
+        return revision if reference.owner_uid in {revision.uid, revision.workload_uid} else None
 
-    async def _relative(self, revision: Revision, record: WaitRecord) -> Revision | None:
+    async def _related_owner(self, revision: Revision, record: WaitRecord) -> Revision | None:
         """Return the owner of a record, if that is the revision, its workload, or another revision of the workload."""
         if record.belongs_to(revision):
             return revision
@@ -134,5 +147,5 @@ class RecordResolver:
 
 
 def own_revision(pod: Pod) -> Revision:
-    """Return a pod as the owner of its own records, which it is while it has no revision."""
+    """Return the pod itself as a `Revision`. A pod owns its records for as long as it has no revision."""
     return Revision(pod.key, pod.uid, pod.uid)

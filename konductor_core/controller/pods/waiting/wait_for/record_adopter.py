@@ -1,7 +1,7 @@
-"""Gives each restored WaitRecord to the revision or workload of its name.
+"""Gives each WaitRecord that was restored from a backup to the revision, workload or pod that it is named after.
 
-Backup tools restore objects without their owners. A record counts only once it has an owner again, so that it ends with
-that revision, and passes no later installation.
+Backup tools restore objects without their owner references. A record counts only once it has an owner again. That way
+it is deleted with its owner, and cannot let the pods of a later installation skip their Jobs.
 """
 
 import asyncio
@@ -21,19 +21,19 @@ from konductor_core.values.kube_objects import KubeObject
 
 __all__ = ["RecordAdopter"]
 
-SHORTEST_RETRY: Final = 2.0
-LONGEST_RETRY: Final = 600.0
-"""Seconds between two searches for the revision of a record: a tenth of the time for which that is missing."""
+SHORTEST_RETRY_SECONDS: Final = 2.0
+LONGEST_RETRY_SECONDS: Final = 600.0
+"""Between these limits, the search for a missing owner is repeated after a tenth of the time since the first."""
 
 
 class RecordAdopter:
-    """Follows the records without an owner."""
+    """Looks for the owners of ownerless WaitRecords, and writes their owner references."""
 
     def __init__(self, cache: ClusterCache, api: KubernetesClient, records: WaitRecordCache) -> None:
         self._api = api
         self._records = records.table
         self._ownerless: dict[tuple[str, str], dict[ObjectRef, float]] = {}
-        """When each record was first seen, by the namespace and the name of its revision."""
+        """When each ownerless record was first seen, by its namespace and the name of its owner, then by its key."""
         self._queue = object_queue(self._adopt, workers=2)
         self.run = self._queue.run
         records.table.event_handlers.append(self._record_changed)
@@ -45,20 +45,22 @@ class RecordAdopter:
             self._ownerless.setdefault((key.namespace, after.revision_name), {}).setdefault(key, _now())
             self._queue.add(key)
         elif before and before.owner is None and not before.outcome:
-            place = key.namespace, before.revision_name
-            del self._ownerless[place][key]
-            if not self._ownerless[place]:
-                del self._ownerless[place]
+            owner_name = key.namespace, before.revision_name
+            del self._ownerless[owner_name][key]
+            if not self._ownerless[owner_name]:
+                del self._ownerless[owner_name]
             self._queue.forget(key)
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
+        """Search again when a pod is gated, because its revision or workload may have been restored just now."""
         if after and after.gates:
             revision = after.revision.ref if after.revision else key
             for name in (revision.name, family_of(revision).name):
-                for record in self._ownerless.get((key.namespace, name), ()):
-                    self._queue.add(record)
+                for record_key in self._ownerless.get((key.namespace, name), ()):
+                    self._queue.add(record_key)
 
     async def _adopt(self, key: ObjectRef) -> float | None:
+        """Try to give a record its owner. Return the seconds until the next try, or None."""
         record = self._records.items.get(key)
         if record is None or record.owner:
             self._queue.forget(key)
@@ -70,12 +72,15 @@ class RecordAdopter:
             with suppress(ObjectMissing, Conflict):  # the watch reports what has become of the record
                 await self._api.patch(key, patch, version=record.version)
             return None
-        if record.was_owned_here:
+        if record.was_owned_here:  # its owner was deleted, so no restore is under way
             return None
-        return min(LONGEST_RETRY, max(SHORTEST_RETRY, missing_for / 10))
+        return min(LONGEST_RETRY_SECONDS, max(SHORTEST_RETRY_SECONDS, missing_for / 10))
 
     async def _find_revision(self, record: WaitRecord) -> Revision | None:
-        # A Job that is deleted without its dependents leaves its record, and the next Job of that name is new work.
+        """Return the object that a record is named after, if that has `wait-for` and is not being deleted."""
+        # A record that had an owner in this cluster goes only to a ReplicaSet or ControllerRevision, and such a proof
+        # to nobody. A Job that is deleted with `--cascade=orphan` leaves its record, and the next Job of that name is
+        # new work.
         kinds: tuple[str, ...] = OF_WORKLOADS if record.was_owned_here else REVISIONS
         if record.proof:
             kinds = () if record.was_owned_here else (record.proof.kind,)

@@ -1,4 +1,11 @@
-"""Deletes the proofs and outcomes that no waiter needs. Kubernetes deletes the proofs of deleted workloads."""
+"""Garbage-collects the WaitRecords with which the controller remembers deleted Jobs.
+
+An *outcome* records the last state of a Job, so that `wait-for: job/migrate` can be met after `migrate` is deleted. A
+*proof* says which outcomes count for its owner: a workload, one revision of a workload, or a pod.
+
+Kubernetes deletes a proof together with its owner. This module deletes the proofs that have become useless before that,
+and then the outcomes that no remaining proof needs.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable
@@ -21,53 +28,56 @@ from konductor_core.values.identity import ObjectRef
 
 __all__ = ["RecordCollector"]
 
-DELAY: Final = 10.0
-"""Seconds between a change and the search, so that one search serves many changes."""
-BATCH: Final = 500
-"""The most outcomes that one search deletes."""
+COLLECTION_DELAY_SECONDS: Final = 10.0
+"""The time between a change and the collection, so that one collection serves many changes."""
+MAX_OUTCOMES_PER_COLLECTION: Final = 500
+"""The most outcomes that one collection deletes. Those deletions queue the next collection."""
 KEPT_RUNS: Final = 10
-"""The latest runs of a workload that keep their proofs. Helm can roll back to as many releases by default."""
-RESTORE_MS: Final = HOUR
-"""The time for which a restored outcome waits for its proof to be restored too."""
+"""How many of a workload's latest runs keep their proofs. Helm can roll back to as many releases by default."""
+RESTORE_GRACE_MS: Final = HOUR
+"""How long a restored outcome is kept without a proof, because its proof may be restored later."""
 
 
 class RecordCollector:
-    """Its queue has the namespaces in which a record may have become needless."""
+    """Deletes needless proofs and outcomes. It queues each namespace in which a record may have become needless."""
 
     def __init__(self, cache: ClusterCache, api: KubernetesClient, jobs: JobCache, records: WaitRecordCache) -> None:
         self._cache = cache
         self._api = api
         self._jobs = jobs
         self._records = records
-        self._queue: WorkQueue[str] = WorkQueue(self._search, workers=2, outages=(ApiUnavailable,))
+        self._queue: WorkQueue[str] = WorkQueue(self._collect, workers=2, outages=(ApiUnavailable,))
         self.run = self._queue.run
         records.table.event_handlers.append(self._record_changed)
         cache.pods.event_handlers.append(self._pod_changed)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
-        self._queue.add(key.namespace, DELAY)
+        self._queue.add(key.namespace, COLLECTION_DELAY_SECONDS)
         if before and before.proof and after is None:  # its Jobs may be in any namespace
             for namespace in self._records.outcome_counts:
-                self._queue.add(namespace, DELAY)
+                self._queue.add(namespace, COLLECTION_DELAY_SECONDS)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if before and after and before.requested.conditions and _is_waiting(before) and not _is_waiting(after):
-            self._queue.add(key.namespace, DELAY)
+            self._queue.add(key.namespace, COLLECTION_DELAY_SECONDS)
 
-    async def _search(self, namespace: str) -> float | None:
-        await self._delete_proofs(self._records.of_namespace(namespace))
+    async def _collect(self, namespace: str) -> float | None:
+        """Delete a namespace's needless records. Return the seconds until the next try, or None."""
+        await self._delete_useless_proofs(self._records.of_namespace(namespace))
         if self._needless_outcomes(namespace):
-            await self._records.refresh_proofs()  # the watch may lag behind the proof of a new waiter
-        # The oldest first: without its newer attempt, an earlier success would count again.
-        for record in self._needless_outcomes(namespace)[:BATCH]:
-            if record.owner is None and (left_ms := record.created_ms + RESTORE_MS - wall_clock_ms()) > 0:
+            await self._records.refresh_proofs()  # the watch may lag behind the proof of a new dependent
+        # Delete the oldest first, and stop at the first outcome that stays. A Job's newer attempt voids its earlier
+        # success, so that success would count again if the newer outcome went first.
+        for record in self._needless_outcomes(namespace)[:MAX_OUTCOMES_PER_COLLECTION]:
+            if record.owner is None and (left_ms := record.created_ms + RESTORE_GRACE_MS - wall_clock_ms()) > 0:
                 return left_ms / SECOND
             if not await self._records.delete(record):
-                return DELAY
+                return COLLECTION_DELAY_SECONDS
         self._queue.forget(namespace)
         return None
 
     def _needless_outcomes(self, namespace: str) -> list[WaitRecord]:
+        """Return the records of the outcomes that no proof needs, the oldest Job first."""
         stored = [(record, record.outcome) for record in self._records.of_namespace(namespace) if record.outcome]
         stored.sort(key=lambda pair: pair[1].job.order)
         outcomes = [
@@ -77,26 +87,29 @@ class RecordCollector:
         needed = needed_outcomes(outcomes, self._records.runs_of)
         return [record for record, outcome in stored if outcome.job.uid not in needed]
 
-    async def _delete_proofs(self, records: list[WaitRecord]) -> None:
-        started = {dependent_id_of(record.key) for record in records if record.passed}
-        of_workloads: defaultdict[RevisionRef, list[WaitRecord]] = defaultdict(list)
+    async def _delete_useless_proofs(self, records: list[WaitRecord]) -> None:
+        """Delete the proofs of orphans, of started revisions, of pods that no longer wait, and of old runs."""
+        started_ids = {dependent_id_of(record.key) for record in records if record.passed}
+        proofs_by_workload: defaultdict[RevisionRef, list[WaitRecord]] = defaultdict(list)
         for record in records:
             if record.proof is None:
                 continue
-            # A workload that is deleted without its dependents leaves its proof, which must pass no reinstall.
+            # A workload that is deleted with `--cascade=orphan` leaves its proof, which must not count for a reinstall.
             is_orphan = record.owner is None and record.was_owned_here
-            if is_orphan or record.proof.dependent_id in started or self._has_stopped_waiting(record.owner):
+            if is_orphan or record.proof.dependent_id in started_ids or self._has_stopped_waiting(record.owner):
                 await self._records.delete(record)
             elif record.owner and record.owner.ref.kind in REPLICATED:
-                of_workloads[record.owner].append(record)
-        for workload, proofs in of_workloads.items():
+                proofs_by_workload[record.owner].append(record)
+        for workload, proofs in proofs_by_workload.items():
             await self._delete_old_runs(workload.ref, proofs)
 
     def _has_stopped_waiting(self, owner: RevisionRef | None) -> bool:
+        """Return whether a proof's owner is a pod that still exists, and has ended or lost its scheduling gate."""
         pod = self._cache.pod(owner.ref) if owner else None
         return owner is not None and pod is not None and pod.uid == owner.owner_uid and not _is_waiting(pod)
 
     async def _delete_old_runs(self, workload: ObjectRef, proofs: Iterable[WaitRecord]) -> None:
+        """Delete a workload's proofs, except for those of its latest `KEPT_RUNS` runs and of its present run."""
         newest_first = sorted(proofs, key=lambda record: record.created_ms, reverse=True)
         old_runs = set([*dict.fromkeys(record.run for record in newest_first)][KEPT_RUNS:])
         if not old_runs:

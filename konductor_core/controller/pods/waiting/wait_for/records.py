@@ -1,4 +1,8 @@
-"""Reads, writes and indexes WaitRecords. Every replica watches them."""
+"""Watches, indexes and writes WaitRecords, the resources that remember Jobs for `wait-for`. Every replica does.
+
+A *complete* record says that a pod of a workload's revision has met all its conditions. An *outcome* has the last state
+of a Job. A *proof* says which outcomes count for a *dependent*: a gated pod or a pod template that awaits Jobs.
+"""
 
 import asyncio
 from collections import Counter
@@ -31,16 +35,20 @@ from konductor_core.values.shapes import Json
 
 __all__ = ["WaitRecordCache", "owner_reference", "report_refusal"]
 
-REFUSAL_KEPT: Final = 5.0
-"""Seconds for which one refusal stands for all of its namespace. Else each of a fan-in's Jobs would keep trying."""
+REFUSAL_KEPT_SECONDS: Final = 5.0
+"""How long a refused creation makes further creations in its namespace fail without a request.
+
+Otherwise each of the many Jobs that a pod may await would cause its own attempts.
+"""
 
 G = TypeVar("G")
 
 
 class WaitRecordCache:
-    """Keeps `table` current. Each function in `event_handlers` gets the `family_of` the owner of a new record.
+    """Keeps all WaitRecords of the cluster in `table`, and writes them. Its coroutines raise `ApiError`.
 
-    All methods that wait raise `ApiError`.
+    When a record other than an outcome is added or changed, each function in `event_handlers` is called with the
+    `family_of` its owner: the key that a workload shares with its revisions.
     """
 
     def __init__(self, api: KubernetesClient) -> None:
@@ -48,12 +56,12 @@ class WaitRecordCache:
         self.table: Table[ObjectRef, WaitRecord] = Table()
         self.outcome_counts: Counter[str] = Counter()
         """The number of outcomes in each namespace that has any."""
-        self._namespaces: dict[str, dict[ObjectRef, WaitRecord]] = {}
-        self._families: dict[ObjectRef, dict[ObjectRef, WaitRecord]] = {}
-        self._dependent_ids: dict[str, dict[ObjectRef, WaitRecord]] = {}
-        self._runs: dict[str, dict[ObjectRef, WaitRecord]] = {}
-        """The proofs of each run."""
+        self._by_namespace: dict[str, dict[ObjectRef, WaitRecord]] = {}
+        self._by_family: dict[ObjectRef, dict[ObjectRef, WaitRecord]] = {}
+        self._proofs_by_dependent_id: dict[str, dict[ObjectRef, WaitRecord]] = {}
+        self._proofs_by_run: dict[str, dict[ObjectRef, WaitRecord]] = {}
         self._refusals: dict[str, ApiError] = {}
+        """The recent refusal of each namespace that has one."""
         self._reflector = Reflector(api, Scope(KIND), self.table, WaitRecord.of)
         self.synced = self._reflector.synced
         self.event_handlers: list[Callable[[ObjectRef], None]] = []
@@ -61,30 +69,32 @@ class WaitRecordCache:
         self.table.event_handlers.append(self._record_changed)
 
     async def await_list(self) -> None:
-        """Wait for the first list of the records, unless the API server refuses lists."""
+        """Wait until the watch has listed the records. Raises `ApiError` if the API server refuses such lists."""
         if not self.synced.is_set():
-            await self._api.has_any(KIND)
+            await self._api.has_any(KIND)  # raises at a refusal, after which the wait would never end
             await self.synced.wait()
 
     def of_namespace(self, namespace: str) -> list[WaitRecord]:
         """Return all records of a namespace."""
-        return list(self._namespaces.get(namespace, {}).values())
+        return list(self._by_namespace.get(namespace, {}).values())
 
     def of_family(self, revision: Revision) -> list[WaitRecord]:
         """Return the records that may be those of a revision, of its workload, or of its other revisions."""
-        return list(self._families.get(family_of(revision.ref), {}).values())
+        return list(self._by_family.get(family_of(revision.ref), {}).values())
 
     def proofs_of(self, dependent: Dependent) -> list[Proof]:
-        """Return the proofs that were written for a waiter."""
-        records = self._dependent_ids.get(dependent.dependent_id, {}).values()
+        """Return the proofs that were written for a dependent."""
+        records = self._proofs_by_dependent_id.get(dependent.dependent_id, {}).values()
         return [record.proof for record in records if record.proof and record.belongs_to(dependent.owner)]
 
     def runs_of(self, outcome: JobOutcome) -> set[str]:
-        """Return the runs of the proofs that cover an outcome."""
+        """Return the runs of the proofs that cover an outcome. The empty string stands for proofs without a run."""
         job_run = outcome.job.observed_state.run
         runs = set()
-        for run in (job_run, "") if job_run else self._runs:
-            if any(record.proof and record.proof.covers(outcome) for record in self._runs.get(run, {}).values()):
+        for run in (job_run, "") if job_run else self._proofs_by_run:
+            if any(
+                record.proof and record.proof.covers(outcome) for record in self._proofs_by_run.get(run, {}).values()
+            ):
                 runs.add(run)
         return runs
 
@@ -98,24 +108,28 @@ class WaitRecordCache:
                 await self._api.create(key, {"spec": spec}, labels, annotations, owner=owner_reference(revision))
 
     async def write_proof(self, dependent: Dependent, proof: Proof) -> None:
-        """Add a proof to those of a waiter."""
+        """Store a further proof for a dependent. Its earlier proofs stay."""
         spec = {"passed": [], "run": dependent.run, "proof": proof.stored()}
         labels = {WORKLOAD_LABEL: dependent.owner.workload_uid, CONTENT_LABEL: "proof"}
         await self._create(record_key(dependent.owner, spec, is_complete=False), spec, labels, dependent.owner)
 
     async def write_outcome(self, namespace: Namespace, outcome: JobOutcome) -> None:
-        """Store an outcome, or add to the stored one. Neither a better report of the Job nor a witness is lost."""
+        """Store an outcome, or merge it into the stored one. Repeats the write if another replica was faster.
+
+        The merge loses neither a more certain state of the Job nor a dependent's ID.
+        """
         key = outcome_key(namespace.key, outcome.job)
         while True:
             record = self.table.items.get(key)
             if record is None:
                 spec = {"passed": [], "run": outcome.job.observed_state.run, "outcome": outcome.stored()}
                 labels = {CONTENT_LABEL: "outcome", JOB_LABEL: _label_value(outcome.job.name)}
-                # An outcome outlives its Job and has many waiters. But 0.5.0 takes an ownerless record for restored.
+                # An outcome outlives its Job and serves many dependents, so none of them can own it. But release 0.5.0
+                # takes a record without an owner for a restored one, so the namespace owns it.
                 owner = Revision(ObjectRef("Namespace", "", namespace.key), namespace.uid, namespace.uid)
                 if await self._create(key, spec, labels, owner):
                     return
-            elif await self._add_to(record, outcome):
+            elif await self._merge_outcome(record, outcome):
                 return
 
     async def delete(self, record: WaitRecord) -> bool:
@@ -127,17 +141,18 @@ class WaitRecordCache:
         return record.key not in self.table.items
 
     async def refresh_outcomes(self, namespace: str, job: str = "") -> None:
-        """Add the outcomes of a namespace, or those of one name, that the watch has yet to show."""
+        """List a namespace's outcomes, or only those of the Jobs named `job`, in case the watch lags."""
         if self.synced.is_set():  # else records are refused, and none has been stored
             labels = f"{JOB_LABEL}={_label_value(job)}" if job else f"{CONTENT_LABEL}=outcome"
             await self._add_listed(Scope(KIND, namespace, labels))
 
     async def refresh_proofs(self) -> None:
-        """Add the proofs that the watch has yet to show."""
+        """List the proofs of all namespaces, in case the watch lags."""
         await self._add_listed(Scope(KIND, labels=f"{CONTENT_LABEL}=proof"))
 
     async def _add_listed(self, scope: Scope) -> None:
-        earlier = dict(self._namespaces.get(scope.namespace, {}) if scope.namespace else self.table.items)
+        """List records, and put the new and changed ones into the table."""
+        earlier = dict(self._by_namespace.get(scope.namespace, {}) if scope.namespace else self.table.items)
 
         def add(body: Json) -> None:
             listed = KubeObject(body)
@@ -154,7 +169,7 @@ class WaitRecordCache:
         if refusal := self._refusals.get(key.namespace):
             raise refusal.with_traceback(None)
         try:
-            # The CRD of 0.5.0 would drop the content without a word.
+            # Without strict validation, the CRD of release 0.5.0 would silently drop the outcome or the proof.
             body = await self._api.create(key, {"spec": spec}, labels, owner=owner_reference(owner), is_strict=True)
         except Conflict:
             await self._refresh(key)
@@ -162,13 +177,13 @@ class WaitRecordCache:
         except ApiError as error:
             if not isinstance(error, ApiUnavailable):
                 self._refusals[key.namespace] = error
-                asyncio.get_running_loop().call_later(REFUSAL_KEPT, self._refusals.pop, key.namespace, None)
+                asyncio.get_running_loop().call_later(REFUSAL_KEPT_SECONDS, self._refusals.pop, key.namespace, None)
             raise
         self.table.put_reply(key, WaitRecord.of(body), earlier=None)
         return True
 
-    async def _add_to(self, record: WaitRecord, outcome: JobOutcome) -> bool:
-        """Return False if the record has changed meanwhile."""
+    async def _merge_outcome(self, record: WaitRecord, outcome: JobOutcome) -> bool:
+        """Merge an outcome into its record. Return False if the record has changed meanwhile."""
         stored = record.outcome or outcome
         merged = JobOutcome(max(stored.job, outcome.job, key=certainty), stored.dependent_ids | outcome.dependent_ids)
         if record.outcome and not merged.adds_to(stored):
@@ -184,6 +199,7 @@ class WaitRecordCache:
         return True
 
     async def _refresh(self, key: ObjectRef) -> None:
+        """Read one record from the API into the table."""
         earlier = self.table.items.get(key)
         if body := await self._api.get(key):
             self.table.put_reply(key, WaitRecord.of(body), earlier=earlier)
@@ -194,31 +210,37 @@ class WaitRecordCache:
         for record, value in ((before, None), (after, after)):
             if record is None:
                 continue
-            _index(self._namespaces, key.namespace, key, value)
+            _update_index(self._by_namespace, key.namespace, key, value)
             if record.outcome:
                 self.outcome_counts += Counter({key.namespace: 1 if value else -1})
             elif record.owner:
-                _index(self._families, family_of(record.owner.ref), key, value)
+                _update_index(self._by_family, family_of(record.owner.ref), key, value)
             if record.proof:
-                _index(self._dependent_ids, record.proof.dependent_id, key, value)
-                _index(self._runs, record.run, key, value)
+                _update_index(self._proofs_by_dependent_id, record.proof.dependent_id, key, value)
+                _update_index(self._proofs_by_run, record.run, key, value)
         if after and after.owner and not after.outcome:
             notify(self.event_handlers, family_of(after.owner.ref))
 
 
 def owner_reference(owner: Revision) -> dict[str, str]:
-    """Return the reference from a record to its owner. Without blockOwnerDeletion, it needs no right to the owner."""
+    """Return a record's owner reference. It omits `blockOwnerDeletion`, which would need a right to the owner."""
     return {"apiVersion": api_version(owner.ref.kind), "kind": owner.ref.kind, "name": owner.ref.name, "uid": owner.uid}
 
 
 async def report_refusal(recorder: EventRecorder, dependent: Revision, error: ApiError) -> None:
-    """Warn a pod or a workload. Without records, a pod is judged by its Jobs alone, which never starts it early."""
+    """Write the Event `WaitNotRecorded` on a pod or workload whose records cannot be read or stored.
+
+    Without records, a pod is judged by the existing Jobs alone, which never starts it too early.
+    """
     who = "this pod or its replacement" if dependent.ref.kind == "Pod" else "a later pod"
     message = f"{who} may need its Jobs again: {error}; apply Konductor's CRDs and ClusterRole, or raise the quota"
     await recorder.emit(dependent.ref, dependent.uid, "WaitNotRecorded", message)
 
 
-def _index(index: dict[G, dict[ObjectRef, WaitRecord]], group: G, key: ObjectRef, record: WaitRecord | None) -> None:
+def _update_index(
+    index: dict[G, dict[ObjectRef, WaitRecord]], group: G, key: ObjectRef, record: WaitRecord | None
+) -> None:
+    """Put a record into one group of an index. If `record` is None, remove the key, and the group once it is empty."""
     if record:
         index.setdefault(group, {})[key] = record
         return
@@ -228,4 +250,5 @@ def _index(index: dict[G, dict[ObjectRef, WaitRecord]], group: G, key: ObjectRef
 
 
 def _label_value(job: str) -> str:
+    """Return a Job's name, shortened to a valid label value."""
     return job[:63].rstrip("-.")

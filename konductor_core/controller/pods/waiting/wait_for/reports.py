@@ -1,4 +1,7 @@
-"""Says why pods with `wait-for` wait: in Events, and in the note of each namespace that `koncli explain` reads."""
+"""Reports why pods with `wait-for` wait: in Events on the pods, and in Redis for `koncli explain`.
+
+In Redis, each namespace has one *note*, which lists its waiting pods with their unmet conditions.
+"""
 
 from __future__ import annotations
 
@@ -27,36 +30,38 @@ if TYPE_CHECKING:
 __all__ = ["OnEnd", "WaitReporter"]
 
 OnEnd: TypeAlias = "Callable[[ObjectRef, int, Sequence[PastWait]], None]"
+"""Is called with a pod's key, the pod's creation time in milliseconds, and its waits that have just ended."""
 
-FAILED_JOBS_READ: Final = 5
-"""The failed Jobs of one namespace whose pods are looked up."""
+MAX_FAILED_JOBS_READ: Final = 5
+"""The most failed Jobs of one namespace whose pods are looked up for a note."""
 
 
 class WaitReporter:
-    """Reports each change in the states for which a pod waits. `on_end` gets a pod, its creation, and ended waits."""
+    """Reports each change in what a pod waits for, and calls `on_end` when a pod's wait for an object has ended."""
 
     def __init__(self, api: KubernetesClient, store: RedisStore, recorder: EventRecorder, on_end: OnEnd) -> None:
         self._api = api
         self._on_end = on_end
         self._store = store
         self._recorder = recorder
-        self._events: defaultdict[ObjectRef, Counter[str]] = defaultdict(Counter)
+        self._state_counts: defaultdict[ObjectRef, Counter[str]] = defaultdict(Counter)
         """How often each pod has been in each state."""
-        self._notes = NotePublisher(self._write, spacing=0.2, longest=2.0)
+        self._notes = NotePublisher(self._publish_note, spacing=0.2, longest=2.0)
         self.run = self._notes.run
 
     async def emit(self, pod: Pod, unmet: Sequence[Unmet]) -> None:
-        """Report the conditions that a pod waits for now."""
+        """Note the conditions that a pod waits for now, and write an Event if they have changed enough."""
         namespace, name = pod.key.namespace, pod.key.name
         before = self._notes.get(namespace, name)
         self._notes.put(namespace, name, GatedPod(name, pod.created_ms, tuple(unmet)))
         self._report_ends(pod.key, before, unmet)
         if before and not has_changed(before.unmet, unmet):
             return
-        # Replicas agree on this identity, as it has no counts. A corrected Job may fail in the same way.
-        state = str([(*subject_of(each), each.summary) for each in unmet])
-        self._events[pod.key][state] += 1
-        identity = f"{self._events[pod.key][state]} {state}"
+        # The identity has no counts of completions, so all replicas agree on it and write one Event. It has the number
+        # of times that the pod was in this state, because a corrected Job may fail in the same way.
+        state = str([(*subject_of(condition), condition.summary) for condition in unmet])
+        self._state_counts[pod.key][state] += 1
+        identity = f"{self._state_counts[pod.key][state]} {state}"
         message = _message(unmet, namespace)
         is_blocked = any(condition.outlook == "failed" or condition.check.remedy for condition in unmet)
         reason = "WaitBlocked" if is_blocked else "Waiting"
@@ -68,8 +73,8 @@ class WaitReporter:
         return note.unmet if note else ()
 
     def forget(self, key: ObjectRef) -> None:
-        """Take a pod out of the note of its namespace."""
-        self._events.pop(key, None)
+        """Take a pod out of the note of its namespace, and report its remaining waits as ended."""
+        self._state_counts.pop(key, None)
         self._report_ends(key, self._notes.get(key.namespace, key.name), ())
         self._notes.put(key.namespace, key.name, None)
 
@@ -77,16 +82,20 @@ class WaitReporter:
         if before and (ended := ended_waits(before.unmet, unmet, key.namespace, wall_clock_ms())):
             self._on_end(key, before.since_ms, ended)
 
-    async def _write(self, namespace: str, entries: dict[str, GatedPod]) -> None:
+    async def _publish_note(self, namespace: str, entries: dict[str, GatedPod]) -> None:
+        """Write a namespace's note to Redis. For the first few failed Jobs, add whether they still have pods."""
         pods = [*entries.values()]
         failed = dict.fromkeys(unmet for pod in pods for unmet in pod.unmet if _is_failed_job(unmet, namespace))
-        known = {unmet: await self._with_pods(unmet) for unmet in [*failed][:FAILED_JOBS_READ]}
+        known = {unmet: await self._with_has_pods(unmet) for unmet in [*failed][:MAX_FAILED_JOBS_READ]}
         if known:
             pods = [pod._replace(unmet=tuple(known.get(unmet, unmet) for unmet in pod.unmet)) for pod in pods]
         await self._store.run(gated_pods.publish(namespace, pods))
 
-    async def _with_pods(self, unmet: Unmet) -> Unmet:
-        """Look whether a failed Job has pods with logs. Kubernetes deletes them at a deadline, for example."""
+    async def _with_has_pods(self, unmet: Unmet) -> Unmet:
+        """Return the condition on a failed Job with `has_pods` set, or unchanged if the pods cannot be listed.
+
+        Only remaining pods have logs, and Kubernetes deletes a Job's pods at its deadline, for example.
+        """
         job = unmet.jobs[0] if unmet.jobs else unmet.check.name
         try:
             pods, _ = await self._api.snapshot(Scope("Pod", unmet.check.namespace, labels=f"job-name={job}"), KubePod)
@@ -100,6 +109,7 @@ def _is_failed_job(unmet: Unmet, namespace: str) -> bool:
 
 
 def _message(unmet: Sequence[Unmet], namespace: str) -> str:
+    """Return the text of the Event. If a failed Job has no remedy of its own, add what the pod waits for."""
     # An Event is cut after 1,000 characters, so failures come first.
     ordered = sorted(unmet, key=lambda condition: condition.outlook != "failed")
     message = "waits for " + "; ".join(condition.describe(namespace) for condition in ordered)

@@ -1,7 +1,10 @@
-"""Records the revisions whose pods have started without the controller, as in a bypass.
+"""The command `record-started`, which writes WaitRecords for pods that have started without the controller.
 
-Only an administrator's command does that. If the controller did so by itself, removing the gate of one pod would let
-all pods of its revision skip their Jobs.
+That happens while an administrator bypasses Konductor. The revisions of such pods, such as their ReplicaSets, have no
+record that they have started, so their next pods would wait for Jobs that may be gone.
+
+Only this command writes such records. If the controller did so by itself, removing the scheduling gate of one pod would
+let all pods of its revision skip their Jobs.
 """
 
 from collections.abc import AsyncIterator
@@ -42,33 +45,35 @@ async def run_command(settings: ControllerSettings, namespace: str) -> None:
 
 async def record_started(api: KubernetesClient, namespace: str) -> AsyncIterator[str]:
     """Write the missing records of a namespace. Yield a line for each, and warnings. Raises `ApiError`."""
+    # Record the revision of each started pod.
     records = WaitRecordCache(api)
-    stored, _ = await api.snapshot(Scope(KIND, namespace), lambda body: KubeObject(body).name)
-    recorded = set(stored)
-    started_workloads = set()
+    record_names, _ = await api.snapshot(Scope(KIND, namespace), lambda body: KubeObject(body).name)
+    recorded_names = set(record_names)
+    started_workload_uids = set()
     pods, _ = await api.snapshot(Scope("Pod", namespace), _started_pod)
     for pod in filter(None, pods):
-        found = await _read_revision(api, pod)
-        if found is None:
+        revision_and_time = await _read_revision(api, pod)
+        if revision_and_time is None:
             continue
-        revision, scheduled = found
-        started_workloads.add(revision.workload_uid)
+        revision, scheduled = revision_and_time
+        started_workload_uids.add(revision.workload_uid)
         try:
             requested = _parse_annotations(pod, scheduled)
         except InvalidInput as error:
             yield f"warning: the webhook will refuse a replacement of pod/{pod.name}: {error.message}"
             continue
         key = record_key(revision, record_spec(requested.conditions, namespace, requested.run), is_complete=True)
-        if any(map(is_remembered, requested.conditions)) and key.name not in recorded:
+        if any(map(is_remembered, requested.conditions)) and key.name not in recorded_names:
             await records.write_complete(revision, requested.conditions, requested.run)
-            recorded.add(key.name)
+            recorded_names.add(key.name)
             yield f"{revision.ref.kind.lower()}/{revision.ref.name} recorded"
 
+    # Warn of the workloads for which there is no started pod to record.
     for kind in REPLICATED:
         workloads, _ = await api.snapshot(Scope(kind, namespace), KubeObject)
         for workload in workloads:
             has_wait_for = Annotation.WAIT_FOR in template_of(kind, workload.body).annotations
-            if has_wait_for and workload.uid not in started_workloads:
+            if has_wait_for and workload.uid not in started_workload_uids:
                 yield (
                     f"warning: {kind.lower()}/{workload.name} has no started pod: "
                     "if it has changed during the bypass, start one pod and repeat this command"
@@ -76,7 +81,7 @@ async def record_started(api: KubernetesClient, namespace: str) -> AsyncIterator
 
 
 def _started_pod(body: Json) -> KubePod | None:
-    """Return the metadata of a pod that has `wait-for`, but does not wait behind the scheduling gate."""
+    """Return the metadata of a pod that has `wait-for` and no scheduling gate of Konductor. Otherwise return None."""
     pod = KubePod(body)
     is_gated = any(gate["name"] == SCHEDULING_GATE for gate in items(pod.spec, "schedulingGates", "spec."))
     if is_gated or Annotation.WAIT_FOR not in pod.annotations:
@@ -85,18 +90,21 @@ def _started_pod(body: Json) -> KubePod | None:
 
 
 async def _read_revision(api: KubernetesClient, pod: KubePod) -> tuple[Revision, datetime | str] | None:
-    """Return a pod's revision and its scheduled time, unless no further pod will be made from that revision."""
-    named = revision_of(pod)
-    if named is None:
+    """Return a pod's revision, and its scheduled time or the reason why it has none.
+
+    Return None if the pod has no revision, or no further pod will be made from that revision.
+    """
+    reference = revision_of(pod)
+    if reference is None:
         return None
-    body = await api.get(named.ref)
+    body = await api.get(reference.ref)
     if body is None:
         return None
-    revision = Revision.of(named.ref.kind, body)
-    # The pod of a deleted workload must not pass a reinstalled workload of the same name.
-    if named.owner_uid not in {revision.uid, revision.workload_uid}:
+    revision = Revision.of(reference.ref.kind, body)
+    # The pod of a deleted workload must not count for a reinstalled workload of the same name.
+    if reference.owner_uid not in {revision.uid, revision.workload_uid}:
         return None
-    if named.ref.kind != "Job":
+    if reference.ref.kind != "Job":
         return revision, "it has no schedule"
     job = KubeJob(body)
     if job.outcome:

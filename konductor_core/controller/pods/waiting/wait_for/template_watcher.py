@@ -1,7 +1,11 @@
-"""Finds the pod templates that await Jobs of their run. Their first pod may come when those Jobs are gone.
+"""Finds the pod templates that have `wait-for` and a run, so that their Jobs are remembered before they have a pod.
 
-Pods with a run and stored records show which namespaces to watch. Workloads come from those watches. Revisions are
-listed when a workload has changed, or a Job with a run has ended.
+A Deployment `web` that is scaled to zero may get its first pod after its Job `migrate` has been deleted. The outcome of
+`migrate` must have been recorded for the template of `web` by then.
+
+Pods with a run and stored WaitRecords show which namespaces to watch. Workloads and Jobs come from those watches.
+Revisions (ReplicaSets and ControllerRevisions) are not watched. They are listed when a workload has changed, or a Job
+with a run has ended.
 """
 
 import asyncio
@@ -27,12 +31,12 @@ from konductor_core.values.identity import ObjectRef
 
 __all__ = ["TemplateWatcher"]
 
-LONGEST_SPACING: Final = 5.0
-"""Seconds between two lists of a namespace's revisions while its Jobs keep ending."""
+LONGEST_LIST_SPACING_SECONDS: Final = 5.0
+"""The time between two lists of a namespace's revisions while its Jobs keep ending."""
 
 
 class TemplateWatcher:
-    """Gives the templates to `outcome_recorder`."""
+    """Tells the `OutcomeRecorder` which templates to follow, and which to forget."""
 
     def __init__(
         self,
@@ -50,23 +54,29 @@ class TemplateWatcher:
         self._jobs = jobs
         self._outcome_recorder = outcome_recorder
         self._revisions: dict[str, set[ObjectRef]] = {}
-        """The revisions with templates in each watched namespace."""
-        self._workloads = object_queue(self._follow_workload, workers=4, spacing=0.02)
-        self._namespaces: WorkQueue[str] = WorkQueue(
-            self._list_revisions, workers=2, spacing=1.0, longest_spacing=LONGEST_SPACING, outages=(ApiUnavailable,)
+        """For each watched namespace: the revisions whose templates have `wait-for` and a run."""
+        self._workload_queue = object_queue(self._follow_workload, workers=4, spacing=0.02)
+        self._namespace_queue: WorkQueue[str] = WorkQueue(
+            self._list_revisions,
+            workers=2,
+            spacing=1.0,
+            longest_spacing=LONGEST_LIST_SPACING_SECONDS,
+            outages=(ApiUnavailable,),
         )
+        """The namespaces whose revisions must be listed."""
         cache.pods.event_handlers.append(self._pod_changed)
         cache.namespaces.event_handlers.append(self._namespace_changed)
-        cache.workloads.event_handlers.append(self._subject_changed)
+        cache.workloads.event_handlers.append(self._workload_changed)
         records.event_handlers.append(self._record_changed)
 
     async def run(self) -> None:
         """Work until cancelled."""
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._workloads.run())
-            tasks.create_task(self._namespaces.run())
+            tasks.create_task(self._workload_queue.run())
+            tasks.create_task(self._namespace_queue.run())
 
-    def _watch(self, namespace: str) -> None:
+    def _watch_namespace(self, namespace: str) -> None:
+        """Watch a namespace's Jobs and workloads, until the namespace is deleted."""
         if namespace not in self._revisions and namespace in self._cache.namespaces.items:
             self._revisions[namespace] = set()
             kinds = [ObjectRef(kind, namespace, "") for kind in ("Job", *REPLICATED)]
@@ -74,63 +84,69 @@ class TemplateWatcher:
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
         if after and after.requested.run and (after.job_uid or after.requested.conditions):
-            self._watch(key.namespace)
+            self._watch_namespace(key.namespace)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
         if after and (after.run or after.outcome):  # no newer attempt may go unseen while an outcome is stored
-            self._watch(key.namespace)
+            self._watch_namespace(key.namespace)
         if after is None and before and before.run and before.owner and before.owner.ref.kind in OF_WORKLOADS:
-            self._namespaces.add(key.namespace)  # the revision may be gone
+            self._namespace_queue.add(key.namespace)  # the revision may be gone
 
     def _namespace_changed(self, name: str, _before: Namespace | None, after: Namespace | None) -> None:
         if after is None and name in self._revisions:
             for revision in self._revisions.pop(name):
                 self._outcome_recorder.forget(revision)
             self._state_reader.watch(ObjectRef("Namespace", "", name), ())
-            self._namespaces.forget(name)
+            self._namespace_queue.forget(name)
 
-    def _subject_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
+    def _workload_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
         earlier, template = before and before.template, after and after.template
         if earlier != template:
-            self._workloads.add(key)
+            self._workload_queue.add(key)
         has_new_revision = (before and before.waiting_generation) != (after and after.waiting_generation)
         if (earlier or template) and key.kind in REPLICATED and has_new_revision:
-            self._namespaces.add(key.namespace)
+            self._namespace_queue.add(key.namespace)
         is_new_state = after and (before is None or before.observed_state.is_final != after.observed_state.is_final)
         if after and after.job and after.observed_state.run and is_new_state:
-            for namespace in self._readers(key.namespace):
+            for namespace in self._namespaces_that_may_await(key.namespace):
                 if after.observed_state.is_final or namespace not in self._revisions:
-                    self._namespaces.add(namespace)
+                    self._namespace_queue.add(namespace)
 
-    def _readers(self, namespace: str) -> set[str]:
-        """Return the namespaces whose templates may name the Jobs of this one. With `*`, those that use Konductor."""
-        found = self._cache.namespaces.items.get(namespace)
-        if found is None or not found.gates_from:
+    def _namespaces_that_may_await(self, namespace: str) -> set[str]:
+        """Return the namespaces whose templates may await the Jobs of this one, itself included.
+
+        The namespace's annotation `gates-from` names the others. `*` is taken for all that use Konductor.
+        """
+        cached_namespace = self._cache.namespaces.items.get(namespace)
+        if cached_namespace is None or not cached_namespace.gates_from:
             return {namespace}
-        named = {*listed(found.gates_from), *self._cache.namespaces_in_use(ENABLED_LABEL)}
-        return {namespace, *(name for name in named if may_look(found.gates_from, name))}
+        candidates = {*listed(cached_namespace.gates_from), *self._cache.namespaces_in_use(ENABLED_LABEL)}
+        return {namespace, *(name for name in candidates if may_look(cached_namespace.gates_from, name))}
 
     async def _follow_workload(self, key: ObjectRef) -> float | None:
-        self._watch(key.namespace)
+        """Follow or forget the template of a workload or Job. Return the seconds until the next try, or None."""
+        self._watch_namespace(key.namespace)
         workload = self._cache.workloads.items.get(key)
         if workload is None and key.namespace in self._revisions and not self._state_reader.is_watched(key):
-            return 1.0  # only its watch has ended, and the next one is being started
+            return 1.0  # the workload may still exist: its watch has ended, and the next one is being started
         template = workload.template if workload else None
         job = workload.job if workload else None
+        # The run may contain the scheduled time. For a Job made by hand, that time needs the time zone of its CronJob.
         if template and job and job.schedule and is_by_hand(job.schedule.job):
             scheduled = scheduled_time(job.schedule.job, await self._jobs.cron_job(key.namespace, job.known.cron_job))
             template = template._replace(variables=replace(template.variables, scheduled=scheduled))
         self._follow(key, template)
-        self._workloads.forget(key)
+        self._workload_queue.forget(key)
         return None
 
     async def _list_revisions(self, namespace: str) -> None:
-        self._watch(namespace)
+        """Follow the templates of a namespace's revisions, and forget those of the revisions that are gone."""
+        self._watch_namespace(namespace)
         templates: dict[ObjectRef, Template] = {}
         for kind in OF_WORKLOADS:
-            found, _ = await self._api.snapshot(Scope(kind, namespace), partial(Template.of, kind))
-            templates |= {template.owner.ref: template for template in found if template}
-        if namespace in self._revisions:
+            listed_templates, _ = await self._api.snapshot(Scope(kind, namespace), partial(Template.of, kind))
+            templates |= {template.owner.ref: template for template in listed_templates if template}
+        if namespace in self._revisions:  # it may have been deleted during the lists
             for key in sorted({*self._revisions[namespace], *templates}):
                 self._follow(key, templates.get(key))
             self._revisions[namespace] = set(templates)

@@ -1,6 +1,11 @@
-"""Follows each pod that waits for `wait-for` behind the scheduling gate, and judges it again when something changes.
+"""Tracks the pods that wait for `wait-for` behind the scheduling gate, and connects the modules of this folder.
 
-A pod needs no Job if a pod of its revision has met all its conditions. `verdicts` judges the other conditions.
+`SchedulingGateController` asks `WaitForTracker.unmet` what a pod waits for. The tracker then watches those objects, and
+asks for another check of the pod when one of them changes.
+
+A *revision* is one version of a workload's pod template, such as a ReplicaSet. Once a pod has met all its conditions, a
+WaitRecord says so for its revision, and later pods of that revision need no Job. `ConditionEvaluator` judges all other
+conditions.
 """
 
 from __future__ import annotations
@@ -12,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.conditions.wait_for import is_remembered
-from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY, ConditionEvaluator, PodState
+from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY_SECONDS, ConditionEvaluator, PodState
 from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshotReader
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
 from konductor_core.controller.pods.waiting.wait_for.outcome_recorder import OutcomeRecorder
@@ -46,21 +51,27 @@ if TYPE_CHECKING:
 
 __all__ = ["WaitForTracker"]
 
-SWEEP_INTERVAL: Final = 10.0
-"""Seconds between two searches for Jobs that can be forgotten."""
+SWEEP_INTERVAL_SECONDS: Final = 10.0
+"""The time between two searches for Jobs and snapshots that can be forgotten."""
 
 
 @dataclass(slots=True, kw_only=True)
 class _TrackedPod(PodState):
-    """A pod that is being followed. Unless it `has_read_records`, its `pod_records` may be out of date."""
+    """What the tracker keeps of a waiting pod."""
 
     revision: RevisionRef | None
     has_read_records: bool = False
+    """False if `pod_records` may be out of date, and must be read before the next judgement."""
     refusal: str = ""
+    """The last refusal to read or write WaitRecords that was reported for the pod."""
 
 
 class WaitForTracker:
-    """Each function in `event_handlers` gets the key of a pod that must be judged again, and the seconds until then."""
+    """Says what gated pods wait for, and when they must be judged again.
+
+    Each function in `event_handlers` is called with the key of a pod that must be judged again, and the seconds until
+    then.
+    """
 
     def __init__(
         self,
@@ -86,16 +97,16 @@ class WaitForTracker:
         self._template_watcher = TemplateWatcher(
             cache, api, state_reader, jobs=jobs, outcome_recorder=self._outcome_recorder, records=records.table
         )
-        self._restored = RecordAdopter(cache, api, records)
-        self._needless = RecordCollector(cache, api, jobs, records)
-        self._outdated = OutdatedPodDeleter(cache, api, recorder)
-        self._reports = WaitReporter(api, store, recorder, on_end)
-        self._followed: dict[ObjectRef, _TrackedPod] = {}
-        self._families: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)
-        """The followed pods, by the `family_of` their revisions."""
+        self._record_adopter = RecordAdopter(cache, api, records)
+        self._record_collector = RecordCollector(cache, api, jobs, records)
+        self._outdated_pod_deleter = OutdatedPodDeleter(cache, api, recorder)
+        self._reporter = WaitReporter(api, store, recorder, on_end)
+        self._tracked: dict[ObjectRef, _TrackedPod] = {}
+        self._pods_by_family: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)
+        """The tracked pods by `family_of`, the key that a workload shares with its revisions and their records."""
         self.event_handlers: list[Callable[[ObjectRef, float], None]] = []
         state_reader.event_handlers.append(self._target_changed)
-        records.event_handlers.append(self._recall_again)
+        records.event_handlers.append(self._reread_records_of_family)
         cache.workloads.event_handlers.append(self._workload_changed)
 
     async def run(self) -> None:
@@ -106,170 +117,188 @@ class WaitForTracker:
                 self._snapshot_reader,
                 self._outcome_recorder,
                 self._template_watcher,
-                self._restored,
-                self._needless,
+                self._record_adopter,
+                self._record_collector,
             ):
                 tasks.create_task(part.run())
             while True:
-                await asyncio.sleep(SWEEP_INTERVAL)
+                await asyncio.sleep(SWEEP_INTERVAL_SECONDS)
                 self._jobs.sweep(self._outcome_recorder.unrecorded)
                 self._snapshot_reader.sweep()
 
     async def publish_notes(self) -> None:
         """Keep the notes for `koncli explain` in Redis until cancelled."""
-        await self._reports.run()
+        await self._reporter.run()
 
     def waits(self) -> dict[ObjectRef, tuple[Unmet, ...]]:
         """Return the conditions that each gated pod was last found to wait for."""
-        return {key: self._reports.last_told(key) for key in self._followed}
+        return {key: self._reporter.last_told(key) for key in self._tracked}
 
     async def record_jobs(self, pod: Pod, is_waiting: Callable[[], bool]) -> None:
-        """Record the outcomes of a pod's Jobs from now on, also while no replica can judge the pod."""
-        followed = _TrackedPod(revision=pod.revision)
-        await self._read_wait_records(pod, followed)
+        """Record the outcomes of a pod's Jobs from now on, without judging the pod.
+
+        This is for pods that need Redis, which no replica can judge while Redis is down. `is_waiting` tells whether the
+        pod is still gated after its records have been read.
+        """
+        tracked = _TrackedPod(revision=pod.revision)
+        await self._read_wait_records(pod, tracked)
         if is_waiting():
-            self._record_jobs(pod, followed)
+            self._record_outcomes(pod, tracked)
 
     def forget(self, key: ObjectRef) -> None:
-        """Call this when a pod has lost its scheduling gate, or is gone."""
-        self._unfollow(key)
+        """Stop all work for a pod. Call this when the pod has lost its scheduling gate, or is gone."""
+        self._untrack(key)
         self._outcome_recorder.forget(key)
 
     async def unmet(self, pod: Pod) -> list[Unmet] | None:
-        """Return what a pod has to wait for. If that is nothing, its revision has its record. Raises `ApiError`.
+        """Return the conditions that a pod has to wait for. Raises `ApiError`.
 
-        None means that its Jobs are being listed. The listeners get the pod when that is done.
+        An empty list means that the pod may start. The WaitRecord of its revision has then been written, unless the API
+        server refuses it. None means that the pod's Jobs are being listed: `event_handlers` get the pod when that is
+        done.
         """
-        followed = self._follow(pod)
+        tracked = self._track(pod)
         try:
-            unmet = await self._judge(pod, followed)
+            unmet = await self._judge(pod, tracked)
             if unmet:
-                unmet = await self._outdated.check(pod, unmet)
+                unmet = await self._outdated_pod_deleter.check(pod, unmet)
         except BaseException:
-            followed.has_read_records, followed.is_new, followed.confirmation = False, True, None
-            if self._followed.get(pod.key) is followed:
+            tracked.has_read_records, tracked.is_new, tracked.confirmation = False, True, None
+            if self._tracked.get(pod.key) is tracked:
                 self._state_reader.watch(
                     pod.key, _targets(pod)
                 )  # which finds out if a further kind has become unreadable
-                self._record_jobs(pod, followed)
+                self._record_outcomes(pod, tracked)
             raise
-        if unmet is None or self._followed.get(pod.key) is not followed:  # the pod may have been deleted meanwhile
+        if unmet is None or self._tracked.get(pod.key) is not tracked:  # the pod may have been deleted meanwhile
             return unmet
         if unmet:
-            # A change of its workload can turn a restart into a rollback.
-            workloads = [pod.key._replace(kind=kind) for kind in REPLICATED if followed.pod_records.is_restart]
+            # A change of the pod's workload can turn a restart into a rollback, which needs no Job. Watches cover a
+            # whole kind in a namespace, so the name in these references does not matter.
+            workloads = [pod.key._replace(kind=kind) for kind in REPLICATED if tracked.pod_records.is_restart]
             self._state_reader.watch(pod.key, [*_targets(pod), *workloads])
-            self._record_jobs(pod, followed)
-            await self._reports.emit(pod, unmet)
+            self._record_outcomes(pod, tracked)
+            await self._reporter.emit(pod, unmet)
         else:
-            self._unfollow(pod.key)
+            self._untrack(pod.key)
         return unmet
 
-    def _record_jobs(self, pod: Pod, followed: _TrackedPod) -> None:
+    def _record_outcomes(self, pod: Pod, tracked: _TrackedPod) -> None:
+        """Hand the pod to the `OutcomeRecorder`, with the lists of Jobs that its judgement has read."""
         source, requested = own_revision(pod), pod.requested
         dependent = Dependent.of(
-            source, pod.created_ms, followed.pod_records.revision or source, requested.run, requested.conditions
+            source, pod.created_ms, tracked.pod_records.revision or source, requested.run, requested.conditions
         )
-        self._outcome_recorder.follow(dependent, followed.listings)
-        followed.listings.clear()
+        self._outcome_recorder.follow(dependent, tracked.listings)
+        tracked.listings.clear()
 
-    def _unfollow(self, key: ObjectRef) -> None:
-        if followed := self._followed.pop(key, None):
-            self._leave_family(key, followed)
+    def _untrack(self, key: ObjectRef) -> None:
+        """Stop judging a pod. The outcomes of its Jobs are still recorded, until `forget`."""
+        if tracked := self._tracked.pop(key, None):
+            self._leave_family(key, tracked)
             self._state_reader.follow(key, ())
             self._state_reader.watch(key, ())
-            self._reports.forget(key)
+            self._reporter.forget(key)
 
-    def _follow(self, pod: Pod) -> _TrackedPod:
-        if pod.key not in self._followed:
-            self._followed[pod.key] = _TrackedPod(revision=pod.revision)
+    def _track(self, pod: Pod) -> _TrackedPod:
+        """Start or continue tracking a pod, and return what is kept of it."""
+        if pod.key not in self._tracked:
+            self._tracked[pod.key] = _TrackedPod(revision=pod.revision)
             self._state_reader.follow(pod.key, _targets(pod))
-        followed = self._followed[pod.key]
-        if followed.revision != pod.revision:  # the pod was adopted or orphaned
-            self._leave_family(pod.key, followed)
-            followed.revision, followed.has_read_records = pod.revision, False
+        tracked = self._tracked[pod.key]
+        if tracked.revision != pod.revision:  # the pod was adopted or orphaned
+            self._leave_family(pod.key, tracked)
+            tracked.revision, tracked.has_read_records = pod.revision, False
             self._state_reader.follow(pod.key, _targets(pod))
-        self._families[_family(pod.key, followed)].add(pod.key)
-        return followed
+        self._pods_by_family[_family(pod.key, tracked)].add(pod.key)
+        return tracked
 
-    def _leave_family(self, key: ObjectRef, followed: _TrackedPod) -> None:
-        family = _family(key, followed)
-        self._families[family].remove(key)
-        if not self._families[family]:
-            del self._families[family]
+    def _leave_family(self, key: ObjectRef, tracked: _TrackedPod) -> None:
+        family = _family(key, tracked)
+        self._pods_by_family[family].remove(key)
+        if not self._pods_by_family[family]:
+            del self._pods_by_family[family]
 
     def _judge_again(self, key: ObjectRef, delay: float = 0.0) -> None:
-        if key in self._followed:
+        if key in self._tracked:
             notify(self.event_handlers, key, delay)
 
     def _target_changed(self, key: ObjectRef) -> None:
-        followed = self._followed.get(key)
-        if followed and followed.confirmation:
-            followed.confirmation.is_outdated = True
+        """Have the pod `key` judged again. If its confirmation from the API is under way, mark that as outdated."""
+        tracked = self._tracked.get(key)
+        if tracked and tracked.confirmation:
+            tracked.confirmation.is_outdated = True
         else:
             self._judge_again(key)
 
-    def _recall_again(self, family: ObjectRef) -> None:
-        for key in self._families.get(family, ()):
-            self._followed[key].has_read_records = False
+    def _reread_records_of_family(self, family: ObjectRef) -> None:
+        """Have the pods of a workload judged again, with their WaitRecords read anew."""
+        for key in self._pods_by_family.get(family, ()):
+            self._tracked[key].has_read_records = False
             self._target_changed(key)
 
     def _workload_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
         # The workload may have adopted a pod's revision, or gone back to it.
         if after and after.waiting_generation != (before.waiting_generation if before else 0):
-            self._recall_again(family_of(key))
+            self._reread_records_of_family(family_of(key))
 
-    async def _judge(self, pod: Pod, followed: _TrackedPod) -> list[Unmet] | None:
-        if not followed.has_read_records:
-            await self._read_wait_records(pod, followed)
-        pod_records = followed.pod_records
+    async def _judge(self, pod: Pod, tracked: _TrackedPod) -> list[Unmet] | None:
+        """Return what `unmet` returns. If all conditions are met, record that for the pod's revision."""
+        if not tracked.has_read_records:
+            await self._read_wait_records(pod, tracked)
+        pod_records = tracked.pod_records
         conditions = [
             each for each in pod.requested.conditions if not (pod_records.is_complete and is_remembered(each))
         ]
         if any(map(is_in_redis, conditions)):
             conditions = await self._store.run(resolve_and_create_keys(conditions, pod.key, pod.uid, pod.requested.run))
-        unmet = await self._evaluator.unmet(pod, followed, conditions)
+        unmet = await self._evaluator.unmet(pod, tracked, conditions)
         if unmet == [] and pod_records.revision:
-            await self._write_wait_record(pod, followed, pod_records.revision)
+            await self._write_wait_record(pod, tracked, pod_records.revision)
         return unmet
 
-    async def _read_wait_records(self, pod: Pod, followed: _TrackedPod) -> None:
-        followed.has_read_records = True  # before the read, because a new record may outdate that read
+    async def _read_wait_records(self, pod: Pod, tracked: _TrackedPod) -> None:
+        """Set `tracked.pod_records`. After a refusal, or if the pod's revision is missing, try again later."""
+        tracked.has_read_records = True  # before the read, because a new record may outdate that read
         try:
-            followed.pod_records = await self._record_resolver.resolve(pod)
+            tracked.pod_records = await self._record_resolver.resolve(pod)
         except ApiUnavailable:
             raise
         except ApiError as error:
-            await self._report_refusal(pod, followed, error)
+            await self._report_refusal(pod, tracked, error)
         else:
-            # After a restore, a pod may be there before its revision, or before the owner of that.
-            lacks_revision = pod.revision and not followed.pod_records.revision
+            # After a restore, a pod may be there before its revision, or before the revision's owner.
+            lacks_revision = pod.revision and not tracked.pod_records.revision
             if not (lacks_revision and any(map(is_remembered, pod.requested.conditions))):
                 return
-        followed.has_read_records = False
-        self._judge_again(pod.key, RETRY)
+        tracked.has_read_records = False
+        self._judge_again(pod.key, RETRY_SECONDS)
 
-    async def _write_wait_record(self, pod: Pod, followed: _TrackedPod, revision: Revision) -> None:
+    async def _write_wait_record(self, pod: Pod, tracked: _TrackedPod, revision: Revision) -> None:
+        """Record that the revision has started. A refusal is reported, and does not hold the pod back."""
         try:
             await self._records.write_complete(revision, pod.requested.conditions, pod.requested.run)
         except ApiUnavailable:
             raise
         except ApiError as error:
-            await self._report_refusal(pod, followed, error)
+            await self._report_refusal(pod, tracked, error)
 
-    async def _report_refusal(self, pod: Pod, followed: _TrackedPod, error: ApiError) -> None:
-        if str(error) != followed.refusal:
-            followed.refusal = str(error)
+    async def _report_refusal(self, pod: Pod, tracked: _TrackedPod, error: ApiError) -> None:
+        if str(error) != tracked.refusal:
+            tracked.refusal = str(error)
             await report_refusal(self._recorder, own_revision(pod), error)
 
 
 def _targets(pod: Pod) -> list[ObjectRef]:
-    """Return the objects after whose changes a pod is judged again. Its StatefulSet may outdate it."""
+    """Return the objects after whose changes a pod is judged again.
+
+    Besides the awaited objects, that is the StatefulSet of a pod that awaits a Job: a new template outdates the pod.
+    """
     targets = [reference_of(condition, pod.key.namespace) for condition in pod.requested.conditions]
     if pod.revision and pod.revision.stateful_set and any(target.kind == "Job" for target in targets):
         targets.append(pod.revision.stateful_set)
     return targets
 
 
-def _family(key: ObjectRef, followed: _TrackedPod) -> ObjectRef:
-    return family_of(followed.revision.ref if followed.revision else key)
+def _family(key: ObjectRef, tracked: _TrackedPod) -> ObjectRef:
+    return family_of(tracked.revision.ref if tracked.revision else key)
