@@ -97,7 +97,7 @@ class ConditionEvaluator:
     async def _from_watches(self, pod: Pod, state: PodState, conditions: Sequence[Condition]) -> list[Unmet]:
         """Return the conditions that the watches show as unmet. The result is also empty if some Job is not watched."""
         targets = [self._job_target(pod, condition) for condition in conditions]
-        if not all(map(self._state_reader.is_watched, filter(None, targets))):
+        if not all(self._state_reader.is_watched(target) for target in targets if target):
             return []
         unmet = []
         for condition, target in zip(conditions, targets, strict=True):
@@ -117,17 +117,23 @@ class ConditionEvaluator:
             return None
         state.confirmation = None
         job_snapshots = {condition: request.result() for condition, request in confirmation.requests.items()}
+
+        # Begin again if the lists are too old, or the pod now has a condition that the confirmation has not read.
         is_too_old = job_snapshots and all(
             now() > job_snapshot.made_at + CONFIRMATION_VALID_SECONDS for job_snapshot in job_snapshots.values()
         )
-        if is_too_old or not {*conditions} <= {*confirmation.verdicts, *job_snapshots}:
+        covers_all_conditions = set(conditions) <= {*confirmation.verdicts, *job_snapshots}
+        if is_too_old or not covers_all_conditions:
             return await self._from_api(pod, state, conditions)
+
         for condition, job_snapshot in job_snapshots.items():
             confirmation.verdicts[condition] = self._judge_jobs(pod, state, condition, job_snapshot)
         unmet = [unmet for condition in conditions for unmet in confirmation.verdicts[condition]]
         if confirmation.is_outdated and unmet:
+            # The change may have met a condition, and no further event need follow.
             self._judge_again(pod.key, 0.0)
-        elif confirmation.is_outdated and job_snapshots:  # a Service may have failed, or a Job begun, during the lists
+        elif confirmation.is_outdated and job_snapshots:
+            # A Service may have failed, or a Job begun, during the lists.
             return await self._from_watches(pod, state, conditions)
         return unmet
 
@@ -167,7 +173,8 @@ class ConditionEvaluator:
 
     def _judge_jobs(self, pod: Pod, state: PodState, condition: Condition, job_snapshot: JobSnapshot) -> list[Unmet]:
         """Judge a condition on Jobs. Return a list with its `Unmet`, or an empty list."""
-        pod_records, own_job = state.pod_records, job_snapshot.jobs.get(pod.job_uid)
+        pod_records = state.pod_records
+        own_job = job_snapshot.jobs.get(pod.job_uid)
         if job_snapshot.listing:
             state.listings[job_snapshot.target] = job_snapshot.listing
         pod_context = PodContext(
@@ -179,7 +186,8 @@ class ConditionEvaluator:
         unmet, is_unverified = job_snapshot.judge(condition, pod.key.namespace, pod_context)
         if unmet and is_unverified:
             self._judge_again(pod.key, RETRY_SECONDS)
-        if unmet and not unmet[0].summary and condition in pod_records.passed_by_others:
+        is_missing = unmet and not unmet[0].summary
+        if is_missing and condition in pod_records.passed_by_others:
             return [_explain_needed_again(unmet[0])]
         return unmet
 

@@ -81,13 +81,14 @@ class JobSnapshot:
 
         Return a list with the `Unmet` if there is one, and whether the verdict may change without a watch event.
         """
-        if (condition, home, pod) not in self._verdicts:
+        arguments = condition, home, pod
+        if arguments not in self._verdicts:
             observed_state = deciding_state(condition, list(self.jobs.values()), pod)
-            unmet = unmet_conditions(
-                [condition], home, pod.run, {self.target: observed_state} if observed_state else {}
-            )
-            self._verdicts[condition, home, pod] = unmet, bool(observed_state and observed_state.is_unverified)
-        return self._verdicts[condition, home, pod]
+            observed_states = {self.target: observed_state} if observed_state else {}
+            unmet = unmet_conditions([condition], home, pod.run, observed_states)
+            is_unverified = bool(observed_state and observed_state.is_unverified)
+            self._verdicts[arguments] = unmet, is_unverified
+        return self._verdicts[arguments]
 
 
 class JobSnapshotReader:
@@ -119,9 +120,8 @@ class JobSnapshotReader:
             earlier_changes, job_snapshot = last
             job_snapshot.is_outdated = earlier_changes != changes
             # Even an unchanged snapshot expires, because Redis may by now show that a failed Job was superseded.
-            if job_snapshot.reuse_seconds_left or (
-                not job_snapshot.is_outdated and now() < job_snapshot.made_at + FAILURE_RECHECK_SECONDS
-            ):
+            expires_at = job_snapshot.made_at + FAILURE_RECHECK_SECONDS
+            if job_snapshot.reuse_seconds_left or (not job_snapshot.is_outdated and now() < expires_at):
                 return job_snapshot
         job_snapshot = await self._make_snapshot(target, run, None)
         self._watched[target, run] = changes, job_snapshot
@@ -154,7 +154,8 @@ class JobSnapshotReader:
             is_one_name = not is_selector(target.name) and not any(
                 outcome.job.cron_job for outcome in job_snapshot.outcomes
             )
-            await self._records.refresh_outcomes(target.namespace, target.name if is_one_name else "")
+            job_name = target.name if is_one_name else ""  # a CronJob's attempts have different names
+            await self._records.refresh_outcomes(target.namespace, job_name)
             job_snapshot = await self._make_snapshot(target, run, is_deleting_by_uid)
         living_uids = frozenset(uid for uid, is_terminating in is_deleting_by_uid.items() if not is_terminating)
         job_snapshot.listing = JobListing(living_uids, version_number(version))
@@ -201,9 +202,8 @@ class JobSnapshotReader:
                 job_snapshot.jobs[job.uid] = job._replace(
                     is_deleted=True, is_terminating=is_terminating, is_recent=entry.is_recent
                 )
-                job_snapshot.outcomes.append(
-                    JobOutcome(job, entry.stored.dependent_ids if entry.stored else frozenset())
-                )
+                dependent_ids = entry.stored.dependent_ids if entry.stored else frozenset()
+                job_snapshot.outcomes.append(JobOutcome(job, dependent_ids))
         return job_snapshot
 
     def _deletion_flags(
@@ -211,7 +211,8 @@ class JobSnapshotReader:
     ) -> tuple[bool, bool]:
         """Return whether a Job's deletion has begun, and whether the API still shows that deleted Job."""
         if listed is not None:
-            return listed.get(job.uid, True), listed.get(job.uid, False)
+            is_terminating = listed.get(job.uid, False)
+            return is_terminating or job.uid not in listed, is_terminating
         if entry.exists:
             return False, False
         watched = self._cache.workloads.items.get(ObjectRef("Job", namespace, job.name))

@@ -82,7 +82,8 @@ class JobEntry:
         """The Job with its best known state, seen or stored. The state can be trusted only after `JobCache.verify`."""
         if self.seen is None:
             return self.latest
-        job, observed_state = self.seen.known, self.seen.known.observed_state
+        job = self.seen.known
+        observed_state = job.observed_state
         if self.verified and self.verified.status == observed_state:
             observed_state = self.verified.observed_state
         if self.run_and_attempt_group:
@@ -91,7 +92,8 @@ class JobEntry:
         elif observed_state is not job.observed_state:
             job = job._replace(observed_state=observed_state)
         # Another replica may have seen the Job's end, or a stopped pod that is gone by now.
-        if self.stored and (observed_state.is_final or not self.exists) and certainty(self.stored.job) > certainty(job):
+        is_over = observed_state.is_final or not self.exists
+        if self.stored and is_over and certainty(self.stored.job) > certainty(job):
             return self.stored.job
         return job
 
@@ -151,7 +153,8 @@ class JobCache:
 
         A watch and a read may overtake each other, so the higher `resourceVersion` normally wins.
         """
-        namespace, job = seen.progress.namespace, seen.known
+        namespace = seen.progress.namespace
+        job = seen.known
         entry = self._get_or_create_entry(namespace, job)
         earlier = entry.seen
         if job.observed_state.is_deleting:
@@ -159,7 +162,8 @@ class JobCache:
             self._note_deletion(entry)
         # A read that began after the last news of the Job wins even with a lower version, as after a restore of etcd.
         elif earlier is None or job.version > entry.seen_version or entry.last_present < read_at:
-            entry.exists, entry.last_present = True, now()
+            entry.exists = True
+            entry.last_present = now()
             if earlier is None or job.version != entry.seen_version:
                 entry.seen = seen
         # A selector that matched only the old labels has lost this Job.
@@ -189,9 +193,8 @@ class JobCache:
                 target.namespace, unresolved
             )  # and look again, as more Jobs may come meanwhile
         attempt_groups = {entry.job.attempt_group for entry in entries}
-        return list(
-            dict.fromkeys([*entries, *(entry for entry in siblings if entry.job.attempt_group in attempt_groups)])
-        )
+        other_attempts = [entry for entry in siblings if entry.job.attempt_group in attempt_groups]
+        return list(dict.fromkeys([*entries, *other_attempts]))
 
     async def verify(
         self, namespace: str, entries: Collection[JobEntry], *, with_unfinished: bool = False
@@ -205,18 +208,19 @@ class JobCache:
         jobs, due = await self._partition_unverified(entries, began, with_unfinished=with_unfinished)
         if due:
             async with self._namespaces[namespace].verifying:
+                # Look again: the previous holder of the lock may have verified these Jobs.
                 jobs, due = await self._partition_unverified(entries, began, with_unfinished=with_unfinished)
-                before = {entry: replace(entry) for entry in due}  # a Job may end while its pods are read
-                observed_states = await self._state_reader.of_jobs(
-                    [seen for seen, _ in due.values()], may_lack_redis=True
-                )
-                for (entry, (seen, stopped_pods)), observed_state in zip(due.items(), observed_states, strict=True):
+                copies = {entry: replace(entry) for entry in due}  # a Job may end while its pods are read
+                seen_jobs = [seen for seen, _ in due.values()]
+                observed_states = await self._state_reader.of_jobs(seen_jobs, may_lack_redis=True)
+                for entry, observed_state in zip(due, observed_states, strict=True):
+                    seen, stopped_pods = due[entry]
                     may_change = observed_state.is_unverified or ("Failed" in observed_state.states and entry.exists)
                     until = now() + FAILURE_RECHECK_SECONDS if may_change else inf
-                    is_news = entry.verified and entry.verified.observed_state != observed_state
+                    has_changed = entry.verified and entry.verified.observed_state != observed_state
                     entry.verified = _Verification(observed_state, seen.known.observed_state, stopped_pods, until)
-                    jobs[entry] = replace(before[entry], verified=entry.verified).job
-                    if is_news:
+                    jobs[entry] = replace(copies[entry], verified=entry.verified).job
+                    if has_changed:
                         self._notify_changed(namespace, seen.known)
         return [jobs[entry] for entry in entries]
 
@@ -238,7 +242,8 @@ class JobCache:
                 key = ObjectRef("Job", namespace, name)
                 watched = self._cache.workloads.items.get(key)
                 for uid, entry in tuple(attempts.items()):
-                    if (watched and watched.uid == uid) or now() < entry.last_present + _REPLACEMENT_GRACE_SECONDS:
+                    is_in_watch = watched and watched.uid == uid
+                    if is_in_watch or now() < entry.last_present + _REPLACEMENT_GRACE_SECONDS:
                         continue
                     if entry.exists:  # only a read has shown it, so no watch may ever report its deletion
                         entry.exists = False
@@ -260,8 +265,13 @@ class JobCache:
             stopped_pods = await self._state_reader.stopped_pods(entry.seen.known.uid) if entry.seen else 0
             if entry.seen and _needs_pods(entry.seen, stopped_pods, with_unfinished=with_unfinished):
                 last = entry.verified
-                is_same = last and last.status == entry.seen.known.observed_state and last.stopped_pods >= stopped_pods
-                if not (last and is_same and began < last.until):
+                is_still_valid = (
+                    last
+                    and last.status == entry.seen.known.observed_state
+                    and last.stopped_pods >= stopped_pods
+                    and began < last.until
+                )
+                if not is_still_valid:
                     due[entry] = entry.seen, stopped_pods
                     continue
             jobs[entry] = entry.job
@@ -306,7 +316,8 @@ class JobCache:
         if entry.stored and keeps_outcome:
             entry.seen = entry.verified = None
             return
-        entries, job = self._namespaces[namespace].entries, entry.job
+        entries = self._namespaces[namespace].entries
+        job = entry.job
         del entries[job.name][job.uid]
         if not entries[job.name]:
             del entries[job.name]
@@ -316,7 +327,8 @@ class JobCache:
 
     def _note_deletion(self, entry: JobEntry) -> None:
         if entry.exists:
-            entry.exists, entry.last_present = False, now()
+            entry.exists = False
+            entry.last_present = now()
 
     def _workload_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
         # The Job is gone, or another Job has taken its name.
@@ -362,7 +374,8 @@ def _needs_pods(seen: SeenJob, stopped_pods: int, *, with_unfinished: bool) -> b
     observed_state = seen.known.observed_state
     if stopped_pods or "Failed" in observed_state.states:
         return True
-    return seen.needs_pods and (observed_state.is_final or (with_unfinished and observed_state.amount > 0))
+    has_result_to_verify = observed_state.is_final or (with_unfinished and observed_state.amount > 0)
+    return seen.needs_pods and has_result_to_verify
 
 
 def now() -> float:

@@ -19,7 +19,7 @@ from konductor_core.controller.observability.events import EventRecorder
 from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshot, JobSnapshotReader
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache, JobEntry
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, report_refusal
-from konductor_core.controller.watches.cluster_cache import ClusterCache
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.rules.wait_for.dependents import Dependent, JobListing
@@ -148,11 +148,15 @@ class OutcomeRecorder:
             self._unproven.forget(key)
             return None
         dependent = tracked.dependent
-        readable = [target for target in dependent.targets if self._state_reader.may_read(target, key.namespace)]
-        uncovered, unstored = set(), []
-        for target in readable:
+        readable_targets = [
+            target for target in dependent.targets if self._state_reader.may_read(target, key.namespace)
+        ]
+
+        uids_without_proof = set()
+        jobs_without_outcome = []
+        for target in readable_targets:
             if not self._has_listing(tracked, target):
-                continue
+                continue  # the dependent is queued again when the list is done
             entries = await self._jobs.matching(target)
             proofs = self._records.proofs_of(dependent)
             for position, entry in enumerate(entries):
@@ -162,13 +166,15 @@ class OutcomeRecorder:
                 if not tracked.accepts_outcome(target, entry, job):
                     continue
                 if not any(proof.covers(entry.stored or JobOutcome(job)) for proof in proofs):
-                    uncovered.add(job.uid)
+                    uids_without_proof.add(job.uid)
                 if entry.stored is None:
-                    unstored.append(target._replace(name=job.name))
-        is_written = not uncovered or await self._write_proof(tracked, uncovered)
-        for job_key in unstored:
+                    jobs_without_outcome.append(target._replace(name=job.name))
+
+        is_proven = not uids_without_proof or await self._write_proof(tracked, uids_without_proof)
+        for job_key in jobs_without_outcome:
             self.unrecorded.add(job_key)
-        return None if is_written and len(readable) == len(dependent.targets) else RETRY_SECONDS
+        are_all_readable = len(readable_targets) == len(dependent.targets)
+        return None if is_proven and are_all_readable else RETRY_SECONDS
 
     def _has_listing(self, tracked: _TrackedDependent, target: ObjectRef) -> bool:
         """Return whether the target's Jobs have been listed for the dependent, and request that list if not.
@@ -182,21 +188,19 @@ class OutcomeRecorder:
             tracked.requests[target].add_done_callback(lambda _: self._unproven.add(tracked.dependent.source.ref))
         if not tracked.requests[target].done():
             return False
-        tracked.listings[target] = tracked.requests.pop(target).result().listing or JobListing()
+        job_snapshot = tracked.requests.pop(target).result()
+        tracked.listings[target] = job_snapshot.listing or JobListing()
         return True
 
     async def _write_proof(self, tracked: _TrackedDependent, job_uids: Collection[str]) -> bool:
         """Write a proof that lists these uids, if the dependent still needs one. Return False at a refusal."""
         dependent = tracked.dependent
-        if (
-            self._tracked.get(dependent.source.ref) is not tracked
-            or dependent.complete_record in self._records.table.items
-        ):
+        is_forgotten = self._tracked.get(dependent.source.ref) is not tracked
+        if is_forgotten or dependent.complete_record in self._records.table.items:
             return True
+        proof = Proof(dependent.owner.ref.kind, dependent.dependent_id, frozenset(job_uids))
         try:
-            await self._records.write_proof(
-                dependent, Proof(dependent.owner.ref.kind, dependent.dependent_id, frozenset(job_uids))
-            )
+            await self._records.write_proof(dependent, proof)
         except ApiUnavailable:
             raise
         except ApiError as error:
@@ -226,32 +230,40 @@ class OutcomeRecorder:
         is_done = not any(
             entry.seen and job.observed_state.is_unverified for entry, job in zip(entries, jobs, strict=True)
         )
+
+        # Add to each outcome the IDs of the dependents for which it counts.
         outcomes = []
         for entry, job in zip(entries, jobs, strict=True):
-            known = JobOutcome(job, entry.stored.dependent_ids if entry.stored else frozenset())
-            added = set()
+            known_outcome = JobOutcome(job, entry.stored.dependent_ids if entry.stored else frozenset())
+            added_ids = set()
             for tracked in self._dependents_to_add(namespace, entry, job):
                 proofs = self._records.proofs_of(tracked.dependent)
-                if not proofs:  # first, or the outcome would be taken for needless
+                if not proofs:  # write one first, because an outcome without a proof would be taken for needless
                     is_done &= await self._write_proof(tracked, ())
                     proofs = self._records.proofs_of(tracked.dependent)
-                if proofs and not any(proof.covers(known) for proof in proofs):
-                    added.add(tracked.dependent.dependent_id)
-            outcomes.append(JobOutcome(job, known.dependent_ids | added))
-        needed = needed_outcomes(outcomes, self._records.runs_of)
+                if proofs and not any(proof.covers(known_outcome) for proof in proofs):
+                    added_ids.add(tracked.dependent.dependent_id)
+            outcomes.append(JobOutcome(job, known_outcome.dependent_ids | added_ids))
+
+        are_written = await self._write_needed(owner, outcomes)
+        return is_done and are_written
+
+    async def _write_needed(self, namespace: Namespace, outcomes: Collection[JobOutcome]) -> bool:
+        """Write the outcomes that some dependent needs. Return False if the API server refuses one."""
+        needed_uids = needed_outcomes(outcomes, self._records.runs_of)
         # The newest first: an earlier success must never be stored without the attempt that voids it.
-        outcomes.sort(key=lambda outcome: outcome.job.order, reverse=True)
-        for position, outcome in enumerate(outcomes):
+        newest_first = sorted(outcomes, key=lambda outcome: outcome.job.order, reverse=True)
+        for position, outcome in enumerate(newest_first):
             try:
-                if outcome.job.uid in needed:
-                    await self._records.write_outcome(owner, outcome)
+                if outcome.job.uid in needed_uids:
+                    await self._records.write_outcome(namespace, outcome)
             except ApiUnavailable:
                 raise
             except ApiError as error:
-                await self._warn_once(self._dependents_awaiting(namespace, outcome.job), error)
-                await self._delete_voided(namespace, outcome.job, outcomes[position + 1 :])
+                await self._warn_once(self._dependents_awaiting(namespace.key, outcome.job), error)
+                await self._delete_voided(namespace.key, outcome.job, newest_first[position + 1 :])
                 return False
-        return is_done
+        return True
 
     async def _delete_voided(self, namespace: str, repeat: KnownJob, earlier: Collection[JobOutcome]) -> None:
         """Delete the `earlier` outcomes that the attempt `repeat` voids, after its own outcome was refused.
@@ -269,7 +281,9 @@ class OutcomeRecorder:
         stored_ids = entry.stored.dependent_ids if entry.stored else ()
         to_add = []
         for target, dependents in self._awaiting.get(namespace, {}).items():
-            for tracked in dependents.values() if job.matches(target.name) else ():
+            if not job.matches(target.name):
+                continue
+            for tracked in dependents.values():
                 dependent = tracked.dependent
                 if dependent.dependent_id in stored_ids or dependent.complete_record in self._records.table.items:
                     continue

@@ -38,7 +38,8 @@ class OutdatedPodDeleter:
         if not job_waits or pod.revision is None or pod.revision.stateful_set is None:
             return unmet
         # Look the pod up before the StatefulSet is read. If the pod changes after that, the deletion fails.
-        current_pod, body = self._cache.pod(pod.key), await self._api.get(pod.revision.stateful_set)
+        current_pod = self._cache.pod(pod.key)
+        body = await self._api.get(pod.revision.stateful_set)
         outdated = judge_outdated(pod.key.name, pod.revision, body) if body else None
         if (
             outdated is None

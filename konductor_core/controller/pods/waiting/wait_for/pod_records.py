@@ -50,7 +50,8 @@ class RecordResolver:
 
     async def resolve(self, pod: Pod) -> PodRecords:
         """Return what is recorded for a pod. Raises `ApiError`, also if the records cannot be read."""
-        conditions, run = [*filter(is_remembered, pod.requested.conditions)], pod.requested.run
+        conditions = [condition for condition in pod.requested.conditions if is_remembered(condition)]
+        run = pod.requested.run
         if not conditions:
             return PodRecords()
         await self._records.await_list()
@@ -71,7 +72,9 @@ class RecordResolver:
 
     async def _has_started_twin(self, revision: Revision, spec: Json) -> bool:
         """Return whether a revision that differs only by a restart has started with the same conditions and run."""
-        for record in self._records.of_family(revision) if revision.number else ():
+        if not revision.number:
+            return False
+        for record in self._records.of_family(revision):
             if record.owner and record.key == record_key(record.revision, spec, is_complete=True):
                 twin = await self._read_revision(record.owner)
                 if twin and (twin.workload_uid, twin.template) == (revision.workload_uid, revision.template):
@@ -80,7 +83,8 @@ class RecordResolver:
 
     async def _follows_other_template(self, revision: Revision) -> bool:
         """Return whether the workload's revision just before this one differs from it by more than a restart."""
-        kind, namespace = revision.ref.kind, revision.ref.namespace
+        kind = revision.ref.kind
+        namespace = revision.ref.namespace
         answers, _ = await self._api.snapshot(
             Scope(kind, namespace), lambda body: revision.follows_other_template(Revision.of(kind, body))
         )
@@ -96,25 +100,35 @@ class RecordResolver:
         proofs = []
         for heir in heirs:
             for record in self._records.of_family(heir):
-                listed, elsewhere = record.listed(conditions), record.listed_elsewhere(conditions)
-                if elsewhere and await self._has_same_conditions(heir, record):
-                    listed |= elsewhere
-                owner = (
-                    await self._related_owner(heir, record) if listed or (record.proof and record.run == run) else None
-                )
+                listed = await self._listed_conditions(heir, record, conditions)
+                is_relevant = listed or (record.proof and record.run == run)
+                owner = await self._related_owner(heir, record) if is_relevant else None
                 if owner is None:
                     continue
                 if owner is not heir:
                     listed_by_others |= listed
-                # A stored hash of the template would no longer match once an upgrade of Kubernetes has added a default.
-                if record.run == run and (run or owner.template == heir.template):
+                # The templates themselves are compared. A stored hash would no longer match once an upgrade of
+                # Kubernetes has added a default.
+                is_inherited = record.run == run and (run or owner.template == heir.template)
+                if is_inherited:
                     passed |= listed
-                    proofs += [record.proof] if record.proof else []
+                    if record.proof:
+                        proofs.append(record.proof)
         return PodRecords(
             passed=frozenset(passed),
             passed_by_others=frozenset(listed_by_others - passed),
             proofs=tuple(proofs),
         )
+
+    async def _listed_conditions(
+        self, heir: Revision, record: WaitRecord, conditions: Collection[Condition]
+    ) -> frozenset[Condition]:
+        """Return the conditions that a record lists, also under a namespace from which the record was restored."""
+        listed = record.listed(conditions)
+        listed_elsewhere = record.listed_elsewhere(conditions)
+        if listed_elsewhere and await self._has_same_conditions(heir, record):
+            listed |= listed_elsewhere
+        return listed
 
     async def _has_same_conditions(self, revision: Revision, record: WaitRecord) -> bool:
         """Return whether the record's owner is the revision, or has the same annotation `wait-for`."""

@@ -69,8 +69,11 @@ class RecordCollector:
         # Delete the oldest first, and stop at the first outcome that stays. A Job's newer attempt voids its earlier
         # success, so that success would count again if the newer outcome went first.
         for record in self._needless_outcomes(namespace)[:MAX_OUTCOMES_PER_COLLECTION]:
-            if record.owner is None and (left_ms := record.created_ms + RESTORE_GRACE_MS - wall_clock_ms()) > 0:
-                return left_ms / SECOND
+            is_restored = record.owner is None
+            if is_restored:
+                grace_left_ms = record.created_ms + RESTORE_GRACE_MS - wall_clock_ms()
+                if grace_left_ms > 0:
+                    return grace_left_ms / SECOND
             if not await self._records.delete(record):
                 return COLLECTION_DELAY_SECONDS
         self._queue.forget(namespace)
@@ -79,13 +82,14 @@ class RecordCollector:
     def _needless_outcomes(self, namespace: str) -> list[WaitRecord]:
         """Return the records of the outcomes that no proof needs, the oldest Job first."""
         stored = [(record, record.outcome) for record in self._records.of_namespace(namespace) if record.outcome]
-        stored.sort(key=lambda pair: pair[1].job.order)
-        outcomes = [
-            outcome._replace(job=outcome.job._replace(is_deleted=not self._jobs.exists(namespace, outcome.job)))
-            for _, outcome in stored
-        ]
-        needed = needed_outcomes(outcomes, self._records.runs_of)
-        return [record for record, outcome in stored if outcome.job.uid not in needed]
+        stored.sort(key=lambda record_and_outcome: record_and_outcome[1].job.order)
+        outcomes = []
+        for _, outcome in stored:
+            # A record does not say whether its Job still exists, but the limit per CronJob counts only deleted Jobs.
+            is_deleted = not self._jobs.exists(namespace, outcome.job)
+            outcomes.append(outcome._replace(job=outcome.job._replace(is_deleted=is_deleted)))
+        needed_uids = needed_outcomes(outcomes, self._records.runs_of)
+        return [record for record, outcome in stored if outcome.job.uid not in needed_uids]
 
     async def _delete_useless_proofs(self, records: list[WaitRecord]) -> None:
         """Delete the proofs of orphans, of started revisions, of pods that no longer wait, and of old runs."""
@@ -111,12 +115,14 @@ class RecordCollector:
     async def _delete_old_runs(self, workload: ObjectRef, proofs: Iterable[WaitRecord]) -> None:
         """Delete a workload's proofs, except for those of its latest `KEPT_RUNS` runs and of its present run."""
         newest_first = sorted(proofs, key=lambda record: record.created_ms, reverse=True)
-        old_runs = set([*dict.fromkeys(record.run for record in newest_first)][KEPT_RUNS:])
+        runs = list(dict.fromkeys(record.run for record in newest_first))
+        old_runs = set(runs[KEPT_RUNS:])
         if not old_runs:
             return
         body = await self._api.get(workload)
         template = Template.of(workload.kind, body) if body else None
-        if template and (dependent := template.dependent()):
+        dependent = template.dependent() if template else None
+        if dependent:
             old_runs.discard(dependent.run)  # the workload may have been rolled back
         for record in newest_first:
             if record.run in old_runs:

@@ -90,18 +90,20 @@ class WaitRecordCache:
     def runs_of(self, outcome: JobOutcome) -> set[str]:
         """Return the runs of the proofs that cover an outcome. The empty string stands for proofs without a run."""
         job_run = outcome.job.observed_state.run
+        # A Job with a run can count for that run, and for dependents without one. A Job without a run can for all.
+        possible_runs = (job_run, "") if job_run else self._proofs_by_run
         runs = set()
-        for run in (job_run, "") if job_run else self._proofs_by_run:
-            if any(
-                record.proof and record.proof.covers(outcome) for record in self._proofs_by_run.get(run, {}).values()
-            ):
+        for run in possible_runs:
+            records = self._proofs_by_run.get(run, {}).values()
+            if any(record.proof and record.proof.covers(outcome) for record in records):
                 runs.add(run)
         return runs
 
     async def write_complete(self, revision: Revision, conditions: Iterable[Condition], run: str) -> None:
         """Record that a pod of a revision has met all its conditions."""
         spec = record_spec(conditions, revision.ref.namespace, run)
-        key, labels = record_key(revision, spec, is_complete=True), {WORKLOAD_LABEL: revision.workload_uid}
+        key = record_key(revision, spec, is_complete=True)
+        labels = {WORKLOAD_LABEL: revision.workload_uid}
         annotations = {HOME_ANNOTATION: key.namespace}
         if key not in self.table.items:
             with suppress(Conflict):  # another pod of the revision, or another replica, was first
@@ -207,19 +209,25 @@ class WaitRecordCache:
             self.table.put_reply(key, None, earlier=earlier)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
-        for record, value in ((before, None), (after, after)):
-            if record is None:
-                continue
-            _update_index(self._by_namespace, key.namespace, key, value)
-            if record.outcome:
-                self.outcome_counts += Counter({key.namespace: 1 if value else -1})
-            elif record.owner:
-                _update_index(self._by_family, family_of(record.owner.ref), key, value)
-            if record.proof:
-                _update_index(self._proofs_by_dependent_id, record.proof.dependent_id, key, value)
-                _update_index(self._proofs_by_run, record.run, key, value)
+        if before:
+            self._update_indexes(key, before, is_present=False)
+        if after:
+            self._update_indexes(key, after, is_present=True)
         if after and after.owner and not after.outcome:
             notify(self.event_handlers, family_of(after.owner.ref))
+
+    def _update_indexes(self, key: ObjectRef, record: WaitRecord, *, is_present: bool) -> None:
+        """Add a record to the indexes that it belongs in, or remove it from them."""
+        value = record if is_present else None
+        _update_index(self._by_namespace, key.namespace, key, value)
+        if record.outcome:
+            # Adding a Counter also drops the namespaces whose count has fallen to 0.
+            self.outcome_counts += Counter({key.namespace: 1 if is_present else -1})
+        elif record.owner:
+            _update_index(self._by_family, family_of(record.owner.ref), key, value)
+        if record.proof:
+            _update_index(self._proofs_by_dependent_id, record.proof.dependent_id, key, value)
+            _update_index(self._proofs_by_run, record.run, key, value)
 
 
 def owner_reference(owner: Revision) -> dict[str, str]:

@@ -51,7 +51,8 @@ class WaitReporter:
 
     async def emit(self, pod: Pod, unmet: Sequence[Unmet]) -> None:
         """Note the conditions that a pod waits for now, and write an Event if they have changed enough."""
-        namespace, name = pod.key.namespace, pod.key.name
+        namespace = pod.key.namespace
+        name = pod.key.name
         before = self._notes.get(namespace, name)
         self._notes.put(namespace, name, GatedPod(name, pod.created_ms, tuple(unmet)))
         self._report_ends(pod.key, before, unmet)
@@ -79,16 +80,18 @@ class WaitReporter:
         self._notes.put(key.namespace, key.name, None)
 
     def _report_ends(self, key: ObjectRef, before: GatedPod | None, unmet: Sequence[Unmet]) -> None:
-        if before and (ended := ended_waits(before.unmet, unmet, key.namespace, wall_clock_ms())):
+        if before is None:
+            return
+        if ended := ended_waits(before.unmet, unmet, key.namespace, wall_clock_ms()):
             self._on_end(key, before.since_ms, ended)
 
     async def _publish_note(self, namespace: str, entries: dict[str, GatedPod]) -> None:
         """Write a namespace's note to Redis. For the first few failed Jobs, add whether they still have pods."""
-        pods = [*entries.values()]
-        failed = dict.fromkeys(unmet for pod in pods for unmet in pod.unmet if _is_failed_job(unmet, namespace))
-        known = {unmet: await self._with_has_pods(unmet) for unmet in [*failed][:MAX_FAILED_JOBS_READ]}
-        if known:
-            pods = [pod._replace(unmet=tuple(known.get(unmet, unmet) for unmet in pod.unmet)) for pod in pods]
+        pods = list(entries.values())
+        failed = list(dict.fromkeys(unmet for pod in pods for unmet in pod.unmet if _is_failed_job(unmet, namespace)))
+        replacements = {unmet: await self._with_has_pods(unmet) for unmet in failed[:MAX_FAILED_JOBS_READ]}
+        if replacements:
+            pods = [pod._replace(unmet=tuple(replacements.get(unmet, unmet) for unmet in pod.unmet)) for pod in pods]
         await self._store.run(gated_pods.publish(namespace, pods))
 
     async def _with_has_pods(self, unmet: Unmet) -> Unmet:
@@ -118,6 +121,5 @@ def _message(unmet: Sequence[Unmet], namespace: str) -> str:
         return message
     if first.jobs:
         return f"{message}. The pod waits until you replace or delete the failed Job"
-    return (
-        f"{message}. The pod waits for a {'corrected' if first.check.state == 'Complete' else 'new'} Job of that name"
-    )
+    adjective = "corrected" if first.check.state == "Complete" else "new"
+    return f"{message}. The pod waits for a {adjective} Job of that name"

@@ -63,7 +63,8 @@ async def record_started(api: KubernetesClient, namespace: str) -> AsyncIterator
             yield f"warning: the webhook will refuse a replacement of pod/{pod.name}: {error.message}"
             continue
         key = record_key(revision, record_spec(requested.conditions, namespace, requested.run), is_complete=True)
-        if any(map(is_remembered, requested.conditions)) and key.name not in recorded_names:
+        awaits_jobs = any(is_remembered(condition) for condition in requested.conditions)
+        if awaits_jobs and key.name not in recorded_names:
             await records.write_complete(revision, requested.conditions, requested.run)
             recorded_names.add(key.name)
             yield f"{revision.ref.kind.lower()}/{revision.ref.name} recorded"

@@ -100,16 +100,22 @@ class TemplateWatcher:
             self._namespace_queue.forget(name)
 
     def _workload_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
-        earlier, template = before and before.template, after and after.template
-        if earlier != template:
+        old_template = before and before.template
+        new_template = after and after.template
+        if old_template != new_template:
             self._workload_queue.add(key)
+
+        # A workload has made a new revision, or is gone.
         has_new_revision = (before and before.waiting_generation) != (after and after.waiting_generation)
-        if (earlier or template) and key.kind in REPLICATED and has_new_revision:
+        if (old_template or new_template) and key.kind in REPLICATED and has_new_revision:
             self._namespace_queue.add(key.namespace)
+
+        # A Job with a run has appeared or ended.
         is_new_state = after and (before is None or before.observed_state.is_final != after.observed_state.is_final)
         if after and after.job and after.observed_state.run and is_new_state:
             for namespace in self._namespaces_that_may_await(key.namespace):
-                if after.observed_state.is_final or namespace not in self._revisions:
+                is_watched = namespace in self._revisions
+                if after.observed_state.is_final or not is_watched:
                     self._namespace_queue.add(namespace)
 
     def _namespaces_that_may_await(self, namespace: str) -> set[str]:
@@ -152,7 +158,8 @@ class TemplateWatcher:
             self._revisions[namespace] = set(templates)
 
     def _follow(self, key: ObjectRef, template: Template | None) -> None:
-        if template and (dependent := template.dependent()):
+        dependent = template.dependent() if template else None
+        if dependent:
             self._outcome_recorder.follow(dependent, {})
         else:
             self._outcome_recorder.forget(key)

@@ -163,11 +163,13 @@ class WaitForTracker:
             if unmet:
                 unmet = await self._outdated_pod_deleter.check(pod, unmet)
         except BaseException:
-            tracked.has_read_records, tracked.is_new, tracked.confirmation = False, True, None
+            # The next judgement starts from scratch.
+            tracked.has_read_records = False
+            tracked.is_new = True
+            tracked.confirmation = None
             if self._tracked.get(pod.key) is tracked:
-                self._state_reader.watch(
-                    pod.key, _targets(pod)
-                )  # which finds out if a further kind has become unreadable
+                # The watch also finds out if a kind such as Certificate has become unreadable.
+                self._state_reader.watch(pod.key, _targets(pod))
                 self._record_outcomes(pod, tracked)
             raise
         if unmet is None or self._tracked.get(pod.key) is not tracked:  # the pod may have been deleted meanwhile
@@ -185,10 +187,9 @@ class WaitForTracker:
 
     def _record_outcomes(self, pod: Pod, tracked: _TrackedPod) -> None:
         """Hand the pod to the `OutcomeRecorder`, with the lists of Jobs that its judgement has read."""
-        source, requested = own_revision(pod), pod.requested
-        dependent = Dependent.of(
-            source, pod.created_ms, tracked.pod_records.revision or source, requested.run, requested.conditions
-        )
+        source = own_revision(pod)
+        owner = tracked.pod_records.revision or source
+        dependent = Dependent.of(source, pod.created_ms, owner, pod.requested.run, pod.requested.conditions)
         self._outcome_recorder.follow(dependent, tracked.listings)
         tracked.listings.clear()
 
@@ -208,7 +209,8 @@ class WaitForTracker:
         tracked = self._tracked[pod.key]
         if tracked.revision != pod.revision:  # the pod was adopted or orphaned
             self._leave_family(pod.key, tracked)
-            tracked.revision, tracked.has_read_records = pod.revision, False
+            tracked.revision = pod.revision
+            tracked.has_read_records = False
             self._state_reader.follow(pod.key, _targets(pod))
         self._pods_by_family[_family(pod.key, tracked)].add(pod.key)
         return tracked
@@ -247,10 +249,10 @@ class WaitForTracker:
         if not tracked.has_read_records:
             await self._read_wait_records(pod, tracked)
         pod_records = tracked.pod_records
-        conditions = [
-            each for each in pod.requested.conditions if not (pod_records.is_complete and is_remembered(each))
-        ]
-        if any(map(is_in_redis, conditions)):
+        conditions = list(pod.requested.conditions)
+        if pod_records.is_complete:
+            conditions = [condition for condition in conditions if not is_remembered(condition)]
+        if any(is_in_redis(condition) for condition in conditions):
             conditions = await self._store.run(resolve_and_create_keys(conditions, pod.key, pod.uid, pod.requested.run))
         unmet = await self._evaluator.unmet(pod, tracked, conditions)
         if unmet == [] and pod_records.revision:
@@ -269,7 +271,7 @@ class WaitForTracker:
         else:
             # After a restore, a pod may be there before its revision, or before the revision's owner.
             lacks_revision = pod.revision and not tracked.pod_records.revision
-            if not (lacks_revision and any(map(is_remembered, pod.requested.conditions))):
+            if not (lacks_revision and any(is_remembered(condition) for condition in pod.requested.conditions)):
                 return
         tracked.has_read_records = False
         self._judge_again(pod.key, RETRY_SECONDS)
