@@ -1,6 +1,11 @@
-"""Reads the states that conditions are evaluated from, and reports when they change.
+"""Reads the observed states of the objects that conditions name, and reports when those states may have changed.
 
-A *dependent* is a gate or a pod that has conditions. Its *targets* are the objects that those conditions name.
+An *observed state* has the few values of an object that a condition asks about. Here, a *dependent* is a Gate or a pod
+that has conditions, and its *targets* are the objects that those conditions name.
+
+States of Kubernetes' objects come from watches or from the API, and those of Konductor's kinds from Redis. A Job's
+status alone can mislead. Only its pods show whether Konductor has stopped it, and only Redis shows whether it has
+failed in a wait for work that a mutex's `onConflict` has *superseded*.
 """
 
 from __future__ import annotations
@@ -34,20 +39,22 @@ if TYPE_CHECKING:
 
 __all__ = ["ObservedStateReader"]
 
-REDIS_TIMEOUT: Final = 1.0
-"""Seconds for which a pod's verdict waits for Redis to tell why a Job has failed."""
-FEW_JOBS: Final = 10
+REDIS_TIMEOUT_SECONDS: Final = 1.0
+"""How long the judgement of a pod waits for Redis to tell why a Job has failed."""
+MAX_JOBS_LISTED_SINGLY: Final = 10
 """The most Jobs whose pods are listed Job by Job. For more, one list of the namespace's pods costs less."""
 
-_OURS: Final = frozenset(Kind)
+_KONDUCTOR_KINDS: Final = frozenset(Kind)
 
 
 class ObservedStateReader:
-    """Serves all dependents from one set of watches.
+    """Reads observed states for all dependents, from one shared set of watches.
 
-    Each function in `event_handlers` gets every dependent of which a target may have changed. `known_pods` returns what
-    the attempt cache has under the uid of a Job or a pod. `kinds` are the further kinds allowed. `is_down` tells if
-    Redis is away.
+    Each function in `event_handlers` is called with every dependent of which a target may have changed.
+
+    - `known_pods` returns the pods, also deleted ones, that the attempt cache has under the uid of a Job or a pod.
+    - `kinds` are the further kinds, such as Certificate, that an administrator has allowed in conditions.
+    - `is_down` tells whether Redis is known to be unreachable.
     """
 
     def __init__(
@@ -66,13 +73,15 @@ class ObservedStateReader:
         self._store = store
         self._known_pods = known_pods
         self._targets: dict[ObjectRef, frozenset[ObjectRef]] = {}
+        """The targets of each dependent, without the keys of keyed resources."""
         self._dependents: defaultdict[ObjectRef, dict[ObjectRef, None]] = defaultdict(dict)
         """The dependents of each target, the oldest first."""
         self._selectors: defaultdict[str, set[ObjectRef]] = defaultdict(set)
         """The targets that select Jobs, by their namespaces."""
-        self._places: dict[ObjectRef, frozenset[tuple[str, str]]] = {}
+        self._watched_scopes: dict[ObjectRef, frozenset[tuple[str, str]]] = {}
         """The pairs of a kind and a namespace that are watched for each dependent."""
         self._watchers: Counter[tuple[str, str]] = Counter()
+        """How many dependents need the watch of each kind and namespace."""
         self._awaited_objects = AwaitedObjectWatcher(
             api, cache.workloads, kinds, changed=self.changed, kind_changed=self._kind_changed
         )
@@ -99,20 +108,23 @@ class ObservedStateReader:
                 self._selectors[target.namespace].add(target)
 
     def watch(self, dependent: ObjectRef, targets: Iterable[ObjectRef]) -> None:
-        """Replace the targets that are watched for a dependent. Konductor's own objects need no watch."""
-        places = frozenset((target.kind, target.namespace) for target in targets if target.kind not in _OURS)
-        if places == self._places.get(dependent, frozenset()):
+        """Replace the targets that are watched for a dependent. Konductor's own objects need no watch.
+
+        A watch covers all objects of one kind in one namespace, and ends when no dependent needs it.
+        """
+        scopes = frozenset((target.kind, target.namespace) for target in targets if target.kind not in _KONDUCTOR_KINDS)
+        if scopes == self._watched_scopes.get(dependent, frozenset()):
             return
-        before = set(self._watchers)
-        self._watchers -= Counter(self._places.pop(dependent, ()))
-        if places:
-            self._places[dependent] = places
-            self._watchers.update(places)
-        if before != self._watchers.keys():
+        scopes_before = set(self._watchers)
+        self._watchers -= Counter(self._watched_scopes.pop(dependent, ()))
+        if scopes:
+            self._watched_scopes[dependent] = scopes
+            self._watchers.update(scopes)
+        if scopes_before != self._watchers.keys():
             self._awaited_objects.want(set(self._watchers))
 
     def changed(self, target: ObjectRef) -> None:
-        """Report the dependents of an object. Call this for every snapshot of one of Konductor's objects."""
+        """Report the dependents of an object. Call this each time one of Konductor's objects is read from Redis."""
         for dependent in self._dependents.get(target, ()):
             notify(self.event_handlers, dependent)
 
@@ -121,8 +133,10 @@ class ObservedStateReader:
     ) -> dict[ObjectRef, ObservedState]:
         """Return the states of the existing targets, for a dependent in the namespace `home`.
 
-        A watch may lag behind. `fresh` states are read from the API, as a decision that cannot be undone needs them.
-        If the dependent `may_lack_redis`, a failure whose cause only Redis knows is unverified while Redis is away.
+        A watch may lag, so a decision that cannot be undone needs `fresh` states, which are read from the API.
+
+        With `may_lack_redis`, an outage of Redis is no error for a failed Job or Pod: if only Redis knows the cause of
+        the failure, the state is marked `is_unverified`.
         """
         observed_states = {}
         for target in targets:
@@ -132,12 +146,12 @@ class ObservedStateReader:
         return observed_states
 
     def may_read(self, target: ObjectRef, home: str) -> bool:
-        """Tell if the namespace of a target lets the dependents in the namespace `home` read it."""
+        """Return whether the namespace of a target lets the dependents in the namespace `home` read it."""
         namespace = self._cache.namespaces.items.get(target.namespace)
         return target.namespace == home or namespace is None or gates.may_look(namespace.gates_from, home)
 
     def is_watched(self, target: ObjectRef) -> bool:
-        """Tell if `cache.workloads` has a target, provided that it exists."""
+        """Return whether a watch covers the target, so that `cache.workloads` has the target if it exists."""
         return self._awaited_objects.covers(target)
 
     async def stopped_pods(self, job_uid: str) -> int:
@@ -157,14 +171,16 @@ class ObservedStateReader:
                 self.changed(target)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        """Report the dependents of a pod and of its Job, if Konductor may stop that pod or has done so."""
         for pod in filter(None, (before, after)):
             if pod.requested.acquires or (pod.attempt and pod.attempt.is_ended_by_konductor):
                 self.changed(key)
                 self.changed(ObjectRef("Job", key.namespace, pod.job))
 
     def _namespace_changed(self, name: str, before: Namespace | None, after: Namespace | None) -> None:
+        """Report the dependents of a namespace's objects when its annotation `gates-from` has changed."""
         if (before and before.gates_from) != (after and after.gates_from):
-            for target in [each for each in self._dependents if each.namespace == name]:
+            for target in [awaited for awaited in self._dependents if awaited.namespace == name]:
                 self.changed(target)
 
     async def _observed_state(
@@ -177,10 +193,10 @@ class ObservedStateReader:
             return await self._awaited_objects.service(target, fresh=fresh)
         if target.kind in STATE_FROM_BODY:
             if fresh or not await self._watch_suffices(target):
-                return await self._fetched(target, may_lack_redis=may_lack_redis)
-            seen = self._cache.workloads.items.get(target)
-            return seen.observed_state if seen else None
-        if target.kind not in _OURS:
+                return await self._fetch_state(target, may_lack_redis=may_lack_redis)
+            watched = self._cache.workloads.items.get(target)
+            return watched.observed_state if watched else None
+        if target.kind not in _KONDUCTOR_KINDS:
             return await self._awaited_objects.resource(target, fresh=fresh)
         try:
             status = await self._store.read_summary(target)
@@ -189,16 +205,17 @@ class ObservedStateReader:
         return None if status is None else state_from_status(status)
 
     async def _watch_suffices(self, target: ObjectRef) -> bool:
-        """Tell if the last known state of a workload can be taken without a look at its pods."""
-        found = self._cache.workloads.items.get(target)
-        if found and "Failed" in found.observed_state.states:
+        """Return whether the watch's state of a workload can be used without a look at its pods."""
+        watched = self._cache.workloads.items.get(target)
+        if watched and "Failed" in watched.observed_state.states:
             return False
-        if found and await self.stopped_pods(found.uid):
+        if watched and await self.stopped_pods(watched.uid):
             return False
-        return self._awaited_objects.covers(target) and self._cache.workloads.items.get(target) is found
+        # The watch may have changed the workload during the await above.
+        return self._awaited_objects.covers(target) and self._cache.workloads.items.get(target) is watched
 
-    async def _fetched(self, target: ObjectRef, *, may_lack_redis: bool) -> ObservedState | None:
-        """Return the present state from the API: the known one may be that of an object that was replaced since."""
+    async def _fetch_state(self, target: ObjectRef, *, may_lack_redis: bool) -> ObservedState | None:
+        """Return a workload's state from the API. The watch may still show an object that has been replaced."""
         body = await self._api.get(target)
         if body is None:
             return None
@@ -211,42 +228,53 @@ class ObservedStateReader:
         )
 
     async def of_jobs(self, jobs: Sequence[SeenJob], *, may_lack_redis: bool) -> list[ObservedState]:
-        """Return the states of Jobs of one namespace, as their pods show them. The Jobs may have been deleted."""
-        doubtful = [job for job in jobs if job.needs_pods or await self._known_pods(job.known.uid)]
-        pods_of = await self._pods_of(doubtful) if doubtful else {}
-        causes: dict[tuple[str, ...], bool | None] = {}
+        """Return the states of Jobs of one namespace, in order, corrected by what their pods show.
+
+        The Jobs may have been deleted. `may_lack_redis` is explained at `read`.
+        """
+        jobs_to_check = [job for job in jobs if job.needs_pods or await self._known_pods(job.known.uid)]
+        pods_by_job = await self._pods_of(jobs_to_check) if jobs_to_check else {}
+        is_superseded_by_waits: dict[tuple[str, ...], bool | None] = {}
         observed_states = []
         for job in jobs:
-            observed_state, pods = job.known.observed_state, pods_of.get(job.known.uid, [])
+            observed_state, pods = job.known.observed_state, pods_by_job.get(job.known.uid, [])
             if pods is None:
                 detail = "the end of a deleted pod is not known yet"
                 observed_state = ObservedState("Terminating", detail=detail, run=observed_state.run, is_unverified=True)
             elif pods:
                 observed_state, waits = job_state_and_fatal_waits(observed_state, job.progress, pods)
-                if waits not in causes:
-                    causes[waits] = await self._are_superseded(
+                if waits not in is_superseded_by_waits:
+                    is_superseded_by_waits[waits] = await self._are_superseded(
                         job.progress.namespace, waits, may_lack_redis=may_lack_redis
                     )
-                observed_state = _with_cause(observed_state, is_superseded=causes[waits])
+                observed_state = _with_cause(observed_state, is_superseded=is_superseded_by_waits[waits])
             observed_states.append(observed_state)
         return observed_states
 
     async def _are_superseded(self, namespace: str, waits: Sequence[str], *, may_lack_redis: bool) -> bool | None:
-        """Tell if failed waits are due to superseded work. None if Redis is away."""
+        """Return whether the waits in which pods have failed did so only because of superseded work.
+
+        Return None if `may_lack_redis` is true and Redis does not answer.
+        """
         if not waits:
             return False
         if not may_lack_redis:
             return await self._store.run(are_superseded(namespace, waits))
         if not self._is_down():
             with suppress(Unavailable, TimeoutError):
-                async with asyncio.timeout(REDIS_TIMEOUT):
+                async with asyncio.timeout(REDIS_TIMEOUT_SECONDS):
                     return await self._store.run(are_superseded(namespace, waits))
         return None
 
     async def _pods_of(self, jobs: Sequence[SeenJob]) -> dict[str, list[Attempt] | None]:
-        """Return each Job's present pods, and the deleted ones that are cached. None if the watch of pods lags."""
+        """Return the pods of each Job by the Job's uid: the existing pods, and the deleted ones that are cached.
+
+        A Job gets None if one of its pods with locks is gone, and the watch has yet to show how that pod ended.
+        """
         pods: dict[str, dict[str, Attempt]] = {job.known.uid: {} for job in jobs}
-        for selector in [job.pod_selector for job in jobs] if len(jobs) <= FEW_JOBS else [COORDINATED_LABEL]:
+        for selector in (
+            [job.pod_selector for job in jobs] if len(jobs) <= MAX_JOBS_LISTED_SINGLY else [COORDINATED_LABEL]
+        ):
             listed, _ = await self._api.snapshot(Scope("Pod", jobs[0].progress.namespace, selector), Attempt.read)
             for pod in filter(None, listed):
                 if pod.job_uid in pods:
@@ -264,6 +292,7 @@ class ObservedStateReader:
 
 
 def _with_cause(observed_state: ObservedState, *, is_superseded: bool | None) -> ObservedState:
+    """Return the state as superseded or unchanged, or as unverified if `is_superseded` is None."""
     if is_superseded is None:
         return observed_state.unverified("but Redis is needed to tell if it was superseded")
     return observed_state.superseded() if is_superseded else observed_state

@@ -1,4 +1,9 @@
-"""The objects of Kubernetes that undecided gates name: their watches, and the states of those that are no workloads."""
+"""Watches the Kubernetes objects that the conditions of Gates and of `wait-for` name.
+
+Each watch covers one kind in one namespace, and runs only while it is wanted. This module also reads the observed
+states of Services, which need their EndpointSlices, and of *further kinds*: kinds such as Certificate, which an
+administrator has allowed in conditions.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +33,11 @@ __all__ = ["AwaitedObjectWatcher"]
 
 
 class AwaitedObjectWatcher:
-    """Keeps `table` current. `changed` gets each object with a new state, and `kind_changed` each discovered kind.
+    """Keeps the awaited objects in `table` up to date. `listed` are the further kinds that are allowed.
 
-    Both get kinds as gates spell them. All spellings of a further kind share one watch, under the name of its resource.
+    `changed` is called with each object whose state may have changed, and `kind_changed` with each further kind whose
+    discovery has a new result. Both get kinds as the conditions spell them. All spellings of a further kind share one
+    watch, and `table` has its objects under the name of its API resource.
     """
 
     def __init__(
@@ -46,14 +53,15 @@ class AwaitedObjectWatcher:
         self._table = table
         self._changed = changed
         self._kind_changed = kind_changed
-        self._places: Collection[tuple[str, str]] = ()
-        self._kinds = KindDiscovery(api, listed, self._discovered)
-        self._makers: dict[str, Callable[[Any], AwaitedObject]] = {}
-        self._watches = NamespaceReflectors(api, table, self._makers)
+        self._scopes: Collection[tuple[str, str]] = ()
+        self._kinds = KindDiscovery(api, listed, self._kind_discovered)
+        self._parsers: dict[str, Callable[[Any], AwaitedObject]] = {}
+        self._watches = NamespaceReflectors(api, table, self._parsers)
         slices: Table[ObjectRef, EndpointSlice] = Table()
         self._slice_watches = NamespaceReflectors(api, slices, {"EndpointSlice": EndpointSlice.of})
         self._slices_of: defaultdict[ObjectRef, set[EndpointSlice]] = defaultdict(set)
-        table.event_handlers.append(self._subject_changed)
+        """The EndpointSlices of each Service."""
+        table.event_handlers.append(self._object_changed)
         slices.event_handlers.append(self._slice_changed)
 
     async def run(self) -> None:
@@ -62,31 +70,35 @@ class AwaitedObjectWatcher:
             for part in (self._kinds, self._watches, self._slice_watches):
                 tasks.create_task(part.run())
 
-    def want(self, places: Collection[tuple[str, str]]) -> None:
+    def want(self, scopes: Collection[tuple[str, str]]) -> None:
         """Watch these pairs of a kind and a namespace, and no others."""
-        self._places = places
-        self._kinds.want({kind for kind, _ in places if kind not in STATE_FROM_BODY})
+        self._scopes = scopes
+        self._kinds.want({kind for kind, _ in scopes if kind not in STATE_FROM_BODY})
         namespaces: defaultdict[str, set[str]] = defaultdict(set)
-        for kind, namespace in places:
+        for kind, namespace in scopes:
             if kind in STATE_FROM_BODY:
                 namespaces[kind].add(namespace)
             elif isinstance(resource := self._kinds.known.get(kind), ApiKind):
                 namespaces[str(resource)].add(namespace)
         for kind in namespaces:
-            self._makers[kind] = partial(AwaitedObject.of, kind)
-        for kind in self._makers:
+            self._parsers[kind] = partial(AwaitedObject.of, kind)
+        for kind in self._parsers:  # also the kinds that are no longer wanted, so that their watches end
             self._watches.want(kind, namespaces[kind])
         self._slice_watches.want("EndpointSlice", namespaces["Service"])
 
     def covers(self, target: ObjectRef) -> bool:
-        """Tell if the table has the object, provided that it exists."""
+        """Return whether a watch covers the object, so that the table has the object if it exists."""
         return self._watches.covers(target.kind, target.namespace)
 
     async def service(self, target: ObjectRef, *, fresh: bool) -> ObservedState | None:
         """Return the state of a Service, or None if it does not exist. A `fresh` state is read from the API."""
         if not fresh and self.covers(target) and self._slice_watches.covers("EndpointSlice", target.namespace):
-            seen = self._table.items.get(target)
-            return with_endpoints(seen.observed_state, seen.uid, self._slices_of.get(target, ())) if seen else None
+            watched = self._table.items.get(target)
+            return (
+                with_endpoints(watched.observed_state, watched.uid, self._slices_of.get(target, ()))
+                if watched
+                else None
+            )
         body = await self._api.get(target)
         if body is None:
             return None
@@ -95,14 +107,17 @@ class AwaitedObjectWatcher:
         return with_endpoints(service_state(body), KubeObject(body).uid, slices)
 
     async def resource(self, target: ObjectRef, *, fresh: bool) -> ObservedState | None:
-        """Return the same for an object of a further kind."""
+        """Return the state of an object of a further kind, or None if the object does not exist.
+
+        A `fresh` state is read from the API. If the kind cannot be read, the state says why.
+        """
         resource = self._kinds.known.get(target.kind, ObservedState("its kind is being looked up"))
         if isinstance(resource, ObservedState):
             return resource
         target = target._replace(kind=str(resource))
         if not fresh and self.covers(target):
-            seen = self._table.items.get(target)
-            return seen.observed_state if seen else None
+            watched = self._table.items.get(target)
+            return watched.observed_state if watched else None
         try:
             body = await self._api.get(target)
         except ApiError:
@@ -110,19 +125,20 @@ class AwaitedObjectWatcher:
             raise
         return None if body is None else awaited_state(target.kind, body)
 
-    def _discovered(self, kind: str) -> None:
-        self.want(self._places)
+    def _kind_discovered(self, kind: str) -> None:
+        self.want(self._scopes)
         self._kind_changed(kind)
 
-    def _subject_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
+    def _object_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
+        """Call `changed` for each spelling of the object's kind, unless only its `resourceVersion` has changed."""
         if before and after and replace(before, version=after.version) == after:
             return
         if key.kind in STATE_FROM_BODY:
             self._changed(key)
             return
-        watched = ApiKind.parse(key.kind)
+        watched_resource = ApiKind.parse(key.kind)
         for kind, resource in self._kinds.known.items():
-            if resource == watched:
+            if resource == watched_resource:
                 self._changed(key._replace(kind=kind))
 
     def _slice_changed(self, _key: ObjectRef, before: EndpointSlice | None, after: EndpointSlice | None) -> None:
