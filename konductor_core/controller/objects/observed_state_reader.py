@@ -172,7 +172,9 @@ class ObservedStateReader:
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         """Report the dependents of a pod and of its Job, if Konductor may stop that pod or has done so."""
-        for pod in filter(None, (before, after)):
+        for pod in (before, after):
+            if pod is None:
+                continue
             if pod.requested.acquires or (pod.attempt and pod.attempt.is_ended_by_konductor):
                 self.changed(key)
                 self.changed(ObjectRef("Job", key.namespace, pod.job))
@@ -222,10 +224,8 @@ class ObservedStateReader:
         if target.kind == "Job":
             return (await self.of_jobs([SeenJob.of(body)], may_lack_redis=may_lack_redis))[0]
         observed_state, waits = state_and_fatal_waits(target.kind, body, [])
-        return _with_cause(
-            observed_state,
-            is_superseded=await self._are_superseded(target.namespace, waits, may_lack_redis=may_lack_redis),
-        )
+        is_superseded = await self._are_superseded(target.namespace, waits, may_lack_redis=may_lack_redis)
+        return _with_cause(observed_state, is_superseded=is_superseded)
 
     async def of_jobs(self, jobs: Sequence[SeenJob], *, may_lack_redis: bool) -> list[ObservedState]:
         """Return the states of Jobs of one namespace, in order, corrected by what their pods show.
@@ -237,7 +237,8 @@ class ObservedStateReader:
         is_superseded_by_waits: dict[tuple[str, ...], bool | None] = {}
         observed_states = []
         for job in jobs:
-            observed_state, pods = job.known.observed_state, pods_by_job.get(job.known.uid, [])
+            observed_state = job.known.observed_state
+            pods = pods_by_job.get(job.known.uid, [])
             if pods is None:
                 detail = "the end of a deleted pod is not known yet"
                 observed_state = ObservedState("Terminating", detail=detail, run=observed_state.run, is_unverified=True)
@@ -271,24 +272,26 @@ class ObservedStateReader:
 
         A Job gets None if one of its pods with locks is gone, and the watch has yet to show how that pod ended.
         """
-        pods: dict[str, dict[str, Attempt]] = {job.known.uid: {} for job in jobs}
-        for selector in (
-            [job.pod_selector for job in jobs] if len(jobs) <= MAX_JOBS_LISTED_SINGLY else [COORDINATED_LABEL]
-        ):
+        pods_by_job: dict[str, dict[str, Attempt]] = {job.known.uid: {} for job in jobs}
+        selectors = [job.pod_selector for job in jobs] if len(jobs) <= MAX_JOBS_LISTED_SINGLY else [COORDINATED_LABEL]
+        for selector in selectors:
             listed, _ = await self._api.snapshot(Scope("Pod", jobs[0].progress.namespace, selector), Attempt.read)
-            for pod in filter(None, listed):
-                if pod.job_uid in pods:
-                    pods[pod.job_uid][pod.uid] = pod
+            for pod in listed:
+                if pod and pod.job_uid in pods_by_job:
+                    pods_by_job[pod.job_uid][pod.uid] = pod
+
         # Konductor may have stopped a pod that is gone, and whose end the watch has yet to show.
-        lagging = {
-            pod.job_uid
-            for pod in self._cache.pods.items.values()
-            if pod.job_uid in pods and pod.uid not in pods[pod.job_uid] and not pod.ended and pod.requested.acquires
-        }
-        for uid, own in pods.items():
-            for pod in await self._known_pods(uid):
-                own[pod.uid] = own[pod.uid].after(pod) if pod.uid in own else pod
-        return {uid: None if uid in lagging else list(own.values()) for uid, own in pods.items()}
+        lagging_uids = set()
+        for watched in self._cache.pods.items.values():
+            is_gone = watched.job_uid in pods_by_job and watched.uid not in pods_by_job[watched.job_uid]
+            if is_gone and not watched.ended and watched.requested.acquires:
+                lagging_uids.add(watched.job_uid)
+
+        # Merge in what the attempt cache has.
+        for job_uid, pods in pods_by_job.items():
+            for cached in await self._known_pods(job_uid):
+                pods[cached.uid] = pods[cached.uid].after(cached) if cached.uid in pods else cached
+        return {uid: None if uid in lagging_uids else list(pods.values()) for uid, pods in pods_by_job.items()}
 
 
 def _with_cause(observed_state: ObservedState, *, is_superseded: bool | None) -> ObservedState:

@@ -78,7 +78,9 @@ class AwaitedObjectWatcher:
         for kind, namespace in scopes:
             if kind in STATE_FROM_BODY:
                 namespaces[kind].add(namespace)
-            elif isinstance(resource := self._kinds.known.get(kind), ApiKind):
+                continue
+            resource = self._kinds.known.get(kind)
+            if isinstance(resource, ApiKind):  # otherwise discovery has not found the kind
                 namespaces[str(resource)].add(namespace)
         for kind in namespaces:
             self._parsers[kind] = partial(AwaitedObject.of, kind)
