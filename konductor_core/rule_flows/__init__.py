@@ -1,1 +1,4 @@
-"""Flows of the controller and of local runs that apply `konductor_core.rules` to the state in Redis."""
+"""Flows that apply `konductor_core.rules` to the state in Redis, for the controller and `koncli local run`.
+
+A *flow* is a generator that yields the calls to Redis which a driver then performs.
+"""

@@ -1,4 +1,8 @@
-"""The keys that the conditions of `wait-for` mean, for the controller and local runs."""
+"""Finds out which key of a keyed resource a condition of `wait-for` means, for the controller and local runs.
+
+A keyed barrier `loaded` has an independent copy for each key. For a pod of the run `v2`, `wait-for: barrier/loaded`
+means the copy with the key `v2`.
+"""
 
 from __future__ import annotations
 
@@ -22,26 +26,32 @@ if TYPE_CHECKING:
 
 __all__ = ["resolve_and_create_keys"]
 
-_OURS: Final = frozenset(Kind)
+_KONDUCTOR_KINDS: Final = frozenset(Kind)
 
 
 def resolve_and_create_keys(
     conditions: Iterable[Condition], pod: ObjectRef, uid: str, run: str
 ) -> Flow[list[Condition]]:
-    """Return a pod's conditions, with its run as the key of keyed latches. Create the missing keys of gates."""
-    keyed = []
+    """Return a pod's conditions, with its run as the key of each keyed barrier, wait group, gate or Once.
+
+    Also create the missing keys of the gates in the pod's own namespace.
+    """
+    resolved_conditions = []
     for condition in conditions:
         target = reference_of(condition, pod.namespace)
-        if target.kind in _OURS:
+        if target.kind in _KONDUCTOR_KINDS:
             target = yield from resolve(target, run)
         if target.kind == Kind.GATE and target.key and target.namespace == pod.namespace:
-            yield from _create_key(target, pod.name, uid)
-        keyed.append(replace(condition, key=target.key) if target.key else condition)
-    return keyed
+            yield from _create_key_if_missing(target, pod.name, uid)
+        resolved_conditions.append(replace(condition, key=target.key) if target.key else condition)
+    return resolved_conditions
 
 
-def _create_key(gate: ObjectRef, pod: str, uid: str) -> Flow[None]:
-    """Wait for a gate's missing key once. Only a waiter creates the key, and only keys that exist are evaluated."""
+def _create_key_if_missing(gate: ObjectRef, pod: str, uid: str) -> Flow[None]:
+    """Create the missing key of an existing gate, by counting the pod as a waiter and dropping it again.
+
+    Only a waiter creates a gate's key, and the controller evaluates only the keys that exist.
+    """
     keys = ObjectKeys(gate.namespace, Kind.GATE, gate.name, gate.key)
     if (yield from _is_missing(keys)) and not (
         yield from _is_missing(ObjectKeys(gate.namespace, Kind.GATE, gate.name))

@@ -1,4 +1,12 @@
-"""Superseded work is neither done nor failed. Finds what has ended because of it, for the controller and local runs."""
+"""Finds the work that has ended only because other work was superseded, for the controller and local runs.
+
+A Job is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job. It is then neither
+done nor failed. If `deploy` is superseded, a Job `smoke-test` that waits for it fails too, but only as a *follower*:
+nobody has to repair it.
+
+A *wait* is the text for something that a pod waited for, such as `barrier/built` or `job/deploy`. A pod's *fatal waits*
+are those in which it may have failed or been deleted.
+"""
 
 from __future__ import annotations
 
@@ -48,13 +56,13 @@ def _no_jobs(_name: str) -> tuple[()]:
 
 
 def are_superseded(namespace: str, waits: Iterable[str], find_jobs: JobFinder = _no_jobs) -> Flow[bool]:
-    """Tell if some of these objects are closed, and each of those only because of superseded work.
+    """Return whether some of these waits cannot end, and each of those only because of superseded work.
 
-    A wait may also be for Jobs. If one of them has ended in a wait of its own, that wait decides.
+    A wait may also be for Jobs. If such a Job has ended in a wait of its own, that wait decides.
     """
     has_superseded = False
     pending = list(waits)
-    for wait in pending:
+    for wait in pending:  # the list grows while the loop runs
         if wait.startswith(("job/", "job[")):
             for job, pods in _awaited_jobs(wait, find_jobs):
                 if is_job_superseded(job, pods):
@@ -64,7 +72,7 @@ def are_superseded(namespace: str, waits: Iterable[str], find_jobs: JobFinder = 
                 elif job.outcome != "Complete":
                     pending += [earlier for earlier in fatal_waits(pods) if earlier not in pending]
             continue
-        status = yield from _read(namespace, wait)
+        status = yield from _read_status(namespace, wait)
         if isinstance(status, BarrierStatus | WaitGroupStatus | GateStatus) and status.is_superseded:
             has_superseded = True
         elif status is None or status.phase not in {"Open", "Done"}:
@@ -86,8 +94,11 @@ def _awaited_jobs(wait: str, find_jobs: JobFinder) -> Sequence[tuple[Job, Sequen
     ]
 
 
-def _read(namespace: str, wait: str) -> Flow[Status | None]:
-    """Read an object such as `barrier/x/v2`. The key may be a run, which counts only if the object is keyed."""
+def _read_status(namespace: str, wait: str) -> Flow[Status | None]:
+    """Return the status of an object such as `barrier/x/v2`, or None if it is missing or the name is invalid.
+
+    The key may be a run, which counts only if the object is keyed.
+    """
     try:
         ref = ObjectRef.parse(wait, namespace)
         ref = yield from resolve(ref.parent, ref.key)
@@ -98,37 +109,41 @@ def _read(namespace: str, wait: str) -> Flow[Status | None]:
 
 
 def with_followers(
-    place: ObjectRef, expected: Collection[Expected], before: Iterable[Failure] = (), find_jobs: JobFinder = _no_jobs
+    latch: ObjectRef, expected: Collection[Expected], before: Iterable[Failure] = (), find_jobs: JobFinder = _no_jobs
 ) -> Flow[list[Expected]]:
     """Return the participants of a barrier or wait group, with `follows_superseded` set in their failures.
 
-    A failure that needs no action in the object's list, or in that from `before` a deletion of the key, stays so. Its
-    pods, or what it waited for, may be gone by now.
+    A failure that was once found to need no action stays so, because its pods, or what it waited for, may be gone by
+    now. Such failures are in the latch's status, or in `before`: the failures from before a deletion of the latch's
+    key.
     """
     failures = [row.failure for row in expected if row.failure]
     if not any(failure.needs_action for failure in failures):
         return list(expected)
-    status = yield from _read(place.namespace, place.id)
+    status = yield from _read_status(latch.namespace, latch.id)
     listed = status.failures if isinstance(status, BarrierStatus | WaitGroupStatus) else ()
     excused = [failure for failure in (*before, *listed) if not failure.needs_action]
     follows: dict[tuple[str, ...], bool] = {}
     if any(failure.is_superseded for failure in failures):
-        follows[(place.id,)] = True  # else a participant that also waits here would be its own cause
+        follows[(latch.id,)] = True  # else a participant that also waits here would be its own cause
     rows = []
     for row in expected:
         failure = row.failure
-        if failure and failure.needs_action and (known := _same_among(excused, failure)):
+        if failure and failure.needs_action and (known := _earlier_report(excused, failure)):
             failure = replace(failure, is_superseded=known.is_superseded, follows_superseded=known.follows_superseded)
         elif failure and failure.needs_action:
             if row.fatal_waits not in follows:
-                follows[row.fatal_waits] = yield from are_superseded(place.namespace, row.fatal_waits, find_jobs)
+                follows[row.fatal_waits] = yield from are_superseded(latch.namespace, row.fatal_waits, find_jobs)
             failure = replace(failure, follows_superseded=follows[row.fatal_waits])
         rows.append(row._replace(failure=failure))
     return rows
 
 
-def _same_among(reports: Iterable[Failure], failure: Failure) -> Failure | None:
-    """Return the earlier report of a failure. Each leader dates the deletion of a Job in its own way."""
+def _earlier_report(reports: Iterable[Failure], failure: Failure) -> Failure | None:
+    """Return the report that is about the same failure, or None.
+
+    Each leader gives the deletion of a Job its own time, so reports of a deleted Job are also matched by `job_time_ms`.
+    """
     for report in reports:
         if (report.id, report.job or report.pod) != (failure.id, failure.job or failure.pod):
             continue
@@ -139,9 +154,10 @@ def _same_among(reports: Iterable[Failure], failure: Failure) -> Failure | None:
 
 
 def judge_hold(hold: TendedHold, barrier: ObjectRef) -> Flow[Verdict]:
-    """Return what a barrier means for its hold, and tell a waiting one whether the hold is superseded.
+    """Return the verdict on a `hold-until` lock that lasts until this barrier opens.
 
-    No roster may ever show that: the Jobs that would open the barrier need not have been created.
+    If the hold goes on, also store in the barrier whether the hold is superseded. The barrier's participants may never
+    show that, because the Jobs that would open the barrier need not have been created.
     """
     verdict = yield from judge_barrier(hold, barrier)
     if verdict != "keep":
@@ -157,7 +173,10 @@ def judge_hold(hold: TendedHold, barrier: ObjectRef) -> Flow[Verdict]:
 
 
 def workload_state(kind: str, body: Json, pods: Sequence[Attempt] = ()) -> Flow[ObservedState]:
-    """Return the state of a Pod, a Deployment, or a Job with its `pods`. What Konductor has stopped is no success."""
+    """Return the observed state of a Pod, a Deployment, or a Job with its `pods`.
+
+    The state shows superseded work and its followers as such. Work that Konductor has stopped is no success.
+    """
     observed_state, waits = state_and_fatal_waits(kind, body, pods)
     if waits and (yield from are_superseded(KubeObject(body).namespace, waits)):
         return observed_state.superseded()
@@ -165,7 +184,10 @@ def workload_state(kind: str, body: Json, pods: Sequence[Attempt] = ()) -> Flow[
 
 
 def state_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tuple[ObservedState, tuple[str, ...]]:
-    """Return what `workload_state` knows without Redis, and the waits that may yet show a failure as superseded."""
+    """Return a workload's observed state as far as it is known without Redis, and the fatal waits of its pods.
+
+    Only a failed workload has fatal waits. `are_superseded` tells from them whether the workload is a follower.
+    """
     observed_state = awaited_state(kind, body)
     if kind == "Job" and pods:
         return job_state_and_fatal_waits(observed_state, Job.progress_of(KubeJob(body)), pods)
@@ -181,10 +203,13 @@ def state_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tup
 def job_state_and_fatal_waits(
     observed_state: ObservedState, job: Job, pods: Sequence[Attempt]
 ) -> tuple[ObservedState, tuple[str, ...]]:
-    """Return the same for a Job, from the `observed_state` in its status."""
-    done = real_successes(job, pods)
-    observed_state = replace(observed_state, amount=done)
-    if job.outcome == "Complete" and done == job.succeeded:
+    """Return a Job's observed state as its pods correct it, and the fatal waits of those pods if the Job has failed.
+
+    `observed_state` is what the Job's own status shows.
+    """
+    successes = real_successes(job, pods)
+    observed_state = replace(observed_state, amount=successes)
+    if job.outcome == "Complete" and successes == job.succeeded:
         return observed_state, ()
     if is_job_superseded(job, pods):
         return observed_state.superseded(), ()
