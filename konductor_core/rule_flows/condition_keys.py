@@ -53,9 +53,11 @@ def _create_key_if_missing(gate: ObjectRef, pod: str, uid: str) -> Flow[None]:
     Only a waiter creates a gate's key, and the controller evaluates only the keys that exist.
     """
     keys = ObjectKeys(gate.namespace, Kind.GATE, gate.name, gate.key)
-    if (yield from _is_missing(keys)) and not (
-        yield from _is_missing(ObjectKeys(gate.namespace, Kind.GATE, gate.name))
-    ):
+    is_key_missing = yield from _is_missing(keys)
+    if not is_key_missing:
+        return
+    is_gate_missing = yield from _is_missing(ObjectKeys(gate.namespace, Kind.GATE, gate.name))
+    if not is_gate_missing:
         yield from gated_waiters.count_waiter(keys, pod, uid)
         yield from gated_waiters.drop_waiter(keys, uid)
 

@@ -117,26 +117,32 @@ def with_followers(
     now. Such failures are in the latch's status, or in `before`: the failures from before a deletion of the latch's
     key.
     """
-    failures = [row.failure for row in expected if row.failure]
+    failures = [participant.failure for participant in expected if participant.failure]
     if not any(failure.needs_action for failure in failures):
         return list(expected)
     status = yield from _read_status(latch.namespace, latch.id)
-    listed = status.failures if isinstance(status, BarrierStatus | WaitGroupStatus) else ()
-    excused = [failure for failure in (*before, *listed) if not failure.needs_action]
-    follows: dict[tuple[str, ...], bool] = {}
+    stored_failures = status.failures if isinstance(status, BarrierStatus | WaitGroupStatus) else ()
+    excused_failures = [failure for failure in (*before, *stored_failures) if not failure.needs_action]
+
+    follows_by_waits: dict[tuple[str, ...], bool] = {}
     if any(failure.is_superseded for failure in failures):
-        follows[(latch.id,)] = True  # else a participant that also waits here would be its own cause
-    rows = []
-    for row in expected:
-        failure = row.failure
-        if failure and failure.needs_action and (known := _earlier_report(excused, failure)):
-            failure = replace(failure, is_superseded=known.is_superseded, follows_superseded=known.follows_superseded)
-        elif failure and failure.needs_action:
-            if row.fatal_waits not in follows:
-                follows[row.fatal_waits] = yield from are_superseded(latch.namespace, row.fatal_waits, find_jobs)
-            failure = replace(failure, follows_superseded=follows[row.fatal_waits])
-        rows.append(row._replace(failure=failure))
-    return rows
+        follows_by_waits[(latch.id,)] = True  # else a participant that also waits here would be its own cause
+
+    participants = []
+    for participant in expected:
+        failure = participant.failure
+        if failure and failure.needs_action:
+            if earlier := _earlier_report(excused_failures, failure):
+                failure = replace(
+                    failure, is_superseded=earlier.is_superseded, follows_superseded=earlier.follows_superseded
+                )
+            else:
+                waits = participant.fatal_waits
+                if waits not in follows_by_waits:
+                    follows_by_waits[waits] = yield from are_superseded(latch.namespace, waits, find_jobs)
+                failure = replace(failure, follows_superseded=follows_by_waits[waits])
+        participants.append(participant._replace(failure=failure))
+    return participants
 
 
 def _earlier_report(reports: Iterable[Failure], failure: Failure) -> Failure | None:
@@ -178,9 +184,10 @@ def workload_state(kind: str, body: Json, pods: Sequence[Attempt] = ()) -> Flow[
     The state shows superseded work and its followers as such. Work that Konductor has stopped is no success.
     """
     observed_state, waits = state_and_fatal_waits(kind, body, pods)
-    if waits and (yield from are_superseded(KubeObject(body).namespace, waits)):
-        return observed_state.superseded()
-    return observed_state
+    if not waits:
+        return observed_state
+    is_follower = yield from are_superseded(KubeObject(body).namespace, waits)
+    return observed_state.superseded() if is_follower else observed_state
 
 
 def state_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tuple[ObservedState, tuple[str, ...]]:
@@ -191,7 +198,8 @@ def state_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tup
     observed_state = awaited_state(kind, body)
     if kind == "Job" and pods:
         return job_state_and_fatal_waits(observed_state, Job.progress_of(KubeJob(body)), pods)
-    if kind == "Pod" and (pod := Attempt.read(body)):
+    pod = Attempt.read(body) if kind == "Pod" else None
+    if pod:
         pods = [pod]
         if pod.is_superseded:
             return observed_state.superseded(), ()
