@@ -59,7 +59,7 @@ class ObservedState:
     conditions: Mapping[str, ObservedState] | None = None
     """Of a further kind: the state of each status condition, by its type in lower case."""
     is_deleting: bool = False
-    """True if the object has a `deletionTimestamp`."""
+    """True if the object is being deleted. It is never set for a Service, or for one of Konductor's kinds."""
     is_deleted: bool = False
     """True for the outcome of a deleted Job that does not meet a condition, and only explains the wait."""
     run: str = ""

@@ -28,7 +28,11 @@ class KnownJob(NamedTuple):
     observed_state: ObservedState
     """The Job's state. For a deleted Job, that is the state from before its deletion began."""
     attempt_group: str
-    """What the Job shares with the Jobs that repeat it: its name, or for a CronJob's Job the scheduled time."""
+    """The name that the Job shares with the Jobs that repeat it.
+
+    That is the Job's own name. For a CronJob's Job, it is made from the CronJob, the scheduled time and the
+    `arrival-id`.
+    """
     labels: Mapping[str, str]
     cron_job: str = ""
     """The name of the Job's CronJob, or empty."""

@@ -90,9 +90,9 @@ class Dependent(NamedTuple):
         # unfinished Job counts too, because the template may have another run by the time the Job ends.
         if self.source.ref.kind in REPLICATED:
             return shares_run and has_coexisted
-        # A pod or a revision never changes its run, so it is enough that the Job has ended after its creation.
         if not job.observed_state.is_final:
             return False
+        # A pod or a revision never changes its run, so it is also enough that the Job has ended after its creation.
         if shares_run:
             return has_coexisted or has_ended_since(job, self.created_ms)
         # Without a shared run, a Job that has ended before the pod's wait may be that of the last release.

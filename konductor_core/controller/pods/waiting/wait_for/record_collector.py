@@ -92,7 +92,7 @@ class RecordCollector:
         return [record for record, outcome in stored if outcome.job.uid not in needed_uids]
 
     async def _delete_useless_proofs(self, records: list[WaitRecord]) -> None:
-        """Delete the proofs of orphans, of started revisions, of pods that no longer wait, and of old runs."""
+        """Delete orphaned proofs, and those of started revisions, of pods that no longer wait, and of old runs."""
         started_ids = {dependent_id_of(record.key) for record in records if record.passed}
         proofs_by_workload: defaultdict[RevisionRef, list[WaitRecord]] = defaultdict(list)
         for record in records:

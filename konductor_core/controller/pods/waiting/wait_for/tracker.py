@@ -153,9 +153,9 @@ class WaitForTracker:
     async def unmet(self, pod: Pod) -> list[Unmet] | None:
         """Return the conditions that a pod has to wait for. Raises `ApiError`.
 
-        An empty list means that the pod may start. The WaitRecord of its revision has then been written, unless the API
-        server refuses it. None means that the pod's Jobs are being listed: `event_handlers` get the pod when that is
-        done.
+        An empty list means that all are met. If the pod awaits Jobs and has a revision, the revision then has its
+        WaitRecord, unless the API server refuses that. None means that the pod's Jobs are being listed:
+        `event_handlers` get the pod when that is done.
         """
         tracked = self._track(pod)
         try:
