@@ -1,8 +1,15 @@
-"""One replica of the controller: its parts, and when they run.
+"""One replica of the controller: creates its parts, connects them, and decides when each of them runs.
 
-Every replica watches the cluster and serves HTTP. Unless Redis is known to belong to another installation, it starts
-the pods that need no Redis. While Redis belongs to this installation, it also sends the pulse and takes part in the
-election. Only the active one reconciles objects.
+An *installation* is Konductor in one cluster, and a Redis belongs to one installation. A replica's parts run in four
+groups:
+
+- Always: the watches of the cluster, the checks of Redis and of the API, and the HTTP server.
+- Unless Redis is known to belong to another installation: the parts that start pods that need no Redis.
+- While Redis belongs to this installation: the loader of Redis Functions, the heartbeat, and the leader election.
+- While the replica is the leader, also called *active*: all other parts, such as the reconciliation of objects.
+
+An *object* is a lock, barrier or the like in Redis, and its *resource* is the custom resource in Kubernetes. A
+*snapshot* is an object's state as read from Redis. A *sweep* queues all objects for reconciliation, changed or not.
 """
 
 from __future__ import annotations
@@ -90,19 +97,16 @@ __all__ = ["Controller"]
 
 log = logging.getLogger(__name__)
 
-CLEAN_INTERVAL: Final = 1.0
-"""Seconds between updates of the sets of changed objects in Redis."""
-WATCH_PAUSE: Final = 2.0
-"""Seconds before watches that have ended start again."""
-STUCK: Final = 90.0
-"""Seconds without progress after which `/healthz` fails: more than one piece of work may take."""
+CLEAN_INTERVAL_SECONDS: Final = 1.0
+"""How often reconciled objects are removed from the sets of changed objects in Redis."""
+WATCH_RESTART_PAUSE_SECONDS: Final = 2.0
+"""The pause before a watch that kopf has given up starts again."""
+MAX_STALL_SECONDS: Final = 90.0
+"""`/healthz` fails if work is due and none has ended for this long. A single reconciliation times out sooner."""
 
 
 class Controller:
-    """The parts of a replica, which the handlers of kopf start, feed and stop.
-
-    `listening` gets the port of the HTTP server. `kinds_served` is set once the API has served all kinds of Konductor.
-    """
+    """Holds the parts of one replica. The kopf handlers in `handlers` start it, pass events to it, and stop it."""
 
     def __init__(self, settings: ControllerSettings, configuration: Configuration) -> None:
         self._settings = settings
@@ -114,19 +118,23 @@ class Controller:
         self.store = RedisStore(self._redis)
         self.api = connect(configuration, self.metrics.called, settings.gate_kinds)
         self.listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        """Gets the port of the HTTP server, once that listens."""
         self.configuration = configuration
         self.kinds_served = asyncio.Event()
+        """Set once the API server has answered for each of Konductor's kinds, so their CRDs are installed."""
         self.watch = ResourceWatcher(self.cache)
         self._pods = PodWatcher(self.cache, self.api)
         self._namespaces = Reflector(self.api, Scope("Namespace"), self.cache.namespaces, Namespace.of)
         self._nodes = UnreadyNodes(self.api)
         self.heartbeat = ControllerHeartbeat(self.cache, self.store)
-        self._reconciled: defaultdict[str, dict[ObjectRef, int]] = defaultdict(dict)
-        self._compose()
+        self._reconciled_at_ms: defaultdict[str, dict[ObjectRef, int]] = defaultdict(dict)
+        """By namespace, the objects reconciled since `_clean_changes` last ran, each with the time of its snapshot."""
+        self._create_parts()
 
-    def _compose(self) -> None:
+    def _create_parts(self) -> None:
+        """Create the parts and connect their callbacks. Nothing runs yet."""
         settings, cache, api, store = self._settings, self.cache, self.api, self.store
-        self.queue = object_queue(self._reconcile, workers=settings.workers, observe=self._observe_work)
+        self.queue = object_queue(self._reconcile, workers=settings.workers, observe=self._observe_reconciliation)
         add = self.queue.add
         self._recorder = recorder = EventRecorder(api, settings.instance)
         self.redis_users = RedisUserManager(self._redis, lambda: cache.installation)
@@ -149,9 +157,9 @@ class Controller:
             cache,
             store,
             self.error_reporter,
-            degraded=self._degraded,
+            degraded=self._note_incomplete_restore,
             add=add,
-            restored=self._restored,
+            restored=self._namespace_restored,
             bound=self.bound_leases.records,
         )
         self.events = EventWriter(api, store, settings.instance)
@@ -177,18 +185,19 @@ class Controller:
             watched=lambda kind: kind in self.watch.heard,
             bound=self.bound_leases.records,
         )
-        self._compose_pods()
+        self._create_pod_parts()
         self.redis_tls = RedisTls(cache, api, store, self.redis_users.redis_servers, settings)
         self.functions = FunctionLoader(self._redis, store, cache)
-        self._compose_tenants()
+        self._create_tenant_parts()
         self.sweep = Sweeper(
             cache, api, store, self.error_reporter, add=self.queue.add_low_priority, interval=settings.resync_ms / 1000
         )
-        self.leader = Leader(store, self._redis, self._work)
+        self.leader = Leader(store, self._redis, self._work_as_leader)
         cache.resources.event_handlers.append(self._resource_changed)
         cache.pods.event_handlers.append(self._pod_changed)
 
-    def _compose_pods(self) -> None:
+    def _create_pod_parts(self) -> None:
+        """Create the parts that follow pods through their stages: waiting, holding, stopping and releasing."""
         cache, api, store, recorder = self.cache, self.api, self.store, self._recorder
         self.reclaim = LeaseReclaimer(cache, api, store, self.error_reporter)
         self.ready_pods = ReadinessRecorder(cache, api, recorder)
@@ -219,7 +228,8 @@ class Controller:
         self.named_keys = KeyRenewer(cache, store)
         self.open_barriers = OpenBarrierReporter(cache, self.attempt_cache.living, api, store, recorder)
 
-    def _compose_tenants(self) -> None:
+    def _create_tenant_parts(self) -> None:
+        """Create the parts that give each namespace its access to Redis, and limit its use of Redis."""
         settings, cache, api, store, recorder = self._settings, self.cache, self.api, self.store, self._recorder
         usage, policy = UsageReader(self.redis_users), RedisPolicy(api, settings.redis.namespace, settings.redis_policy)
         disabled = UserSuspender(cache, self.redis_users, policy, recorder=recorder, metrics=self.metrics)
@@ -254,7 +264,8 @@ class Controller:
             tasks.create_task(keep_running(self.api_check.run, "the check of the Kubernetes API"))
             self.kinds_served.set()
             tasks.create_task(keep_running(self._namespaces.run, "the watch of namespaces"))
-            await self._namespaces.synced.wait()  # requests for pods name the installation, which is a namespace's uid
+            # The requests that are made for pods carry the installation's ID, which is the UID of `kube-system`.
+            await self._namespaces.synced.wait()
             for watch in (self._pods, self.attempt_cache):
                 tasks.create_task(keep_running(watch.run, type(watch).__name__))
             await keep_running(self._list_everything, "listing the objects of the cluster")
@@ -277,25 +288,32 @@ class Controller:
             tasks.create_task(self.leader.run())
 
     async def before_watch_restarts(self, kind: str, error: WatchEnded) -> None:
-        """Wait until the API serves all kinds, then check all objects: a new list does not show what was deleted."""
+        """Wait until the API serves all kinds again, and request a sweep. Called before kopf restarts a failed watch.
+
+        The new watch begins with a list, which has no event for a resource that was deleted meanwhile. The sweep finds
+        those.
+        """
         log.warning("%s; starting them again", error)
-        await asyncio.sleep(WATCH_PAUSE)
+        await asyncio.sleep(WATCH_RESTART_PAUSE_SECONDS)
         await retry(partial(kinds_in_use, self.api), "waiting for the Kubernetes API")
         self.watch.heard.discard(kind)
         self.check_all()
 
     async def _list_everything(self) -> None:
-        """Wait for the watches, then list all resources once, in case one has changed before its watch ran."""
+        """Fill the cache with all resources, and set `cache.synced` once the watches of their kinds are running.
+
+        The list comes after the watches have started, in case a resource has changed before its watch ran.
+        """
         await self._pods.synced.wait()
         while not self.cache.synced:
-            used = await retry(partial(kinds_in_use, self.api), "looking for the objects of the cluster")
-            if await self.watch.hears(used):
+            used_kinds = await retry(partial(kinds_in_use, self.api), "looking for the objects of the cluster")
+            if await self.watch.hears(used_kinds):
                 await retry(partial(refresh, self.cache, self.api), "listing the objects of the cluster")
                 self.cache.synced = self.cache.kinds() <= self.watch.heard
 
     # ---------------------------------------------------------------------------------------- the active replica
 
-    async def _work(self) -> None:
+    async def _work_as_leader(self) -> None:
         """Run the parts that only the active replica has, until cancelled."""
         await self.ownership.confirm()
         self.metrics.active.set(1)
@@ -325,6 +343,7 @@ class Controller:
             self.metrics.forget_objects()
 
     async def _reconcile(self, key: ObjectRef) -> float | None:
+        """Reconcile one object, and count a failure to reach Redis in the metrics."""
         try:
             return await self.reconciler.reconcile(key)
         except Unavailable:
@@ -332,10 +351,11 @@ class Controller:
             raise
 
     async def _announce_election(self) -> None:
+        """Store in Redis in which namespace the controllers elect their leader."""
         await self.store.run(election.announce(self._settings.redis.namespace))
 
     async def _follow_redis(self) -> None:
-        """Queue objects that change in Redis; after a gap in the messages, those in the sets of changed objects."""
+        """Queue the objects that change in Redis, as its Pub/Sub messages announce them, until cancelled."""
         async for key in self.store.nudges():
             if key is not None and key.kind == "Pod":
                 self.scheduling_gates.permits.hear(key.namespace, key.name)
@@ -357,14 +377,14 @@ class Controller:
                 self.sweep.request()
 
     async def _clean_changes(self) -> None:
-        """Remove reconciled objects from the sets of changed objects."""
+        """Remove reconciled objects from Redis' sets of changed objects, at intervals, until cancelled."""
         while True:
-            await asyncio.sleep(CLEAN_INTERVAL)
-            reconciled, self._reconciled = self._reconciled, defaultdict(dict)
-            for namespace, moments in reconciled.items():
+            await asyncio.sleep(CLEAN_INTERVAL_SECONDS)
+            reconciled, self._reconciled_at_ms = self._reconciled_at_ms, defaultdict(dict)
+            for namespace, snapshot_times_ms in reconciled.items():
                 try:
                     async with self.error_reporter.contained(namespace, "cannot clean the set of changed objects"):
-                        await self.store.reconciled(namespace, moments)
+                        await self.store.reconciled(namespace, snapshot_times_ms)
                 except Unavailable as error:
                     log.debug("%s: %s", namespace, error)  # these objects are reconciled once more
 
@@ -374,7 +394,11 @@ class Controller:
         return bool(self.redis_check.outage)
 
     def _resource_changed(self, key: ObjectRef, _before: Resource | None, after: Resource | None) -> None:
-        """Queue a resource. What a standby sees of the active replica's work can wait for the complete check."""
+        """Queue a resource that has changed in Kubernetes.
+
+        A standby also sees each status that the active replica writes. It queues such resources with low priority, like
+        those of a sweep, because their spec is applied already.
+        """
         if self.leader.leads or after is None or not after.is_current:
             self.queue.add(key)
         else:
@@ -382,14 +406,17 @@ class Controller:
             self.queue.add_low_priority(key)
 
     def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        """Read the objects of a pod that has ended before their turn in a complete check: it may still hold them."""
+        """When a pod ends, move its queued objects ahead of a running sweep: the pod may still hold their leases."""
         if before is not None and not before.ended and (after is None or after.ended):
             for ref in before.acquires:
                 if ref.parent in self.queue:
                     self.queue.add(ref.parent)
 
     def _observe_status(self, key: ObjectRef, status: Status | None) -> None:
-        """Pass a snapshot to all parts that use them. Those of keys concern only leases, waits and arrivals."""
+        """Pass an object's snapshot, or None for a deleted object, to all parts that use snapshots.
+
+        The snapshot of one key of a keyed object goes only to the parts that follow leases, waits and arrivals.
+        """
         self.start_progress.note(key, status)
         self.arrivals.note(key, status)
         self.holds.note(key, status)
@@ -406,37 +433,44 @@ class Controller:
         if status is None:
             self.events.forget(key)
         else:
-            self._reconciled[key.namespace][key] = status.now_ms
+            self._reconciled_at_ms[key.namespace][key] = status.now_ms
 
     def _observe_keys(self, key: ObjectRef, keys: KeysStatus) -> None:
         self.metrics.note_keys(key, keys)
         self.scheduling_gates.note_keys(key, keys)
 
-    def _degraded(self, key: ObjectRef, message: str) -> None:
+    def _note_incomplete_restore(self, key: ObjectRef, message: str) -> None:
+        """Have the object's next reconciliation write an Event about the state that a restore could not recover."""
         self.reconciler.degraded[key] = message
 
-    def _restored(self, namespace: str) -> None:
+    def _namespace_restored(self, namespace: str) -> None:
+        """Count the data loss, request a sweep, and write again what Redis had stored about the namespace's pods."""
         self.metrics.data_losses.inc()
         self.sweep.request()
         self.arrivals.repeat(namespace)
         self.reclaim.repeat(namespace)
 
     async def _report_eviction(self) -> None:
-        """Update the condition of all objects, and write an Event about the controller's semaphore."""
+        """On the leader, report that Redis has begun or ceased to evict keys.
+
+        A sweep updates the status condition `Durable` of all objects. If Redis evicts, the semaphore of the leader
+        election also gets an Event.
+        """
         if not self.leader.leads:
             return
         self.sweep.request()
-        if text := self.redis_check.eviction:
-            about = ObjectRef(Kind.SEMAPHORE, self.store.system, CONTROLLER)
-            resource = self.cache.resource(about)
-            await self._recorder.emit(about, resource.uid if resource else "", EVICTS, text)
+        if warning := self.redis_check.eviction:
+            election_ref = ObjectRef(Kind.SEMAPHORE, self.store.system, CONTROLLER)
+            resource = self.cache.resource(election_ref)
+            await self._recorder.emit(election_ref, resource.uid if resource else "", EVICTS, warning)
 
     def check_all(self) -> None:
-        """Request a complete check. A standby needs none: every new leader begins with a check."""
+        """Request a sweep, if this replica leads. A standby needs none: every new leader begins with a sweep."""
         if self.leader.leads:
             self.sweep.request()
 
-    def _observe_work(self, key: ObjectRef, waited: float, took: float, ok: bool) -> None:  # noqa: FBT001 - observer of a WorkQueue
+    def _observe_reconciliation(self, key: ObjectRef, waited: float, took: float, ok: bool) -> None:  # noqa: FBT001 - observer of a WorkQueue
+        """Record a reconciliation in the metrics. After a success, the queue forgets an object without a resource."""
         self.metrics.reconciled(key, waited, took, ok)
         if ok and self.cache.resource(key) is None:
             self.queue.forget(key)
@@ -444,16 +478,16 @@ class Controller:
     # ---------------------------------------------------------------------------------------------- HTTP answers
 
     def stuck(self) -> list[str]:
-        """Return the parts that make no progress, as sentences."""
-        if self.queue.stalled() > STUCK:
+        """Return why `/healthz` must fail, as sentences. The list is empty while the work queue makes progress."""
+        if self.queue.stalled() > MAX_STALL_SECONDS:
             return [f"objects are due, and none has been reconciled for {self.queue.stalled():.0f} s"]
         return []
 
     def unready(self) -> list[str]:
-        """Return why this replica could not lead, as sentences.
+        """Return why `/readyz` must fail, as sentences: the reasons for which this replica could not lead.
 
-        Redis must have answered once: a rollout with a wrong password or certificate keeps the replicas that work. A
-        later outage makes no replica unready, as another one could do no more.
+        Redis must have answered once, so that a rollout with a wrong password or certificate keeps the old replicas,
+        which work. A later outage makes no replica unready, because another replica could do no more.
         """
         problems = [] if self.cache.synced else ["the objects of the cluster are not listed yet"]
         if not self.redis_check.answered:
@@ -478,13 +512,13 @@ class Controller:
         return self.metrics.text()
 
     def _backlog(self) -> int:
-        """Return the number of objects that are due. What a standby collects is the work of the active replica."""
+        """Return the number of objects that are due. A standby reports 0: it only queues what the leader handles."""
         return self.queue.backlog() if self.leader.leads else 0
 
     def status_document(self) -> dict[str, Any]:
         """Return the answer of `/status`."""
         now = asyncio.get_running_loop().time()
-        swept = self.sweep.done_at
+        swept_at = self.sweep.done_at
         problems = [*self.stuck(), *self.unready(), self.redis_check.outage, self.redis_check.refusal]
         problems += [
             self.redis_check.eviction,
@@ -500,6 +534,6 @@ class Controller:
             "synced": self.cache.synced,
             "backlog": self._backlog(),
             "objects": self.metrics.summary(),
-            "secondsSinceSweep": None if swept is None else round(now - swept, 1),
+            "secondsSinceSweep": None if swept_at is None else round(now - swept_at, 1),
             "problems": list(dict.fromkeys(filter(None, problems))),
         }

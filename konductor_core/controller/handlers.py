@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 
     from konductor_core.controller.controller import Controller
 
-LOGIN_PAUSE: Final = 1.0
-"""Seconds between a refusal of the credentials and the next login."""
+LOGIN_PAUSE_SECONDS: Final = 1.0
+"""The pause before a new login, after the API server has refused the credentials."""
 
 
 class _ConnectionInfo(kopf.ConnectionInfo):
@@ -53,7 +53,7 @@ def operator_arguments(controller: Controller) -> dict[str, Any]:
 
 @kopf.on.startup()
 async def configure(settings: kopf.OperatorSettings, **_: object) -> None:
-    """Let kopf only read, and outlast any outage of the API server."""
+    """Configure kopf to write nothing to the cluster, and to retry through any outage of the API server."""
     settings.posting.enabled = False
     settings.persistence.diffbase_storage = NoDiffBase()
     settings.scanning.disabled = True  # it would need rights on all CRDs
@@ -88,10 +88,11 @@ async def login(memo: kopf.Memo, **_: object) -> kopf.ConnectionInfo:
     # kopf discovers the kinds once, after its first login, and would never watch a kind whose CRD comes later.
     await controller.kinds_served.wait()
     if memo.logins:
-        await asyncio.sleep(LOGIN_PAUSE)
+        await asyncio.sleep(LOGIN_PAUSE_SECONDS)
     memo.logins += 1
     configuration = controller.configuration
     auth = await configuration.auth_settings()
+    # The value has the form of the header `Authorization`: "Bearer TOKEN".
     scheme, _space, token = str(auth["BearerToken"]["value"] if "BearerToken" in auth else "").partition(" ")
     return _ConnectionInfo(
         server=configuration.host,
@@ -116,7 +117,7 @@ async def login(memo: kopf.Memo, **_: object) -> kopf.ConnectionInfo:
 @kopf.on.event(GROUP, VERSION, "waitgroups", param=Kind.WAITGROUP)
 @kopf.on.event(GROUP, VERSION, "gates", param=Kind.GATE)
 async def resource_changed(event: kopf.RawEvent, memo: kopf.Memo, param: Any = None, **_: object) -> None:  # noqa: ANN401 - kopf's type
-    """Update the cache, which queues the object for `Reconciler.reconcile`, as a nudge from Redis does."""
+    """Put a changed resource into the cache, whose event handler queues it for `Reconciler.reconcile`."""
     controller: Controller = memo.controller
     controller.watch.apply(Resource.of(param, event["object"]), event["type"])
     await asyncio.sleep(0)  # since Python 3.12, kopf would handle all queued events of an object in one turn

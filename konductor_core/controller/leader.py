@@ -1,7 +1,8 @@
 """Leader election with Konductor's own semaphore: the replica that holds its one permit is active.
 
-The others wait in the queue. The next one takes over when the leader releases the permit or its lease expires. Two
-leaders at once would do no harm, since every script and every patch may be repeated. One leader saves work.
+The other replicas wait in the semaphore's queue. The next one takes over when the leader releases the permit, or when
+the leader's lease expires. Two leaders at once would do no harm, since every call of Redis and every patch may be
+repeated. The election only saves work.
 """
 
 from __future__ import annotations
@@ -34,11 +35,12 @@ log = logging.getLogger(__name__)
 
 TTL: Final = 15.0
 """Seconds after which another replica takes over from a dead leader. The lease is renewed after a third of it."""
-MARGIN: Final = 3.0
-"""Seconds before the lease expires at which the work is stopped if the lease cannot be renewed."""
-RETRY: Final = 2.0
-RELEASE_TIMEOUT: Final = 2.0
-"""Seconds for releasing the permit at the end. Without a release it ends with its TTL."""
+EXPIRY_MARGIN_SECONDS: Final = 3.0
+"""If the lease cannot be renewed, the leader stops its work this long before the lease expires."""
+RETRY_SECONDS: Final = 2.0
+"""The pause after an attempt to acquire the permit has failed with an error."""
+RELEASE_TIMEOUT_SECONDS: Final = 2.0
+"""How long a leader tries to release the permit. Without a release, the lease ends with its TTL."""
 
 
 class Leader:
@@ -61,8 +63,8 @@ class Leader:
         self._semaphore = AsyncSemaphore(store.driver, caller, ObjectKeys(settings.namespace, Kind.SEMAPHORE, name))
         self._work = work
         self._ttl = ttl
-        self._margin = min(MARGIN, ttl / 5)
-        self._logged = ""
+        self._margin = min(EXPIRY_MARGIN_SECONDS, ttl / 5)
+        self._last_message = ""
         self.leads = False
         self.token = 0
         """The fencing token of the last time that this replica was the leader."""
@@ -80,34 +82,33 @@ class Leader:
                 await self._release(lease)
 
     async def _acquire(self) -> AsyncLease:
-        """Wait for the permit, also while Redis is unavailable.
-
-        If Redis loses the semaphore, a leader may still work for one TTL. After that this replica defines it again.
-        """
-        acquire = partial(self._semaphore.acquire, ttl=self._ttl, renew=True, on_progress=self._waiting)
+        """Wait for the leader's permit and return its lease. Retries while Redis is unavailable."""
+        acquire = partial(self._semaphore.acquire, ttl=self._ttl, renew=True, on_progress=self._log_waiting)
         while True:
             try:
                 with suppress(Owned):  # a custom resource defines the semaphore
                     await self._semaphore.define(1, ttl=self._ttl)
                 with suppress(NotFound):
                     return await acquire(must_exist=True)
+                # Redis has lost the semaphore, and the former leader may still work for one TTL. So wait that long for
+                # a restore before the next round defines the semaphore again.
                 with suppress(WaitTimeout):
                     return await acquire(timeout=self._ttl)
             except KonductorError as error:
                 self._log(f"cannot elect a leader: {error.message}", logging.WARNING)
-                await asyncio.sleep(RETRY)
+                await asyncio.sleep(RETRY_SECONDS)
 
-    def _waiting(self, progress: Progress) -> None:
+    def _log_waiting(self, progress: Progress) -> None:
         self._log(f"standing by: {progress.text}", logging.INFO)
 
     def _log(self, text: str, level: int) -> None:
         """Log a message unless it repeats the last one."""
-        if text != self._logged:
-            self._logged = text
+        if text != self._last_message:
+            self._last_message = text
             log.log(level, "%s", text)
 
     async def _lead(self, lease: AsyncLease) -> None:
-        """Work until the lease is about to expire."""
+        """Run `work` until it ends, or cancel it when the lease is lost or about to expire."""
         work = asyncio.ensure_future(self._work())
         lost = asyncio.create_task(self._until_lost(lease))
         try:
@@ -123,13 +124,14 @@ class Leader:
         self._log("no longer leading: the lease could not be renewed", logging.WARNING)
 
     async def _until_lost(self, lease: AsyncLease) -> None:
-        while (left := lease.expires_in - self._margin) > 0:
+        """Return when the lease is lost, or when only the safety margin of its TTL is left."""
+        while (seconds_left := lease.expires_in - self._margin) > 0:
             with suppress(TimeoutError):
-                async with asyncio.timeout(left):
+                async with asyncio.timeout(seconds_left):
                     await lease.lost.wait()
 
     async def _release(self, lease: AsyncLease) -> None:
         """Release the permit, so that another replica can lead at once."""
         with suppress(KonductorError, TimeoutError):
-            async with asyncio.timeout(RELEASE_TIMEOUT):
+            async with asyncio.timeout(RELEASE_TIMEOUT_SECONDS):
                 await lease.release()

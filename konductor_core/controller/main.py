@@ -1,4 +1,7 @@
-"""`konductor-controller`: options, logging, and the exit code of the operator in `handlers`."""
+"""The program `konductor-controller`: its options and subcommands, logging, signals and exit code.
+
+Without a subcommand, it runs one replica of the controller as a kopf operator, with the handlers in `handlers`.
+"""
 
 from __future__ import annotations
 
@@ -34,11 +37,11 @@ __all__ = ["main"]
 
 log = logging.getLogger("konductor")
 
-USAGE: Final = 64
-EXTRA: Final = frozenset({"aiohttp", "cryptography", "kopf", "kubernetes", "prometheus_client"})
+USAGE_EXIT_CODE: Final = 64
+EXTRA_PACKAGES: Final = frozenset({"aiohttp", "cryptography", "kopf", "kubernetes", "prometheus_client"})
 """The packages of the extra `controller`."""
-STOP_TIMEOUT: Final = 3.5
-"""Seconds for an orderly end, after which the process exits. The kubelet allows more, but nothing needs it."""
+STOP_TIMEOUT_SECONDS: Final = 3.5
+"""The time for an orderly shutdown, after which the process exits. The kubelet allows more, but nothing needs it."""
 LIBRARY_LEVELS: Final = {
     "aiohttp": logging.WARNING,
     "asyncio": logging.WARNING,
@@ -50,7 +53,10 @@ LIBRARY_LEVELS: Final = {
 
 
 def _setting(name: str, **attributes: Any) -> Callable[[Callable[..., None]], Callable[..., None]]:  # noqa: ANN401 - click's
-    """Return an option that a variable can set too: KONDUCTOR_LOG_LEVEL for `--log-level`. Its help names that."""
+    """Return a click option that an environment variable can set too, such as KONDUCTOR_LOG_LEVEL for `--log-level`.
+
+    The variable's name is appended to the option's help.
+    """
     variable = "KONDUCTOR_" + name.removeprefix("--").replace("-", "_").upper()
     attributes["help"] += f" [{variable}]"
     return click.option(name, envvar=variable, show_default=True, **attributes)
@@ -250,39 +256,43 @@ async def _run(settings: ControllerSettings) -> int:
     from konductor_core.controller.handlers import operator_arguments
     from konductor_core.controller.watches.access import configuration
 
-    api = await configuration(settings.kubeconfig, settings.context)
-    log.info("konductor-controller %s, instance %s, API server %s", __version__, settings.instance, api.host)
-    arguments = operator_arguments(Controller(settings, api))
+    api_configuration = await configuration(settings.kubeconfig, settings.context)
+    log.info(
+        "konductor-controller %s, instance %s, API server %s", __version__, settings.instance, api_configuration.host
+    )
+    arguments = operator_arguments(Controller(settings, api_configuration))
     loop = asyncio.get_running_loop()
     started, ending = loop.create_future(), asyncio.Event()
     operator = asyncio.create_task(kopf.operator(**arguments, ready_flag=started))
     await asyncio.wait({operator, started}, return_when=asyncio.FIRST_COMPLETED)
     replica = arguments["memo"].replica
     # Replaces kopf's signal handlers, with which the hand-over would wait for the end of all watches.
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, _end, replica, ending, number)
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(signal_number, _begin_shutdown, replica, ending, signal_number)
     await asyncio.wait({operator, replica}, return_when=asyncio.FIRST_COMPLETED)
-    _set_deadline()
+    _start_exit_watchdog()
     operator.cancel()  # unlike kopf's stop flag, this does not give leftover tasks five more seconds
     errors = _errors(await asyncio.gather(operator, replica, return_exceptions=True))
     for error in errors:
-        known = isinstance(error, (KonductorError, OSError))
-        log.log(logging.ERROR, "ending: %s", error if known else repr(error), exc_info=None if known else error)
+        is_expected = isinstance(error, (KonductorError, OSError))
+        log.log(
+            logging.ERROR, "ending: %s", error if is_expected else repr(error), exc_info=None if is_expected else error
+        )
     return 0 if ending.is_set() and not errors else 1
 
 
-def _end(replica: asyncio.Task[None], ending: asyncio.Event, number: int) -> None:
-    """Begin the hand-over, and exit if it does not end in time."""
-    log.info("%s: ending", signal.Signals(number).name)
+def _begin_shutdown(replica: asyncio.Task[None], ending: asyncio.Event, signal_number: int) -> None:
+    """Handle a signal: cancel the replica, which releases the leader's permit, and exit if that takes too long."""
+    log.info("%s: ending", signal.Signals(signal_number).name)
     if not ending.is_set():  # a second signal must not interrupt the release of the leader's permit
         ending.set()
         replica.cancel()
-        _set_deadline()
+        _start_exit_watchdog()
 
 
-def _set_deadline() -> None:
-    """Exit after `STOP_TIMEOUT`, even if a task hangs."""
-    watchdog = threading.Timer(STOP_TIMEOUT, os._exit, (1,))
+def _start_exit_watchdog() -> None:
+    """Start a thread that ends the process with code 1 after `STOP_TIMEOUT_SECONDS`, even if a task hangs."""
+    watchdog = threading.Timer(STOP_TIMEOUT_SECONDS, os._exit, (1,))
     watchdog.daemon = True
     watchdog.start()
 
@@ -308,23 +318,23 @@ def main() -> int:
     except click.exceptions.Exit as end:
         return end.exit_code
     except click.ClickException as error:
-        return _refuse(error.format_message(), "see konductor-controller --help")
+        return _print_error(error.format_message(), "see konductor-controller --help")
     except InvalidInput as error:
-        return _refuse(error.message, error.hint)
+        return _print_error(error.message, error.hint)
     except KonductorError as error:
-        return _refuse(error.message, error.hint, error.exit_code)
+        return _print_error(error.message, error.hint, error.exit_code)
     except SystemExit as end:
         return end.code if isinstance(end.code, int) else 1
     except (click.Abort, KeyboardInterrupt):
         return 130
     except ImportError as error:
-        if (error.name or "").partition(".")[0] not in EXTRA:
+        if (error.name or "").partition(".")[0] not in EXTRA_PACKAGES:
             raise
-        return _refuse(f"{error.name} is not installed", install("controller"))
+        return _print_error(f"{error.name} is not installed", install("controller"))
     return 0
 
 
-def _refuse(message: str, hint: str | None, code: int = USAGE) -> int:
+def _print_error(message: str, hint: str | None, code: int = USAGE_EXIT_CODE) -> int:
     """Print why the program cannot do its work; return the exit code."""
     sys.stderr.write(f"error: {message}\n" + (f"hint: {hint}\n" if hint else ""))
     return code

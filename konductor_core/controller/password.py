@@ -1,7 +1,7 @@
-"""Init container that creates the password of the Redis in the chart, and its certificate.
+"""The program `konductor-password`: an init container that creates the passwords and certificate of the chart's Redis.
 
 `kubectl apply` cannot create random text, and a password in a manifest would be public. The controller's pod therefore
-runs this first. The pod of Redis and the controller wait for the Secrets. An existing password is not changed.
+runs this program first. The pod of Redis and the controller wait for the Secrets. An existing password is not changed.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 __all__ = ["KEY", "ensure", "main"]
 
 KEY: Final = "password"
+"""The entry of the Secret that has the password."""
 
 
 async def ensure(api: KubernetesClient, namespace: str, name: str) -> bool:

@@ -1,4 +1,7 @@
-"""Which namespaces may send Lua scripts, as koncli and the library of the first release do."""
+"""The option `--script-rights`: which namespaces may send Lua scripts to Redis.
+
+koncli and the library of the first release send scripts. Later releases call Redis Functions, and need no such right.
+"""
 
 from __future__ import annotations
 
@@ -10,20 +13,26 @@ __all__ = ["ScriptRights"]
 
 
 class ScriptRights(NamedTuple):
-    """The administrator's choice. With `keep`, the users that have the right keep it; else `namespaces` have it."""
+    """The administrator's choice of the namespaces whose Redis user may send scripts."""
 
     keep: bool = True
+    """True if the users that have the right now keep it, and no other user gets it."""
     everywhere: bool = False
+    """True if every namespace gets the right."""
     namespaces: frozenset[str] = frozenset()
+    """The namespaces that get the right, if the option lists them by name."""
 
     @classmethod
     def parse(cls, text: str) -> ScriptRights:
-        """Read `keep`, `none`, `all`, or namespaces with commas; `all,` is a namespace. Raises `InvalidInput`."""
+        """Parse `keep`, `none`, `all`, or namespaces separated by commas. Raises `InvalidInput`.
+
+        To name a namespace that is called like one of those words, add a comma: `all,`.
+        """
         if text in {"keep", "none", "all"}:
             return cls(keep=text == "keep", everywhere=text == "all")
         names = filter(None, map(str.strip, text.split(",")))
-        return cls(keep=False, namespaces=frozenset(check_namespace(each, "--script-rights") for each in names))
+        return cls(keep=False, namespaces=frozenset(check_namespace(name, "--script-rights") for name in names))
 
     def grants(self, namespace: str) -> bool:
-        """Tell if a namespace gets the right, whether it has had it or not."""
+        """Return whether a namespace gets the right, regardless of whether its user has it now."""
         return self.everywhere or namespace in self.namespaces

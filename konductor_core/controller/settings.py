@@ -1,4 +1,4 @@
-"""Settings of one replica of the controller."""
+"""The settings of one replica of the controller, and the parsers of its command-line options."""
 
 from __future__ import annotations
 
@@ -17,25 +17,26 @@ if TYPE_CHECKING:
 
 __all__ = ["ControllerSettings", "Quota", "gate_kinds", "listen_address", "quota", "resync_ms"]
 
-SHORTEST_RESYNC: Final = 10 * SECOND
-DEFAULT_RESYNC: Final = 10 * MINUTE
+MIN_RESYNC_MS: Final = 10 * SECOND
+DEFAULT_RESYNC_MS: Final = 10 * MINUTE
 DEFAULT_OBJECTS: Final = 5_000
+"""The default number of objects that one namespace may have."""
 DEFAULT_LISTEN: Final = ":8080"
 DEFAULT_SCRIPT_RIGHTS: Final = ScriptRights()
 GATE_KIND_PATTERN: Final = rf"^[a-z][-a-z0-9]*(\.{GROUP_PATTERN})?$"
-_AMOUNT: Final = re.compile(r"(\d{1,15})(%|[kmg]b?)?", re.ASCII)
+_QUOTA_PATTERN: Final = re.compile(r"(\d{1,15})(%|[kmg]b?)?", re.ASCII)
 _UNITS: Final = {None: 1, "k": 10**3, "m": 10**6, "g": 10**9, "kb": 2**10, "mb": 2**20, "gb": 2**30}
 """The units of Redis' configuration."""
 
 
 class Quota(NamedTuple):
-    """The most that one namespace may have of something: an amount, or a percentage of what a server has."""
+    """The most memory or connections that one namespace may use: an amount, or a percentage of a server's limit."""
 
     amount: int = 0
     percent: int = 0
 
     def of(self, limit: int) -> float:
-        """Return the quota as an amount, infinite if there is none."""
+        """Return the quota as an amount, on a server with this `limit`. Infinite if there is no quota."""
         return self.amount or self.percent * limit / 100 or inf
 
 
@@ -44,33 +45,40 @@ DEFAULT_QUOTA: Final = Quota(percent=25)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ControllerSettings:
-    """Checked settings.
-
-    `redis` has the connection to Redis and the controller's own namespace. `instance` is the name of this replica.
-    `kubeconfig` and `context` are empty in a cluster. `metrics_objects` is the number of objects of each kind with
-    metrics of their own. If `tenancy` is isolated, each namespace has a Redis user; if it is shared, all namespaces use
-    the controller's. `redis_policy` is the name of the NetworkPolicy that `RedisPolicy` writes, or empty. `redis_tls`
-    tells whose certificate the bundled Redis has: see `RedisTls`. `redis_maxmemory` is the memory in bytes of a Redis
-    that only Konductor uses, or 0. See `QuotaEnforcer` and `ObjectLimit` for the quotas.
-    """
+    """The validated options of `konductor-controller`."""
 
     redis: RedisSettings
+    """The connection to Redis, and the controller's own namespace."""
     instance: str
+    """The name of this replica."""
     host: str
+    """The address on which the HTTP server listens. Empty for all addresses."""
     port: int
-    resync_ms: int = DEFAULT_RESYNC
+    resync_ms: int = DEFAULT_RESYNC_MS
+    """The interval of the sweeps, which reconcile all objects."""
     workers: int = 8
+    """How many objects are reconciled at once."""
     tenancy: Literal["isolated", "shared"] = "isolated"
+    """With `isolated`, each namespace has its own Redis user. With `shared`, all use the controller's."""
     script_rights: ScriptRights = DEFAULT_SCRIPT_RIGHTS
     metrics_objects: int = 1_000
+    """How many objects of each kind have metrics of their own."""
     redis_policy: str = ""
+    """The name of the NetworkPolicy that `RedisPolicy` writes, or empty for none."""
     redis_tls: Literal["none", "given", "own"] = "none"
+    """Who renews the certificate of the chart's Redis: the controller (`own`) or others (`given`). See `RedisTls`."""
     redis_maxmemory: int = 0
+    """The memory limit in bytes of a Redis that only Konductor uses. 0 if Redis has other users too."""
     memory_quota: Quota = DEFAULT_QUOTA
+    """How much of Redis' memory one namespace may use. See `QuotaEnforcer`."""
     connection_quota: Quota = DEFAULT_QUOTA
+    """How many connections to Redis one namespace may have. See `QuotaEnforcer`."""
     object_quota: int = DEFAULT_OBJECTS
+    """How many objects one namespace may have. See `ObjectLimit`."""
     gate_kinds: frozenset[ApiKind] = frozenset()
+    """The API kinds, beyond the built-in ones, that the conditions of gates may name."""
     kubeconfig: str = ""
+    """Empty in a cluster, as is `context`."""
     context: str = ""
 
 
@@ -88,7 +96,7 @@ def listen_address(text: str) -> tuple[str, int]:
 
 
 def gate_kinds(text: str) -> frozenset[ApiKind]:
-    """Return the further kinds that gates may read, from `PLURAL.GROUP` with commas. Raises `InvalidInput`."""
+    """Parse `--gate-kinds`: API kinds as `PLURAL.GROUP`, separated by commas or spaces. Raises `InvalidInput`."""
     kinds = set()
     for entry in text.replace(",", " ").split():
         if not re.fullmatch(GATE_KIND_PATTERN, entry):
@@ -101,16 +109,16 @@ def gate_kinds(text: str) -> frozenset[ApiKind]:
 
 
 def resync_ms(text: str) -> int:
-    """Return the interval of complete checks in ms. Raises `InvalidInput`."""
+    """Parse `--resync`, the interval of the sweeps, into milliseconds. Raises `InvalidInput`."""
     ms = to_ms(text, what="resync")
-    if ms < SHORTEST_RESYNC:
+    if ms < MIN_RESYNC_MS:
         raise InvalidInput(f"resync {quoted(text)} is too often: use at least 10s")
     return ms
 
 
 def quota(text: str) -> Quota:
-    """Return a quota such as `25%`, `128mb` or `2500`; 0 is none. Raises `InvalidInput`."""
-    found = _AMOUNT.fullmatch(text.lower())
-    if found is None or (found[2] == "%" and int(found[1]) > 100):
+    """Parse a quota such as `25%`, `128mb` or `2500`. `0` means no quota. Raises `InvalidInput`."""
+    match = _QUOTA_PATTERN.fullmatch(text.lower())
+    if match is None or (match[2] == "%" and int(match[1]) > 100):
         raise InvalidInput(f"{quoted(text)} is no quota: write a percentage such as 25%, or an amount such as 128mb")
-    return Quota(percent=int(found[1])) if found[2] == "%" else Quota(int(found[1]) * _UNITS[found[2]])
+    return Quota(percent=int(match[1])) if match[2] == "%" else Quota(int(match[1]) * _UNITS[match[2]])

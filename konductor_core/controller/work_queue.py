@@ -1,6 +1,8 @@
-"""Work queue of the reconcilers: one worker per key at a time, with bursts collapsed and failures retried.
+"""The work queue of the controller's loops, like that of client-go.
 
-Namespaces take turns, so that one with thousands of due keys delays no other.
+A key, usually a reference to an object, is handled by one worker at a time. A burst of additions of one key collapses
+into few calls, and failed calls are retried. Namespaces take turns, so that one with thousands of due keys delays no
+other.
 """
 
 from __future__ import annotations
@@ -28,41 +30,41 @@ __all__ = ["WorkQueue", "object_queue"]
 
 log = logging.getLogger(__name__)
 
-FIRST_RETRY: Final = 0.5
-LONGEST_RETRY: Final = 30.0
-WORK_TIMEOUT: Final = 60.0
-CROWD: Final = 1_000
-"""Due keys of a namespace from which on messages about unknown objects are dropped."""
+FIRST_RETRY_SECONDS: Final = 0.5
+MAX_RETRY_SECONDS: Final = 30.0
+"""The longest delay before a failed key is retried. The delay doubles with each failure in a row."""
+WORK_TIMEOUT_SECONDS: Final = 60.0
+"""After this time, a call of `work` is cancelled and counts as failed."""
+CROWDED_KEY_COUNT: Final = 1_000
+"""With this many due keys, a namespace is *crowded*: see `WorkQueue.is_crowded`."""
 
 K = TypeVar("K", bound=Hashable)
 
 
 @dataclass(slots=True)
 class _Backoff:
-    """When work on a key last started, its backoff from that moment, and its failures in a row."""
+    """What the queue remembers of the recent work on one key."""
 
     started: float = float("-inf")
+    """When the last call for the key started."""
     interval: float = 0.0
+    """The seconds after `started` before which no further call starts."""
     failures: int = 0
+    """How many calls in a row have failed."""
 
 
 class WorkQueue(Generic[K]):
-    """Keys and the moments when they are due. All times are seconds of the event loop's clock.
+    """Calls `work` for each key when the key is due. All times are seconds of the event loop's clock.
 
-    `work` is called with a key and returns the seconds until the key is due again, or None. An exception is logged, and
-    the key is retried after 0.5 s to 30 s. Exceptions of the types in `outages` concern all keys: they are logged once,
-    until a call succeeds.
+    `work` returns the seconds until its key is due again, or None. If it raises, the exception is logged, and the key
+    is retried after 0.5 s to 30 s.
 
-    An idle key is worked on immediately. Work on the same key starts at least `spacing` seconds apart. Each time a key
-    is added before its backoff is over, the backoff doubles, up to `longest_spacing`. A burst of any length therefore
-    costs fewer than two calls a second.
+    Work on an idle key starts immediately. Two calls for one key start at least `spacing` seconds apart. That backoff
+    doubles, up to `longest_spacing`, each time the key is added before the backoff is over. A burst of any length
+    therefore costs fewer than two calls a second.
 
-    `group` returns the namespace of a key. Namespaces with due keys are served in turn, and one of them gets at most
-    three quarters of the workers.
-
-    Keys of `add_low_priority` wait for all others. One worker is always theirs, so that they are not starved.
-
-    `observe` is called after each call with the key, the seconds it was overdue, the seconds it took, and its success.
+    Namespaces with due keys are served in turn, and one namespace gets at most three quarters of the workers. Keys from
+    `add_low_priority` wait for all others, except that one worker always serves them, so that they are not starved.
     """
 
     def __init__(
@@ -81,88 +83,98 @@ class WorkQueue(Generic[K]):
         self._spacing = spacing
         self._longest_spacing = longest_spacing
         self._outages = outages
+        """The types of exceptions that concern all keys. Such an error is logged once, until a call succeeds."""
         self._group = group
-        self._share = workers - workers // 4
-        self._ready: OrderedDict[str, deque[K]] = OrderedDict()  # due keys by namespace, in the order of turns
-        self._routine: OrderedDict[K, None] = OrderedDict()
-        self._on_routine: set[K] = set()
-        self._busy: Counter[str] = Counter()
+        """Returns the namespace of a key."""
+        self._max_workers_per_group = workers - workers // 4
+        self._ready: OrderedDict[str, deque[K]] = OrderedDict()
+        """By namespace, the keys whose time has come. The first namespace has the next turn. Entries may be stale."""
+        self._low_priority: OrderedDict[K, None] = OrderedDict()
+        """The keys from `add_low_priority`, as an ordered set."""
+        self._running_low_priority: set[K] = set()
+        self._running_per_group: Counter[str] = Counter()
         self._observe = observe
+        """Called after each call of `work`: key, seconds overdue, seconds taken, and whether the call succeeded."""
         self._due: dict[K, tuple[float, float]] = {}
+        """For each waiting key: when it may start, given its backoff, and the time for which it was requested."""
         self._heap: list[tuple[float, int, K]] = []
-        self._pushed = 0
+        """The waiting keys by start time, then by order of addition. An entry is stale if `_due` disagrees."""
+        self._push_count = 0
         self._running: dict[K, float | None] = {}
+        """The keys that are being worked on. For one that was added again meanwhile, the time that was requested."""
         self._backoffs: dict[K, _Backoff] = {}
         self._changed = asyncio.Event()
-        self._outage = ""
-        self._progressed: float | None = None
+        """Wakes `_next` when a key is added or a worker becomes free."""
+        self._logged_outage = ""
+        self._progressed_at: float | None = None
+        """When the last call ended, or else when `run` began. None while `run` is not running."""
 
     def add(self, key: K, delay: float = 0.0) -> None:
         """Make a key due after `delay` seconds, unless it is due earlier."""
-        wanted = asyncio.get_running_loop().time() + delay
+        wanted_at = asyncio.get_running_loop().time() + delay
         if key in self._running:
-            again = self._running[key]
-            self._running[key] = wanted if again is None else min(again, wanted)
+            again_at = self._running[key]
+            self._running[key] = wanted_at if again_at is None else min(again_at, wanted_at)
             return
         backoff = self._backoffs.get(key)
-        moment = wanted if backoff is None else max(wanted, backoff.started + backoff.interval)
-        if key not in self._due or moment < self._due[key][0]:
-            self._due[key] = moment, wanted
-            self._pushed += 1
-            heapq.heappush(self._heap, (moment, self._pushed, key))
+        due_at = wanted_at if backoff is None else max(wanted_at, backoff.started + backoff.interval)
+        if key not in self._due or due_at < self._due[key][0]:
+            self._due[key] = due_at, wanted_at
+            self._push_count += 1
+            heapq.heappush(self._heap, (due_at, self._push_count, key))
             self._changed.set()
 
     def add_low_priority(self, key: K) -> None:
-        """Have a key worked on some time, without delaying the keys that are due."""
-        self._routine[key] = None
+        """Queue a key to be worked on eventually, without delaying the keys that are due."""
+        self._low_priority[key] = None
         self._changed.set()
 
     def forget(self, key: K) -> None:
         """Remove a key and its backoff. Work that is running continues and may add the key again."""
         self._due.pop(key, None)
         self._backoffs.pop(key, None)
-        self._routine.pop(key, None)
+        self._low_priority.pop(key, None)
 
     def backlog(self) -> int:
-        """Return the number of keys that are due or being worked on."""
+        """Return the number of keys that are due, queued with low priority, or being worked on."""
         now = asyncio.get_running_loop().time()
-        return len(self._running) + len(self._routine) + sum(moment <= now for moment, _ in self._due.values())
+        return len(self._running) + len(self._low_priority) + sum(due_at <= now for due_at, _ in self._due.values())
 
     def is_crowded(self, group: str) -> bool:
-        """Tell if a namespace has so many due keys that more should not be added for every message."""
-        return len(self._ready.get(group, ())) >= CROWD
+        """Return whether a namespace has so many due keys that callers should drop messages about unknown objects."""
+        return len(self._ready.get(group, ())) >= CROWDED_KEY_COUNT
 
     def stalled(self) -> float:
-        """Return the seconds for which there has been work and none was finished; 0 while `run` is not running.
+        """Return for how many seconds work has been pending without any call ending. 0 while `run` is not running.
 
-        A long backlog is no stall: with thousands of keys, each of them waits for minutes.
+        A long backlog is no stall, although with thousands of keys each of them waits for minutes.
         """
-        if self._progressed is None:
+        if self._progressed_at is None:
             return 0.0
         now = asyncio.get_running_loop().time()
-        moments = [moment for moment, _ in self._due.values()]
-        moments += [self._backoffs[key].started for key in self._running if key in self._backoffs]
-        return max(0.0, now - max(self._progressed, min(moments, default=now)))
+        pending_since = [due_at for due_at, _ in self._due.values()]
+        pending_since += [self._backoffs[key].started for key in self._running if key in self._backoffs]
+        return max(0.0, now - max(self._progressed_at, min(pending_since, default=now)))
 
     def __contains__(self, key: object) -> bool:
-        return key in self._due or key in self._running or key in self._routine
+        return key in self._due or key in self._running or key in self._low_priority
 
     async def run(self) -> None:
         """Work until cancelled. Keys that are due then stay due for the next run."""
-        self._progressed = asyncio.get_running_loop().time()
+        self._progressed_at = asyncio.get_running_loop().time()
         try:
             async with asyncio.TaskGroup() as tasks:
                 while True:
-                    key, wanted = await self._next()
-                    tasks.create_task(self._handle(key, wanted, self._begin(key, wanted)))
+                    key, wanted_at = await self._next()
+                    tasks.create_task(self._handle(key, wanted_at, self._begin(key, wanted_at)))
         finally:
-            self._progressed = None
+            self._progressed_at = None
             self._running.clear()
-            self._on_routine.clear()
-            self._busy.clear()
+            self._running_low_priority.clear()
+            self._running_per_group.clear()
 
     async def _next(self) -> tuple[K, float]:
-        """Wait for a free worker and a due key; return the key and the moment it was wanted for."""
+        """Wait for a free worker and a due key. Return the key and the time for which it was requested."""
         loop = asyncio.get_running_loop()
         while True:
             self._changed.clear()
@@ -171,86 +183,97 @@ class WorkQueue(Generic[K]):
                 key = heapq.heappop(self._heap)[2]
                 self._ready.setdefault(self._group(key), deque()).append(key)
             if len(self._running) < self._workers:
-                if not self._on_routine and (found := self._take_routine()) is not None:
+                if not self._running_low_priority and (found := self._take_low_priority()) is not None:
                     return found, now
-                if (found := self._take(now)) is not None:
-                    self._routine.pop(found, None)
+                if (found := self._take_due(now)) is not None:
+                    self._low_priority.pop(found, None)
                     return found, self._due.pop(found)[1]
-                is_calm = len(self._running) == len(self._on_routine) < self._workers // 2
-                if is_calm and (found := self._take_routine()) is not None:
+                is_calm = len(self._running) == len(self._running_low_priority) < self._workers // 2
+                if is_calm and (found := self._take_low_priority()) is not None:
                     return found, now
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._heap[0][0] - now if self._heap else None):
                     await self._changed.wait()
 
-    def _take(self, now: float) -> K | None:
-        """Return a due key of the namespace whose turn it is, or None."""
-        while (group := next((each for each in self._ready if self._busy[each] < self._share), None)) is not None:
+    def _take_due(self, now: float) -> K | None:
+        """Remove and return a due key of the next namespace that may use another worker, or None."""
+        while (
+            group := next(
+                (each for each in self._ready if self._running_per_group[each] < self._max_workers_per_group), None
+            )
+        ) is not None:
             keys = self._ready[group]
             key = keys.popleft()
             if keys:
                 self._ready.move_to_end(group)
             else:
                 del self._ready[group]
-            if self._due.get(key, (inf,))[0] <= now:  # else it was removed, done, or is due again later
+            if self._due.get(key, (inf,))[0] <= now:  # else the entry is stale
                 return key
         return None
 
-    def _take_routine(self) -> K | None:
-        """Return the next key of `add_low_priority`, or None. One that is being worked on is made due again instead."""
-        while self._routine:
-            key, _ = self._routine.popitem(last=False)
+    def _take_low_priority(self) -> K | None:
+        """Remove and return the next low-priority key, or None.
+
+        A key that is being worked on is skipped, and becomes due again after that call.
+        """
+        while self._low_priority:
+            key, _ = self._low_priority.popitem(last=False)
             if key not in self._running:
-                self._on_routine.add(key)
+                self._running_low_priority.add(key)
                 return key
             self.add(key)
         return None
 
-    def _begin(self, key: K, wanted: float) -> _Backoff:
-        """Record that work on a key starts now, and return its backoff. If it is also due, that is for afterwards."""
+    def _begin(self, key: K, wanted_at: float) -> _Backoff:
+        """Record that work on a key starts now, and return the key's updated backoff.
+
+        A low-priority key may also have an entry in `_due`. That entry then applies after this call.
+        """
         due = self._due.pop(key, None)
         self._running[key] = None if due is None else due[1]
-        self._busy[self._group(key)] += 1
+        self._running_per_group[self._group(key)] += 1
         backoff = self._backoffs.setdefault(key, _Backoff())
-        in_backoff = wanted < backoff.started + backoff.interval
+        in_backoff = wanted_at < backoff.started + backoff.interval
         backoff.interval = min(backoff.interval * 2, self._longest_spacing) if in_backoff else self._spacing
         backoff.started = asyncio.get_running_loop().time()
         return backoff
 
-    async def _handle(self, key: K, wanted: float, backoff: _Backoff) -> None:
+    async def _handle(self, key: K, wanted_at: float, backoff: _Backoff) -> None:
+        """Call `work` for one key, free the worker, and queue the key again on request or after a failure."""
         loop, started = asyncio.get_running_loop(), backoff.started
         try:
-            async with asyncio.timeout(WORK_TIMEOUT):
+            async with asyncio.timeout(WORK_TIMEOUT_SECONDS):
                 requeue_after = await self._work(key)
         except asyncio.CancelledError:
-            self._due.setdefault(key, (started, wanted))  # for the next run
+            self._due.setdefault(key, (started, wanted_at))  # for the next run
             heapq.heappush(self._heap, (self._due[key][0], 0, key))
             raise
         except Exception as error:  # noqa: BLE001 - a failure of one key must not stop the others
-            requeue_after = self._failed(key, backoff, error)
+            requeue_after = self._note_failure(key, backoff, error)
         else:
-            backoff.failures, self._outage = 0, ""
-        self._progressed = loop.time()
+            backoff.failures, self._logged_outage = 0, ""
+        self._progressed_at = loop.time()
         if self._observe is not None:
-            self._observe(key, max(0.0, started - wanted), loop.time() - started, backoff.failures == 0)
-        again = self._running.pop(key, None)
-        self._on_routine.discard(key)
-        self._busy[self._group(key)] -= 1
+            self._observe(key, max(0.0, started - wanted_at), loop.time() - started, backoff.failures == 0)
+        again_at = self._running.pop(key, None)
+        self._running_low_priority.discard(key)
+        self._running_per_group[self._group(key)] -= 1
         if requeue_after is not None:
-            again = min(again or loop.time() + requeue_after, loop.time() + requeue_after)
-        if again is not None:
-            self.add(key, again - loop.time())
+            again_at = min(again_at or loop.time() + requeue_after, loop.time() + requeue_after)
+        if again_at is not None:
+            self.add(key, again_at - loop.time())
         self._changed.set()
 
-    def _failed(self, key: K, backoff: _Backoff, error: Exception) -> float:
-        """Log a failure and return the seconds until the next attempt."""
+    def _note_failure(self, key: K, backoff: _Backoff, error: Exception) -> float:
+        """Count a failure, log it unless it is a repeat, and return the seconds until the next attempt."""
         backoff.failures += 1
-        delay = min(LONGEST_RETRY, FIRST_RETRY * 2.0 ** min(backoff.failures - 1, 10))
+        delay = min(MAX_RETRY_SECONDS, FIRST_RETRY_SECONDS * 2.0 ** min(backoff.failures - 1, 10))
         if isinstance(error, self._outages):
             text = f"{type(error).__name__}: {error}"
-            if text != self._outage:
+            if text != self._logged_outage:
                 log.warning("%s; retrying until it works", text)
-            self._outage = text
+            self._logged_outage = text
         elif backoff.failures == 1:
             known = not may_be_bug(error)
             log.warning(

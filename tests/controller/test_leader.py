@@ -16,7 +16,7 @@ import pytest
 
 from konductor_core import Konductor, Settings
 from konductor_core.controller.datastore.store import RedisStore
-from konductor_core.controller.leader import MARGIN, Leader
+from konductor_core.controller.leader import EXPIRY_MARGIN_SECONDS, Leader
 from tests.support.servers import PATIENCE, until
 
 if TYPE_CHECKING:
@@ -134,16 +134,16 @@ def test_a_leader_that_cannot_renew_stops_without_an_answer_of_redis(fresh_serve
 
 async def test_the_work_ends_a_margin_before_the_lease_does(any_server):
     """So it has stopped when another replica begins, although a cancellation takes time."""
-    lease = SimpleNamespace(expires_in=MARGIN + 0.05, lost=asyncio.Event())
+    lease = SimpleNamespace(expires_in=EXPIRY_MARGIN_SECONDS + 0.05, lost=asyncio.Event())
 
     async def work():
-        lease.expires_in = MARGIN - 0.05
+        lease.expires_in = EXPIRY_MARGIN_SECONDS - 0.05
         await asyncio.Event().wait()
 
     settings = Settings.load({"redis_url": any_server.url})
     async with RedisStore(settings) as store, asyncio.timeout(PATIENCE):
         await Leader(store, settings, work)._lead(lease)
-    assert 0 < lease.expires_in < MARGIN
+    assert 0 < lease.expires_in < EXPIRY_MARGIN_SECONDS
 
 
 def test_without_redis_no_replica_leads_and_all_keep_trying(fresh_server: FreshServer, start: Start) -> None:

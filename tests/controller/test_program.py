@@ -71,7 +71,7 @@ def test_help_names_every_option_with_its_variable() -> None:
 
 @pytest.mark.smoke
 async def test_it_serves_http_and_stops_by_itself_on_term(any_server: Server, tmp_path: Path) -> None:
-    program = waiting_an_hour("main", "STOP_TIMEOUT")
+    program = waiting_an_hour("main", "STOP_TIMEOUT_SECONDS")
     async with Stage(any_server.url) as stage, process(stage, tmp_path, program=program) as controller:
         await eventually(controller.is_ready, "it is ready", 30)
         await stage.api.apply(Kind.BARRIER, "b", {"expected": 2})
@@ -87,7 +87,7 @@ async def test_it_serves_http_and_stops_by_itself_on_term(any_server: Server, tm
 
 
 async def test_it_exits_at_its_deadline_while_redis_does_not_answer(fresh_server: FreshServer, tmp_path: Path) -> None:
-    server, program = fresh_server(), waiting_an_hour("leader", "RELEASE_TIMEOUT")
+    server, program = fresh_server(), waiting_an_hour("leader", "RELEASE_TIMEOUT_SECONDS")
     async with Stage(without_timeout(server.url)) as stage, process(stage, tmp_path, program=program) as controller:
         await eventually(lambda: any("leading" in line for line in controller.lines()), "it leads")
         server.pause()
@@ -186,7 +186,7 @@ async def test_it_watches_again_after_its_watches_have_ended(any_server: Server,
 async def test_a_signal_ends_the_wait_for_its_custom_resource_definitions(any_server, tmp_path, number):
     async with Stage(any_server.url) as stage:
         stage.api.refuse = lambda request: 404 if "konductor.io" in str(request.url) else None
-        async with process(stage, tmp_path, program=waiting_an_hour("main", "STOP_TIMEOUT")) as controller:
+        async with process(stage, tmp_path, program=waiting_an_hour("main", "STOP_TIMEOUT_SECONDS")) as controller:
             await eventually(lambda: "waiting for the Kubernetes API" in controller.log.read_text(), "it waits")
             controller.process.send_signal(number)
             assert await controller.ended() == 0
@@ -194,7 +194,7 @@ async def test_a_signal_ends_the_wait_for_its_custom_resource_definitions(any_se
 
 
 async def test_it_releases_the_leaders_permit_while_the_api_is_away(any_server, tmp_path):
-    program = waiting_an_hour("main", "STOP_TIMEOUT")
+    program = waiting_an_hour("main", "STOP_TIMEOUT_SECONDS")
     async with Stage(any_server.url) as stage, process(stage, tmp_path, program=program) as controller:
         await eventually(lambda: "leading" in controller.log.read_text(), "it leads")
         await stage.close_api()

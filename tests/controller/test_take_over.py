@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 import pytest
 
-from konductor_core.controller.controller import STUCK
+from konductor_core.controller.controller import MAX_STALL_SECONDS
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.identity import API_VERSION, Kind
 from tests.controller.emulation.api import resource_of
@@ -44,7 +44,7 @@ async def test_a_backlog_is_no_stall_of_a_standby_and_its_work_after_a_take_over
             assert await stage.get(controller, "/healthz") == (200, "ok\n")
 
 
-@pytest.mark.parametrize("stalled, status", [(STUCK, 200), (STUCK + 1, 503)])
+@pytest.mark.parametrize("stalled, status", [(MAX_STALL_SECONDS, 200), (MAX_STALL_SECONDS + 1, 503)])
 async def test_its_health_goes_by_the_stall_of_its_work_queue(any_server, monkeypatch, stalled, status):
     """`test_work_queue.py` shows on a controlled clock that a long backlog is no stall."""
     async with Stage(any_server.url) as stage, stage.controller() as controller:
