@@ -113,8 +113,9 @@ class Controller:
         self.stalls = StallDetector(standby=ObjectRef(Kind.SEMAPHORE, settings.redis.namespace, CONTROLLER))
         self.metrics = Metrics(settings.metrics_objects, self.stalls)
         self.cache = ClusterCache()
+        # `QuotaEnforcer` recognizes the controller's connections by this client name.
         url = with_client_name(settings.redis.redis_url, CONTROLLER)
-        self._redis = settings.redis._replace(redis_url=url)  # `QuotaEnforcer` knows the controller by that name
+        self._redis = settings.redis._replace(redis_url=url)
         self.store = RedisStore(self._redis)
         self.api = connect(configuration, self.metrics.called, settings.gate_kinds)
         self.listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
@@ -323,14 +324,34 @@ class Controller:
         try:
             async with asyncio.TaskGroup() as tasks:
                 for part in (
-                    *(self.queue, self.restore, self.connection_secrets, self.redis_tls, self.quotas, self.gates),
-                    *(self.sweep, self._nodes),
-                    self.scheduling_gates,  # waiting
-                    *(self.holds, self.named_keys, self.lost_leases, self.lease_audit),  # holding
-                    *(self.stop_requests, self.unstarted_holders),  # stopping
-                    *(self.reclaim, self.arrivals),  # releasing, arrivals
-                    *(self.long_waits, self.pod_origins, self.pod_failures, self.open_barriers),  # reporting
-                    *(self.obstacles, self.idle_reports),
+                    self.queue,
+                    self.restore,
+                    self.connection_secrets,
+                    self.redis_tls,
+                    self.quotas,
+                    self.gates,
+                    self.sweep,
+                    self._nodes,
+                    # Pods that wait:
+                    self.scheduling_gates,
+                    # Pods that hold leases:
+                    self.holds,
+                    self.named_keys,
+                    self.lost_leases,
+                    self.lease_audit,
+                    # Pods that must stop:
+                    self.stop_requests,
+                    self.unstarted_holders,
+                    # Releases and arrivals:
+                    self.reclaim,
+                    self.arrivals,
+                    # Reports about pods:
+                    self.long_waits,
+                    self.pod_origins,
+                    self.pod_failures,
+                    self.open_barriers,
+                    self.obstacles,
+                    self.idle_reports,
                 ):
                     tasks.create_task(keep_running(part.run, type(part).__name__))
                 if self.redis_check.eviction:
@@ -357,24 +378,28 @@ class Controller:
     async def _follow_redis(self) -> None:
         """Queue the objects that change in Redis, as its Pub/Sub messages announce them, until cancelled."""
         async for key in self.store.nudges():
-            if key is not None and key.kind == "Pod":
+            if key is None:
+                await self._catch_up_with_redis()
+            elif key.kind == "Pod":  # news of the request that the controller has made for this pod
                 self.scheduling_gates.permits.hear(key.namespace, key.name)
-                continue
-            if key is not None:
+            else:
                 self.metrics.nudges.inc()
+                # In a crowded namespace, an object without a resource is left for the next sweep.
                 if self.cache.resource(key) is not None or not self.queue.is_crowded(key.namespace):
-                    self.queue.add(key)  # else the next complete check finds it
-                continue
-            self.scheduling_gates.permits.look_at_all()
-            self.lease_audit.compare_bound()
-            try:
-                for namespace in tuple(self.cache.namespaces.items):
-                    async with self.error_reporter.contained(namespace, "cannot read which objects have changed"):
-                        for changed in await self.store.changed(namespace):
-                            self.queue.add(changed)
-            except Unavailable as error:
-                log.warning("cannot read which objects have changed: %s; checking all objects instead", error)
-                self.sweep.request()
+                    self.queue.add(key)
+
+    async def _catch_up_with_redis(self) -> None:
+        """Check what may have changed while no messages arrived: pods' requests and leases, and changed objects."""
+        self.scheduling_gates.permits.look_at_all()
+        self.lease_audit.compare_bound()
+        try:
+            for namespace in tuple(self.cache.namespaces.items):
+                async with self.error_reporter.contained(namespace, "cannot read which objects have changed"):
+                    for key in await self.store.changed(namespace):
+                        self.queue.add(key)
+        except Unavailable as error:
+            log.warning("cannot read which objects have changed: %s; checking all objects instead", error)
+            self.sweep.request()
 
     async def _clean_changes(self) -> None:
         """Remove reconciled objects from Redis' sets of changed objects, at intervals, until cancelled."""
@@ -407,7 +432,9 @@ class Controller:
 
     def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         """When a pod ends, move its queued objects ahead of a running sweep: the pod may still hold their leases."""
-        if before is not None and not before.ended and (after is None or after.ended):
+        if before is None or before.ended:
+            return
+        if after is None or after.ended:
             for ref in before.acquires:
                 if ref.parent in self.queue:
                     self.queue.add(ref.parent)
@@ -426,8 +453,13 @@ class Controller:
             self.lost_leases.note(key, status)
             return
         for part in (
-            *(self.metrics, self.reclaim, self.lost_leases, self.named_keys),
-            *(self.scheduling_gates, self.gates, self.object_limit),
+            self.metrics,
+            self.reclaim,
+            self.lost_leases,
+            self.named_keys,
+            self.scheduling_gates,
+            self.gates,
+            self.object_limit,
         ):
             part.note(key, status)
         if status is None:
@@ -503,10 +535,12 @@ class Controller:
         self.metrics.backlog.set(self._backlog())
         self.metrics.unscheduled.set(self.scheduling_gates.waiting if self.leader.leads else 0)
         self.metrics.without_lease.clear()
-        for namespace, count in self.lost_leases.still_running().items() if self.leader.leads else ():
-            self.metrics.without_lease.labels(namespace).set(count)
+        if self.leader.leads:
+            for namespace, count in self.lost_leases.still_running().items():
+                self.metrics.without_lease.labels(namespace).set(count)
         self.metrics.condition_waits.clear()
-        if self.leader.leads and (waits := self.conditions.waits()):
+        waits = self.conditions.waits() if self.leader.leads else None
+        if waits:
             for series, seconds in longest_waits(self.cache.pods.items, waits, wall_clock_ms()).items():
                 self.metrics.condition_waits.labels(*series).set(seconds)
         return self.metrics.text()
@@ -519,8 +553,11 @@ class Controller:
         """Return the answer of `/status`."""
         now = asyncio.get_running_loop().time()
         swept_at = self.sweep.done_at
-        problems = [*self.stuck(), *self.unready(), self.redis_check.outage, self.redis_check.refusal]
-        problems += [
+        problems = [
+            *self.stuck(),
+            *self.unready(),
+            self.redis_check.outage,
+            self.redis_check.refusal,
             self.redis_check.eviction,
             self.redis_check.missing,
             self.connection_secrets.problem,
@@ -535,5 +572,5 @@ class Controller:
             "backlog": self._backlog(),
             "objects": self.metrics.summary(),
             "secondsSinceSweep": None if swept_at is None else round(now - swept_at, 1),
-            "problems": list(dict.fromkeys(filter(None, problems))),
+            "problems": list(dict.fromkeys(problem for problem in problems if problem)),
         }

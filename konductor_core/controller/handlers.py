@@ -92,8 +92,8 @@ async def login(memo: kopf.Memo, **_: object) -> kopf.ConnectionInfo:
     memo.logins += 1
     configuration = controller.configuration
     auth = await configuration.auth_settings()
-    # The value has the form of the header `Authorization`: "Bearer TOKEN".
-    scheme, _space, token = str(auth["BearerToken"]["value"] if "BearerToken" in auth else "").partition(" ")
+    authorization_header = str(auth["BearerToken"]["value"]) if "BearerToken" in auth else ""
+    scheme, _space, token = authorization_header.partition(" ")
     return _ConnectionInfo(
         server=configuration.host,
         ca_path=configuration.ssl_ca_cert,

@@ -74,7 +74,8 @@ class Leader:
         while True:
             lease = await self._acquire()
             try:
-                self.leads, self.token = True, lease.token
+                self.leads = True
+                self.token = lease.token
                 log.info("leading, with token %d", lease.token)
                 await self._lead(lease)
             finally:

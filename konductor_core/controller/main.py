@@ -262,22 +262,26 @@ async def _run(settings: ControllerSettings) -> int:
     )
     arguments = operator_arguments(Controller(settings, api_configuration))
     loop = asyncio.get_running_loop()
-    started, ending = loop.create_future(), asyncio.Event()
+    started = loop.create_future()
+    ending = asyncio.Event()
     operator = asyncio.create_task(kopf.operator(**arguments, ready_flag=started))
     await asyncio.wait({operator, started}, return_when=asyncio.FIRST_COMPLETED)
     replica = arguments["memo"].replica
-    # Replaces kopf's signal handlers, with which the hand-over would wait for the end of all watches.
+
+    # Replace kopf's signal handlers. With those, the next leader would have to wait until all watches have ended.
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(signal_number, _begin_shutdown, replica, ending, signal_number)
     await asyncio.wait({operator, replica}, return_when=asyncio.FIRST_COMPLETED)
+
+    # A signal or a failure has ended one of the two tasks. Stop the other one.
     _start_exit_watchdog()
     operator.cancel()  # unlike kopf's stop flag, this does not give leftover tasks five more seconds
     errors = _errors(await asyncio.gather(operator, replica, return_exceptions=True))
     for error in errors:
-        is_expected = isinstance(error, (KonductorError, OSError))
-        log.log(
-            logging.ERROR, "ending: %s", error if is_expected else repr(error), exc_info=None if is_expected else error
-        )
+        if isinstance(error, (KonductorError, OSError)):
+            log.error("ending: %s", error)
+        else:  # perhaps a bug, so show the traceback
+            log.error("ending: %s", repr(error), exc_info=error)
     return 0 if ending.is_set() and not errors else 1
 
 
@@ -328,7 +332,8 @@ def main() -> int:
     except (click.Abort, KeyboardInterrupt):
         return 130
     except ImportError as error:
-        if (error.name or "").partition(".")[0] not in EXTRA_PACKAGES:
+        package = (error.name or "").partition(".")[0]
+        if package not in EXTRA_PACKAGES:
             raise
         return _print_error(f"{error.name} is not installed", install("controller"))
     return 0

@@ -30,7 +30,7 @@ class ScriptRights(NamedTuple):
         """
         if text in {"keep", "none", "all"}:
             return cls(keep=text == "keep", everywhere=text == "all")
-        names = filter(None, map(str.strip, text.split(",")))
+        names = [part.strip() for part in text.split(",") if part.strip()]
         return cls(keep=False, namespaces=frozenset(check_namespace(name, "--script-rights") for name in names))
 
     def grants(self, namespace: str) -> bool:

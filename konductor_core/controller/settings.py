@@ -88,7 +88,8 @@ def listen_address(text: str) -> tuple[str, int]:
     With an empty host, asyncio listens on all addresses of each family that the machine has.
     """
     host, colon, port = text.rpartition(":")
-    if not colon or not port.isascii() or not port.isdigit() or int(port) > 65_535:
+    is_number = port.isascii() and port.isdigit()
+    if not colon or not is_number or int(port) > 65_535:
         raise InvalidInput(
             f"listen address {quoted(text)} is not valid: write host:port, or {DEFAULT_LISTEN} for all hosts"
         )
@@ -119,6 +120,10 @@ def resync_ms(text: str) -> int:
 def quota(text: str) -> Quota:
     """Parse a quota such as `25%`, `128mb` or `2500`. `0` means no quota. Raises `InvalidInput`."""
     match = _QUOTA_PATTERN.fullmatch(text.lower())
-    if match is None or (match[2] == "%" and int(match[1]) > 100):
-        raise InvalidInput(f"{quoted(text)} is no quota: write a percentage such as 25%, or an amount such as 128mb")
-    return Quota(percent=int(match[1])) if match[2] == "%" else Quota(int(match[1]) * _UNITS[match[2]])
+    if match is not None:
+        number, unit = int(match[1]), match[2]
+        if unit != "%":
+            return Quota(amount=number * _UNITS[unit])
+        if number <= 100:
+            return Quota(percent=number)
+    raise InvalidInput(f"{quoted(text)} is no quota: write a percentage such as 25%, or an amount such as 128mb")

@@ -180,36 +180,59 @@ class WorkQueue(Generic[K]):
             self._changed.clear()
             now = loop.time()
             while self._heap and self._heap[0][0] <= now:
-                key = heapq.heappop(self._heap)[2]
+                _due_at, _order, key = heapq.heappop(self._heap)
                 self._ready.setdefault(self._group(key), deque()).append(key)
             if len(self._running) < self._workers:
-                if not self._running_low_priority and (found := self._take_low_priority()) is not None:
-                    return found, now
-                if (found := self._take_due(now)) is not None:
-                    self._low_priority.pop(found, None)
-                    return found, self._due.pop(found)[1]
-                is_calm = len(self._running) == len(self._running_low_priority) < self._workers // 2
-                if is_calm and (found := self._take_low_priority()) is not None:
-                    return found, now
+                choice = self._choose(now)
+                if choice is not None:
+                    return choice
+            seconds_to_next_key = self._heap[0][0] - now if self._heap else None
             with suppress(TimeoutError):
-                async with asyncio.timeout(self._heap[0][0] - now if self._heap else None):
+                async with asyncio.timeout(seconds_to_next_key):
                     await self._changed.wait()
+
+    def _choose(self, now: float) -> tuple[K, float] | None:
+        """Take the key for a free worker. Return it with the time for which it was requested, or None."""
+        # One worker always serves the low-priority keys.
+        if not self._running_low_priority:
+            key = self._take_low_priority()
+            if key is not None:
+                return key, now
+
+        key = self._take_due(now)
+        if key is not None:
+            self._low_priority.pop(key, None)
+            _due_at, wanted_at = self._due.pop(key)
+            return key, wanted_at
+
+        # While nothing else runs, low-priority keys may use up to half of the workers.
+        only_low_priority_runs = len(self._running) == len(self._running_low_priority)
+        if only_low_priority_runs and len(self._running) < self._workers // 2:
+            key = self._take_low_priority()
+            if key is not None:
+                return key, now
+        return None
 
     def _take_due(self, now: float) -> K | None:
         """Remove and return a due key of the next namespace that may use another worker, or None."""
-        while (
-            group := next(
-                (each for each in self._ready if self._running_per_group[each] < self._max_workers_per_group), None
-            )
-        ) is not None:
+        while (group := self._next_group()) is not None:
             keys = self._ready[group]
             key = keys.popleft()
             if keys:
                 self._ready.move_to_end(group)
             else:
                 del self._ready[group]
-            if self._due.get(key, (inf,))[0] <= now:  # else the entry is stale
+            # Skip a stale entry: its key was forgotten, was handled already, or is due again later.
+            due_at, _wanted_at = self._due.get(key, (inf, inf))
+            if due_at <= now:
                 return key
+        return None
+
+    def _next_group(self) -> str | None:
+        """Return the first namespace in `_ready` that has less than its share of the workers, or None."""
+        for group in self._ready:
+            if self._running_per_group[group] < self._max_workers_per_group:
+                return group
         return None
 
     def _take_low_priority(self) -> K | None:
@@ -230,8 +253,8 @@ class WorkQueue(Generic[K]):
 
         A low-priority key may also have an entry in `_due`. That entry then applies after this call.
         """
-        due = self._due.pop(key, None)
-        self._running[key] = None if due is None else due[1]
+        _due_at, again_at = self._due.pop(key, (None, None))
+        self._running[key] = again_at
         self._running_per_group[self._group(key)] += 1
         backoff = self._backoffs.setdefault(key, _Backoff())
         in_backoff = wanted_at < backoff.started + backoff.interval
@@ -241,24 +264,30 @@ class WorkQueue(Generic[K]):
 
     async def _handle(self, key: K, wanted_at: float, backoff: _Backoff) -> None:
         """Call `work` for one key, free the worker, and queue the key again on request or after a failure."""
-        loop, started = asyncio.get_running_loop(), backoff.started
+        loop = asyncio.get_running_loop()
+        started = backoff.started
         try:
             async with asyncio.timeout(WORK_TIMEOUT_SECONDS):
                 requeue_after = await self._work(key)
         except asyncio.CancelledError:
-            self._due.setdefault(key, (started, wanted_at))  # for the next run
-            heapq.heappush(self._heap, (self._due[key][0], 0, key))
+            # Keep the key due for the next `run`.
+            due_at, _wanted_at = self._due.setdefault(key, (started, wanted_at))
+            heapq.heappush(self._heap, (due_at, 0, key))
             raise
         except Exception as error:  # noqa: BLE001 - a failure of one key must not stop the others
             requeue_after = self._note_failure(key, backoff, error)
         else:
-            backoff.failures, self._logged_outage = 0, ""
+            backoff.failures = 0
+            self._logged_outage = ""
         self._progressed_at = loop.time()
         if self._observe is not None:
-            self._observe(key, max(0.0, started - wanted_at), loop.time() - started, backoff.failures == 0)
+            overdue = max(0.0, started - wanted_at)
+            self._observe(key, overdue, loop.time() - started, backoff.failures == 0)
         again_at = self._running.pop(key, None)
         self._running_low_priority.discard(key)
         self._running_per_group[self._group(key)] -= 1
+
+        # The earlier time counts: that of an `add` during the call, or the one that the call has asked for.
         if requeue_after is not None:
             again_at = min(again_at or loop.time() + requeue_after, loop.time() + requeue_after)
         if again_at is not None:
@@ -275,14 +304,10 @@ class WorkQueue(Generic[K]):
                 log.warning("%s; retrying until it works", text)
             self._logged_outage = text
         elif backoff.failures == 1:
-            known = not may_be_bug(error)
-            log.warning(
-                "%s: %s; retrying in %.1f s",
-                key,
-                error if known else repr(error),
-                delay,
-                exc_info=None if known else error,
-            )
+            if may_be_bug(error):
+                log.warning("%s: %s; retrying in %.1f s", key, repr(error), delay, exc_info=error)
+            else:
+                log.warning("%s: %s; retrying in %.1f s", key, error, delay)
         return delay
 
 
