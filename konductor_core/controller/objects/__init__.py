@@ -1,1 +1,1 @@
-"""Custom resources: reconciled with Redis, projected into statuses, and restored from them."""
+"""Keeps the objects in Redis and their custom resources in step, evaluates gates, and restores what Redis has lost."""

@@ -1,6 +1,9 @@
-"""Keeps a restore from giving a gate a verdict on other conditions, or from another cluster. Pure.
+"""Decides which verdicts in a Gate's status may be restored after Redis has lost the gate. Does no I/O.
 
-A status may lag behind its spec, or come from a backup. So each status records what its verdicts are about.
+A *verdict* is the result of a gate's conditions: Waiting, Open or Failed. A status may lag behind its spec, or come
+from the backup of another cluster. A restore must not open a gate because other conditions were met, or because they
+were met elsewhere. So each status records a hash of the conditions, and the *installation*, which is the cluster's ID.
+
 `lua/lib/gate.lua` has the same rules for the gates that Redis has not lost.
 """
 
@@ -17,7 +20,7 @@ if TYPE_CHECKING:
 
 __all__ = ["restorable_status", "verdict_scope"]
 
-_OUTLAST_VERDICT: Final = ("epoch", "createdAt", "key", "override")
+_FIELDS_KEPT_WITHOUT_VERDICT: Final = ("epoch", "createdAt", "key", "override")
 
 
 def verdict_scope(spec: GateSpec, namespace: str, installation: str) -> dict[str, str]:
@@ -37,15 +40,17 @@ def restorable_status(gate: Resource, spec: GateSpec, installation: str, now_ms:
         return status
     if not spec.keyed:
         return _undecided(status, now_ms)
+    # Of a keyed gate, a key that was decided in this cluster keeps its verdict, and is marked as outdated.
     keys = []
-    for key in status.get("keys") or []:
-        if has_moved or key.get("verdict") == "Waiting":
-            keys.append(_undecided(key, now_ms))
+    for key_status in status.get("keys") or []:
+        if has_moved or key_status.get("verdict") == "Waiting":
+            keys.append(_undecided(key_status, now_ms))
         else:
-            keys.append({**key, "isOutdated": True})
+            keys.append({**key_status, "isOutdated": True})
     return {**status, "keys": keys}
 
 
 def _undecided(status: Json, now_ms: int) -> dict[str, Any]:
-    kept = {name: status[name] for name in _OUTLAST_VERDICT if name in status}
+    """Return the status of a gate, or of one of its keys, with the verdict removed. A manual override stays."""
+    kept = {name: status[name] for name in _FIELDS_KEPT_WITHOUT_VERDICT if name in status}
     return {**kept, "phase": status.get("override") or "Waiting", "revisedAt": rfc3339(now_ms)}

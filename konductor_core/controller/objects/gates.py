@@ -1,7 +1,10 @@
-"""Evaluation of gates: judges the observed states of the objects that conditions name, and writes the verdict to Redis.
+"""Evaluates Gates: judges each condition by the state of the object that it names, and writes the verdict to Redis.
 
-Only news is written, or an answer that a waiter has asked for. A verdict other than Waiting is final, so the API is
-asked for the present state of everything that it is based on.
+A gate is written only if its result has changed, or if a waiter has asked for an evaluation. A verdict other than
+Waiting is final, and the cluster cache may lag. So before such a verdict is written, all its objects are read again
+from the API.
+
+The *targets* of a gate are the objects that its conditions name, such as the Job `migrate` or another gate.
 """
 
 from __future__ import annotations
@@ -35,14 +38,11 @@ __all__ = ["GateController"]
 log = logging.getLogger(__name__)
 
 KEYS_EVALUATED: Final = 500
-"""Keys of one gate that are evaluated together, of those with waiters and of those used last."""
+"""How many keys with waiters are evaluated of a keyed gate at a time, and how many of the keys used last."""
 
 
 class GateController:
-    """Evaluates gates. `note` must be called with every snapshot of any object.
-
-    `add` makes a gate due in the work queue when its condition `Ready` may have changed; see `problem`.
-    """
+    """Evaluates a gate whenever it or one of its targets changes. `note` must be called with every snapshot."""
 
     def __init__(
         self,
@@ -57,11 +57,14 @@ class GateController:
         self._store = store
         self._state_reader = state_reader
         self._add = add
+        """Queues a gate for reconciliation. Called when the gate's `problem`, and so its condition `Ready`, may
+        change."""
         self._targets: dict[ObjectRef, tuple[ObjectRef, ...]] = {}
+        """The targets of each gate. A key of a keyed object is listed as that object."""
         self._recorder = recorder
-        self._reported: dict[ObjectRef, set[tuple[str, str]]] = {}
-        """The remedies that Events have told about each undecided gate, with the uid of its resource."""
-        self._queue = object_queue(self._work)
+        self._reported_remedies: dict[ObjectRef, set[tuple[str, str]]] = {}
+        """For each undecided gate, the remedies that Events have reported, each paired with the resource's UID."""
+        self._queue = object_queue(self._evaluate_gate)
         state_reader.event_handlers.append(self._target_changed)
 
     async def run(self) -> None:
@@ -75,14 +78,14 @@ class GateController:
                 self._state_reader.watch(gate, ())
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
-        """Queue the gates that refer to an object, and the object itself if it is a gate."""
+        """Queue the gates that name an object, and the object itself if it is a gate."""
         if key.kind == Kind.GATE:
-            named = gates.references(status.spec, key.namespace) if isinstance(status, GateStatus) else ()
-            self._set_targets(key, tuple(dict.fromkeys(target.parent for target in named)))
-            is_over = not isinstance(status, GateStatus) or not (_is_followed(status) or status.spec.keyed)
-            self._state_reader.watch(key, () if is_over else named)
-            if is_over:
-                self._reported.pop(key, None)
+            references = gates.references(status.spec, key.namespace) if isinstance(status, GateStatus) else ()
+            self._set_targets(key, tuple(dict.fromkeys(target.parent for target in references)))
+            is_settled = not isinstance(status, GateStatus) or not (_conditions_matter(status) or status.spec.keyed)
+            self._state_reader.watch(key, () if is_settled else references)
+            if is_settled:
+                self._reported_remedies.pop(key, None)
             if status is None:
                 self._queue.forget(key)
             else:
@@ -94,42 +97,42 @@ class GateController:
         if not isinstance(status, GateStatus) or status.verdict != "Waiting":
             return None
         start = status.ref
-        search = CycleSearch(start, self._gates_behind(start))
+        search = CycleSearch(start, self._awaited_gates(start))
         while search.pending:
             gate = search.next()
-            search.add(gate, self._gates_behind(gate))
+            search.add(gate, self._awaited_gates(gate))
         return Problem("Cycle", f"{search.describe()}: none of them can open.") if search.cycle else None
 
     # ---------------------------------------------------------------------------------------------- dependencies
 
     def _set_targets(self, gate: ObjectRef, targets: tuple[ObjectRef, ...]) -> None:
-        """Record the objects that a gate's conditions name, and add the gates whose cycles may have changed."""
-        before = self._targets.get(gate, ())
-        if targets == before:
+        """Record a gate's targets, and queue for reconciliation the gates whose cycles may have changed."""
+        former_targets = self._targets.get(gate, ())
+        if targets == former_targets:
             return
         self._state_reader.follow(gate, targets)
-        affected = self._all_behind(gate)
+        affected = self._all_awaited_gates(gate)
         if targets:
             self._targets[gate] = targets
         else:
             self._targets.pop(gate, None)
-        for each in affected | self._all_behind(gate):
-            self._add(each)
+        for affected_gate in affected | self._all_awaited_gates(gate):
+            self._add(affected_gate)
 
-    def _gates_behind(self, gate: ObjectRef) -> list[ObjectRef]:
+    def _awaited_gates(self, gate: ObjectRef) -> list[ObjectRef]:
         """Return the gates that a gate's conditions name."""
-        return [each for each in self._targets.get(gate, ()) if each.kind == Kind.GATE]
+        return [target for target in self._targets.get(gate, ()) if target.kind == Kind.GATE]
 
-    def _all_behind(self, gate: ObjectRef) -> set[ObjectRef]:
-        """Return the gates that a gate waits for, directly or not: those with which it can form a cycle."""
-        found: set[ObjectRef] = set()
-        due = [gate]
-        while due:
-            for each in self._gates_behind(due.pop()):
-                if each in self._targets and each not in found:
-                    found.add(each)
-                    due.append(each)
-        return found - {gate}
+    def _all_awaited_gates(self, gate: ObjectRef) -> set[ObjectRef]:
+        """Return the gates that a gate waits for, directly or through others. Only these can be in a cycle with it."""
+        reached: set[ObjectRef] = set()
+        unvisited = [gate]
+        while unvisited:
+            for awaited_gate in self._awaited_gates(unvisited.pop()):
+                if awaited_gate in self._targets and awaited_gate not in reached:
+                    reached.add(awaited_gate)
+                    unvisited.append(awaited_gate)
+        return reached - {gate}
 
     def _target_changed(self, dependent: ObjectRef) -> None:
         if dependent.kind == Kind.GATE:
@@ -137,18 +140,18 @@ class GateController:
 
     # ------------------------------------------------------------------------------------------------ evaluation
 
-    async def _work(self, gate: ObjectRef) -> None:
-        """Evaluate one gate, or each key of a keyed one: those with waiters, and those used last."""
+    async def _evaluate_gate(self, gate: ObjectRef) -> None:
+        """Evaluate one gate. Of a keyed gate, evaluate the keys that have waiters, and the keys used last."""
         status = await self._store.read(gate)
         if not isinstance(status, GateStatus):
             self._set_targets(gate, ())
             self._queue.forget(gate)
         elif status.spec.keyed:
-            listed = await self._store.run(read_keys(keys_of(gate), KEYS_EVALUATED, KEYS_EVALUATED))
-            keys = cast("tuple[GateStatus, ...]", listed.statuses)
-            for key in keys:
-                await self._evaluate(key)
-            await self._recheck(keys)
+            listing = await self._store.run(read_keys(keys_of(gate), KEYS_EVALUATED, KEYS_EVALUATED))
+            key_statuses = cast("tuple[GateStatus, ...]", listing.statuses)
+            for key_status in key_statuses:
+                await self._evaluate(key_status)
+            await self._recheck(key_statuses)
         else:
             await self._evaluate(status)
             await self._recheck((status,))
@@ -156,17 +159,18 @@ class GateController:
     async def _recheck(self, statuses: tuple[GateStatus, ...]) -> None:
         """Store the present state of the conditions of a failed gate, or of the failed keys of one gate."""
         observed_states: dict[ObjectRef, ObservedState] = {}
-        read: set[ObjectRef] = set()  # a failed Job costs a call of the API, so the keys share what is read
+        read_targets: set[ObjectRef] = set()  # a failed Job costs a call of the API, so the keys share what is read
         for status in statuses:
-            if status.verdict == "Failed" and _is_followed(status):
+            if status.verdict == "Failed" and _conditions_matter(status):
                 spec = await self._store.run(in_run(status))
                 targets = set(gates.references(spec, status.namespace))
-                observed_states |= await self._state_reader.read(targets - read, status.namespace, fresh=False)
-                read |= targets
-                present = gates.judge(spec, status.namespace, observed_states)
-                await self._store.run(recheck(keys_of(status.ref), status, present.checks))
+                observed_states |= await self._state_reader.read(targets - read_targets, status.namespace, fresh=False)
+                read_targets |= targets
+                present_verdict = gates.judge(spec, status.namespace, observed_states)
+                await self._store.run(recheck(keys_of(status.ref), status, present_verdict.checks))
 
     async def _evaluate(self, status: GateStatus) -> None:
+        """Judge the conditions of an undecided gate or key, and write the result to Redis if it is new."""
         if status.verdict != "Waiting":
             return
         spec = await self._store.run(in_run(status))
@@ -176,16 +180,16 @@ class GateController:
         await self._report_remedies(status.ref.parent, verdict)
         if not gates.is_news(status, verdict):
             return
-        written = await self._store.run(evaluate(keys_of(status.ref), status.epoch, status.spec, verdict))
-        if written and verdict.phase != "Waiting":
+        was_written = await self._store.run(evaluate(keys_of(status.ref), status.epoch, status.spec, verdict))
+        if was_written and verdict.phase != "Waiting":
             log.info("%s: %s", status.ref, verdict.reason or "all conditions are met")
 
     async def _report_remedies(self, gate: ObjectRef, verdict: gates.ConditionsVerdict) -> None:
-        """Write an Event for each kind that cannot be read."""
+        """Write an Event, once, for each condition whose kind the controller cannot read."""
         resource = self._cache.resource(gate)
         if resource is None or gate not in self._targets:
             return
-        reported = self._reported.setdefault(gate, set())
+        reported = self._reported_remedies.setdefault(gate, set())
         for check in verdict.checks:
             if check.remedy and (resource.uid, check.remedy) not in reported:
                 message = f"The gate cannot read {check.ref.relative_to(gate.namespace)}: {check.message}."
@@ -193,11 +197,12 @@ class GateController:
                 reported.add((resource.uid, check.remedy))
 
     async def _judge(self, spec: GateSpec, status: GateStatus, *, fresh: bool) -> gates.ConditionsVerdict:
+        """Return the verdict on a gate's conditions. With `fresh`, read the targets again, bypassing the watches."""
         namespace = status.namespace
         observed_states = await self._state_reader.read(gates.references(spec, namespace), namespace, fresh=fresh)
         return gates.judge(spec, namespace, observed_states, status.checks)
 
 
-def _is_followed(gate: GateStatus) -> bool:
-    """Tell if the conditions of a gate still matter: for its verdict, or for the repair of its failure."""
+def _conditions_matter(gate: GateStatus) -> bool:
+    """Return whether a gate's conditions still matter: for its verdict, or to show how far its failure is repaired."""
     return gate.verdict == "Waiting" or (gate.verdict == "Failed" and not gate.is_superseded)

@@ -1,7 +1,8 @@
-"""Limits for what the controller writes to the cluster for one namespace: objects, Events, and long statuses.
+"""Limits what the controller writes to the cluster for one namespace: the number of resources, and long statuses.
 
-Users need only write to Redis to make it create resources, Events and statuses of half a megabyte. The API server keeps
-all of them, and each version of a status for some minutes, in a store that all namespaces share.
+A user who can write to Redis can make the controller create resources, Events, and statuses of half a megabyte. The API
+server keeps all of them, and each version of a status for some minutes, in a store that all namespaces share.
+`observability.events` limits the Events.
 """
 
 from __future__ import annotations
@@ -24,24 +25,25 @@ if TYPE_CHECKING:
 __all__ = ["ObjectLimit", "StatusSizes"]
 
 SHORT_BYTES: Final = 1_000
-"""The longest list in a status of a namespace that has too many long ones, in bytes of JSON."""
+"""The longest list in a status, in bytes of JSON, while the namespace is over its limit for statuses."""
 MOST_BYTES: Final = 32 * 2**20
+"""How many bytes the statuses of one namespace may have in all, and how many may be written in one burst."""
 BYTES_PER_SECOND: Final = 100_000
-"""Bytes of the long statuses that a namespace may have, and may write at once; and what it may write later."""
+"""The rate at which a namespace's statuses may be written after such a burst."""
 
 
 class ObjectLimit:
-    """Limits the objects of each namespace that have a custom resource. `note` must be called with every snapshot.
-
-    `add` makes an object due. It is called for one that was refused when another is gone.
-    """
+    """Limits how many objects of a namespace have a custom resource. `note` must be called with every snapshot."""
 
     def __init__(self, limit: int, recorder: EventRecorder, add: Callable[[ObjectRef], None]) -> None:
         self._limit = limit
         self._recorder = recorder
         self._add = add
-        self._known: defaultdict[str, set[ObjectRef]] = defaultdict(set)
+        """Queues an object for reconciliation. Called for a refused object when another one has been deleted."""
+        self._admitted: defaultdict[str, set[ObjectRef]] = defaultdict(set)
+        """By namespace, the objects that count against the limit."""
         self._refused: defaultdict[str, dict[ObjectRef, None]] = defaultdict(dict)
+        """By namespace, the objects that wait for room, as an ordered set."""
 
     @property
     def message(self) -> str:
@@ -49,21 +51,21 @@ class ObjectLimit:
         return f"This namespace has {self._limit:,} objects already, the limit: delete some, or use keys of one object."
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
-        """Count an object, or one less if it is gone."""
-        known, refused = self._known[key.namespace], self._refused[key.namespace]
+        """Count an object. If it is gone (`status` is None), uncount it, and queue a refused object in its place."""
+        admitted, refused = self._admitted[key.namespace], self._refused[key.namespace]
         if status is not None:
-            known.add(key)
+            admitted.add(key)
             refused.pop(key, None)
-        elif key in known:
-            known.discard(key)
+        elif key in admitted:
+            admitted.discard(key)
             if refused:
                 self._add(refused.popitem()[0])
 
     async def admits(self, key: ObjectRef) -> bool:
-        """Tell if an object may be created. The first refusal in a namespace is reported there."""
-        known, refused = self._known[key.namespace], self._refused[key.namespace]
-        if key in known or len(known) < self._limit:
-            known.add(key)
+        """Return whether an object may be created, and count it if so. A namespace's first refusal gets an Event."""
+        admitted, refused = self._admitted[key.namespace], self._refused[key.namespace]
+        if key in admitted or len(admitted) < self._limit:
+            admitted.add(key)
             return True
         if not refused:
             secret = ObjectRef("Secret", key.namespace, CONNECTION_SECRET)
@@ -74,31 +76,33 @@ class ObjectLimit:
 
 
 class StatusSizes:
-    """Limits the lists in the statuses of a namespace: they are long until it has, or writes, too much."""
+    """Decides how long the lists in a status may be. They are cut short if the namespace stores or writes too much."""
 
     def __init__(self) -> None:
         self._sizes: dict[ObjectRef, int] = {}
-        self._totals: Counter[str] = Counter()
-        self._writes: defaultdict[str, TokenBucket] = defaultdict(lambda: TokenBucket(MOST_BYTES, BYTES_PER_SECOND))
+        self._namespace_sizes: Counter[str] = Counter()
+        self._write_budgets: defaultdict[str, TokenBucket] = defaultdict(
+            lambda: TokenBucket(MOST_BYTES, BYTES_PER_SECOND)
+        )
 
     def room(self, key: ObjectRef, status: Mapping[str, Any]) -> int:
         """Return the bytes that each list in the next status of an object may have. `status` is the present one."""
         if key not in self._sizes:
-            self._count(key, status)
-        others = self._totals[key.namespace] - self._sizes.get(key, 0)
-        is_long = others + MAX_BYTES <= MOST_BYTES and self._writes[key.namespace].left >= MAX_BYTES
-        return MAX_BYTES if is_long else SHORT_BYTES
+            self._record_size(key, status)
+        bytes_of_others = self._namespace_sizes[key.namespace] - self._sizes.get(key, 0)
+        may_be_long = bytes_of_others + MAX_BYTES <= MOST_BYTES and self._write_budgets[key.namespace].left >= MAX_BYTES
+        return MAX_BYTES if may_be_long else SHORT_BYTES
 
     def wrote(self, key: ObjectRef, status: Mapping[str, Any]) -> None:
-        """Count a status that was written."""
-        self._count(key, status)
-        self._writes[key.namespace].use(self._sizes[key])
+        """Record the size of a status that was written, and charge it to the namespace's rate of writes."""
+        self._record_size(key, status)
+        self._write_budgets[key.namespace].use(self._sizes[key])
 
     def forget(self, key: ObjectRef) -> None:
-        """Count the status of an object no more, which is gone."""
-        self._totals[key.namespace] -= self._sizes.pop(key, 0)
+        """Stop counting the status of an object, such as a deleted one."""
+        self._namespace_sizes[key.namespace] -= self._sizes.pop(key, 0)
 
-    def _count(self, key: ObjectRef, status: Mapping[str, Any]) -> None:
+    def _record_size(self, key: ObjectRef, status: Mapping[str, Any]) -> None:
         self.forget(key)
         self._sizes[key] = len(json.dumps(status))
-        self._totals[key.namespace] += self._sizes[key]
+        self._namespace_sizes[key.namespace] += self._sizes[key]

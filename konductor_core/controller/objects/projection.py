@@ -1,6 +1,7 @@
-"""Snapshots to the statuses of custom resources, and the smallest patch from one status to another. Pure.
+"""Turns an object's snapshot from Redis into the `status` of its custom resource, and computes status patches.
 
-A status has no field that changes by itself, such as the time of the snapshot. So an idle object is never patched.
+A status has no field that changes by itself, such as the time of the snapshot, so an idle object is never patched. In
+this module, *conditions* are the entries of `status.conditions`, such as `Ready`. Does no I/O.
 """
 
 from __future__ import annotations
@@ -39,9 +40,10 @@ EVICTS: Final = "RedisEvicts"
 MAX_BYTES: Final = 512 * 1024
 """The longest list in a status, in bytes of JSON: the API server refuses objects above 1.5 MB."""
 
-_NO_NEWS: Final = frozenset({"counters", "observedEvent", "renewals"})
+_FIELDS_WITHOUT_OWN_PATCH: Final = frozenset({"counters", "observedEvent", "renewals"})
+"""A change of only these fields causes no patch. They are written along with the next other change."""
 
-_LISTS: Final = {
+_TOTAL_FIELD_OF_LIST: Final = {
     "holders": "holdersTotal",
     "waiters": "waiting",
     "arrivals": "arrivalsTotal",
@@ -49,16 +51,18 @@ _LISTS: Final = {
     "finished": "finishedTotal",
     "listeners": "listening",
 }
-"""Lists that may be cut, with the field that has their full length."""
+"""For each list that may be cut, the field of the status that has its full length."""
 
 
-_NOT_OF_KEYS: Final = frozenset({"counters", "renewals", "expires", "waiters", "listeners", "presentChecks"})
+_FIELDS_OMITTED_FROM_KEYS: Final = frozenset(
+    {"counters", "renewals", "expires", "waiters", "listeners", "presentChecks"}
+)
 """Fields that the keys listed in a status do not have: they change often, and are not restored."""
 
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """The reason why a resource is not ready: one word and a sentence."""
+    """Why a resource is not ready: the `reason` and `message` of its condition `Ready=False`."""
 
     reason: str
     message: str
@@ -82,38 +86,42 @@ def project(
     room: int = MAX_BYTES,
     eviction: str = "",
 ) -> dict[str, Any]:
-    """Return the CR status that shows a snapshot.
+    """Return the status of a custom resource that shows the snapshot `status`.
 
-    `before` is the status that the custom resource has: conditions whose truth has not changed keep the time of their
-    last transition. `generation` is that of the spec in force, or of the one that has a `problem`. For a keyed object
-    with `keys`, it lists them, and shows the newest that is no past failure.
-    `room` is the longest list, in bytes of JSON.
+    - `before` is the resource's present status. A condition that stays true or false keeps its `lastTransitionTime`.
+    - `generation` is that of the spec in force, or of the spec that has the `problem`.
+    - `keys` are the keys of a keyed object. The result lists them, and its other fields show the newest key that is not
+      a past failure.
+    - `room` limits each list, in bytes of JSON.
+    - `eviction` is a warning that Redis evicts keys, or empty.
     """
-    present = [key for key in (keys.statuses if keys else ()) if not _is_past(key)]
-    shown = max(present, key=lambda each: (each.created_ms, each.key), default=status)
-    document = _document(shown, before, room)
+    current_keys = [key for key in (keys.statuses if keys else ()) if not _is_past(key)]
+    shown = max(current_keys, key=lambda each: (each.created_ms, each.key), default=status)
+    document = _status_fields(shown, before, room)
     if keys is not None:
-        document = {name: value for name, value in document.items() if name not in {*_LISTS, "competitors"}}
-        document |= {"epoch": status.epoch, "createdAt": rfc3339(status.created_ms), **_keys(keys, room)}
+        document = {
+            name: value for name, value in document.items() if name not in {*_TOTAL_FIELD_OF_LIST, "competitors"}
+        }
+        document |= {"epoch": status.epoch, "createdAt": rfc3339(status.created_ms), **_key_fields(keys, room)}
         document["keysSummary"] = f"showing {shown.key or 'no key'} ({keys.busy} of {keys.total} busy)"
         if isinstance(status, PermitStatus) and status.holds:
-            document["holds"] = _document(status, {}, room)["holds"]
-    others = [key for key in present if not _is_superseded(key)]
+            document["holds"] = _status_fields(status, {}, room)["holds"]
+    others = [key for key in current_keys if not _is_superseded(key)]
     if blocked := next(filter(None, map(_blocked_by, sorted((shown, *others), key=_is_superseded))), ""):
         document["blockedBy"] = blocked
     document["observedGeneration"] = generation
     is_short = room < MAX_BYTES and any(
-        len(document.get(name, ())) < document.get(total, 0) for name, total in _LISTS.items()
+        len(document.get(name, ())) < document.get(total, 0) for name, total in _TOTAL_FIELD_OF_LIST.items()
     )
-    conditions = [_ready(problem, is_short=is_short), *_conditions(shown)]
+    conditions = [_ready_condition(problem, is_short=is_short), *_conditions_of_kind(shown)]
     if eviction:
         conditions.append(_StatusCondition("Durable", holds=False, reason=EVICTS, message=eviction))
-    document["conditions"] = _merge(conditions, before, generation, status.now_ms)
+    document["conditions"] = _conditions_for_api(conditions, before, generation, status.now_ms)
     return document
 
 
 def _is_past(key: Status) -> bool:
-    """Tell if a run has failed or was superseded, a later run has succeeded, and nothing waits for this one."""
+    """Return whether a key's run has failed or was superseded, a later run has succeeded, and nothing waits for it."""
     if isinstance(key, BarrierStatus | WaitGroupStatus | GateStatus) and key.is_superseded:
         return key.has_later_success and not key.waiting
     return is_past_failure(key)
@@ -124,11 +132,14 @@ def _is_superseded(status: Status) -> bool:
 
 
 def _blocked_by(status: Status) -> str:
-    """Return the failed participant without which an object cannot open, or nothing."""
+    """Return the text of `blockedBy`: the failed participant without which a barrier or wait group cannot open.
+
+    The text is empty if there is no such participant.
+    """
     if not isinstance(status, BarrierStatus | WaitGroupStatus) or not status.failures:
         return ""
-    spare = status.spec.expected - status.spec.needed if isinstance(status, BarrierStatus) else 0
-    if sum(max(1, failure.lost) for failure in status.failures) <= spare:
+    spare_arrivals = status.spec.expected - status.spec.needed if isinstance(status, BarrierStatus) else 0
+    if sum(max(1, failure.lost) for failure in status.failures) <= spare_arrivals:
         return ""
     first, *others = sorted(status.failures, key=lambda failure: (not failure.needs_action, bool(failure.waited_for)))
     text = f"{first.shown[:100]}{f' and {len(others)} more' if others else ''}"
@@ -136,12 +147,12 @@ def _blocked_by(status: Status) -> str:
     return f"{text} {outcome if first.needs_action else 'superseded'}" + (f" ({status.key})" if status.key else "")
 
 
-def _keys(keys: KeysStatus, room: int) -> dict[str, Any]:
-    """Return the fields that list the keys of an object, each with what can be restored of it."""
+def _key_fields(keys: KeysStatus, room: int) -> dict[str, Any]:
+    """Return the status fields that list a keyed object's keys, newest first, each with what a restore needs."""
     rows = []
     for status in sorted(keys.statuses, key=lambda each: (each.created_ms, each.key), reverse=True):
-        left_out = _NOT_OF_KEYS | status.spec.to_dict().keys() - {"permits"}  # an override may change them
-        row = {name: value for name, value in _document(status, {}, room).items() if name not in left_out}
+        left_out = _FIELDS_OMITTED_FROM_KEYS | status.spec.to_dict().keys() - {"permits"}  # an override may change them
+        row = {name: value for name, value in _status_fields(status, {}, room).items() if name not in left_out}
         for holder in row.get("holders", ()):
             holder.pop("expires", None)  # every renewal changes it
         rows.append(row)
@@ -152,8 +163,8 @@ def _keys(keys: KeysStatus, room: int) -> dict[str, Any]:
     return {"keys": _cut(rows, room), "keysTotal": keys.total, "keysBusy": keys.busy, **longest}
 
 
-def _document(status: Status, before: Mapping[str, Any], room: int) -> dict[str, Any]:
-    """Return the fields of a snapshot that a CR status has."""
+def _status_fields(status: Status, before: Mapping[str, Any], room: int) -> dict[str, Any]:
+    """Return the fields of a snapshot that belong in a resource's status, with each list cut to `room` bytes."""
     document = {name: value for name, value in status.to_dict().items() if name not in LEFT_OUT | {"kind"}}
     if isinstance(status, BarrierStatus):
         document["progress"] = f"{status.arrived}/{status.spec.expected}"
@@ -165,43 +176,51 @@ def _document(status: Status, before: Mapping[str, Any], room: int) -> dict[str,
         document["expires"] = _shown_expiry(document, before, rfc3339(status.now_ms))
     if "holders" in document:
         # Redis has them in the order of their expiry, which every renewal changes.
-        document["holders"].sort(key=lambda each: (each["since"], each["holder"]))
+        document["holders"].sort(key=lambda holder: (holder["since"], holder["holder"]))
     for name in [
-        name for name in (*_LISTS, "failures", "holds", "competitors") if isinstance(document.get(name), list)
+        name
+        for name in (*_TOTAL_FIELD_OF_LIST, "failures", "holds", "competitors")
+        if isinstance(document.get(name), list)
     ]:
         document[name] = _cut(document[name], room)
     return document
 
 
 def project_absent(before: Mapping[str, Any], generation: int, problem: Problem, now_ms: int) -> dict[str, Any]:
-    """Return the CR status of an object that does not exist because its spec was never valid."""
-    conditions = _merge([_ready(problem)], before, generation, now_ms)
+    """Return the status of a resource that has no usable object in Redis, for the reason in `problem`."""
+    conditions = _conditions_for_api([_ready_condition(problem)], before, generation, now_ms)
     return {"observedGeneration": generation, "conditions": conditions}
 
 
 def _shown_expiry(document: Mapping[str, Any], before: Mapping[str, Any], now: str) -> str:
-    """Return the expiry to show for a lease. It changes only once the one shown before has passed."""
+    """Return the `expires` to show for a Lease.
+
+    A renewal must not cause a patch, so the time that is shown stays as long as it lies between now and the actual
+    expiry of the same lease.
+    """
     fresh, shown = str(document["expires"]), str(before.get("expires", ""))
     return shown if before.get("token") == document["token"] and now < shown < fresh else fresh
 
 
 def _cut(items: list[dict[str, Any]], room: int) -> list[dict[str, Any]]:
-    """Cut a list to a number of bytes."""
-    for shown, item in enumerate(items):
+    """Return as many of the first items as fit into `room` bytes of JSON."""
+    for index, item in enumerate(items):
         room -= len(json.dumps(item, ensure_ascii=False).encode()) + 1
         if room < 0:
-            return items[:shown]
+            return items[:index]
     return items
 
 
-def _ready(problem: Problem | None, *, is_short: bool = False) -> _StatusCondition:
+def _ready_condition(problem: Problem | None, *, is_short: bool = False) -> _StatusCondition:
+    """Return the condition `Ready`. With `is_short`, its message says that the lists of the status were cut short."""
     if problem is None:
         short = " Its lists are short, because the statuses of this namespace are long together." if is_short else ""
         return _StatusCondition("Ready", holds=True, reason="Applied", message=f"The spec is in force.{short}")
     return _StatusCondition("Ready", holds=False, reason=problem.reason, message=problem.message)
 
 
-def _conditions(status: Status) -> list[_StatusCondition]:
+def _conditions_of_kind(status: Status) -> list[_StatusCondition]:
+    """Return the conditions that depend on the object's kind, such as `Available`, `Open` or `Done`."""
     match status:
         case BarrierStatus():
             return _barrier_conditions(status)
@@ -239,19 +258,19 @@ def _conditions(status: Status) -> list[_StatusCondition]:
 
 
 def _barrier_conditions(status: BarrierStatus) -> list[_StatusCondition]:
-    opened = status.phase == "Open" or bool(status.last_opened_cycle)
-    count = f"{status.arrived} of {status.spec.needed} needed have arrived."
+    is_open = status.phase == "Open" or bool(status.last_opened_cycle)
+    progress = f"{status.arrived} of {status.spec.needed} needed have arrived."
     if status.last_opened_cycle:
-        count = f"Cycle {status.last_opened_cycle} has opened."
-    failed = status.phase == "Failed"
+        progress = f"Cycle {status.last_opened_cycle} has opened."
+    has_failed = status.phase == "Failed"
     # A timeout records the deadline as the time of the failure. Any other failure comes before it.
     cause = "Timeout" if status.failed_ms == status.deadline_ms else "Aborted"
     return [
-        _StatusCondition("Open", holds=opened, reason="Complete" if opened else "Incomplete", message=count),
+        _StatusCondition("Open", holds=is_open, reason="Complete" if is_open else "Incomplete", message=progress),
         _StatusCondition(
             "Failed",
-            holds=failed,
-            reason=cause if failed else "InTime",
+            holds=has_failed,
+            reason=cause if has_failed else "InTime",
             message=status.reason or "The deadline has not passed.",
         ),
         *_participant_failed(status),
@@ -259,7 +278,7 @@ def _barrier_conditions(status: BarrierStatus) -> list[_StatusCondition]:
 
 
 def _participant_failed(status: BarrierStatus | WaitGroupStatus) -> list[_StatusCondition]:
-    """Return a condition with the first failures and their remedies, as long as there are any."""
+    """Return the condition `ParticipantFailed` with the first failures and their remedies, if any needs action."""
     failures = [failure for failure in status.failures if failure.needs_action]
     message = "; ".join(each.sentence(status.namespace) for each in failures[:3])[:4_000]
     reason = "JobFailed" if any(each.job for each in failures) else "PodFailed"
@@ -267,85 +286,87 @@ def _participant_failed(status: BarrierStatus | WaitGroupStatus) -> list[_Status
 
 
 def _gate_conditions(status: GateStatus) -> list[_StatusCondition]:
-    met = f"{status.met} of {status.total} conditions are met."
+    progress = f"{status.met} of {status.total} conditions are met."
     failure = status.reason
     if status.decided_ms:
-        decided = f"Decided at {rfc3339(status.decided_ms)}"
+        decision = f"Decided at {rfc3339(status.decided_ms)}"
         if status.is_outdated:
-            decided += f" for key {status.key}, under earlier conditions"
-        met = f"{decided}: {status.met} of {status.total} conditions were met."
-        failure = f"{decided}: {status.reason}."
-        if present := present_state(status):
-            failure += f" Now {present}. To judge it anew: koncli gate reset {status.ref.target} -n {status.namespace}"
-    override = f"Manual override: {status.override}. {met}" if status.override else ""
-    opened, failed = status.phase == "Open", status.phase == "Failed"
+            decision += f" for key {status.key}, under earlier conditions"
+        progress = f"{decision}: {status.met} of {status.total} conditions were met."
+        failure = f"{decision}: {status.reason}."
+        if present_text := present_state(status):
+            failure += (
+                f" Now {present_text}. To judge it anew: koncli gate reset {status.ref.target} -n {status.namespace}"
+            )
+    override = f"Manual override: {status.override}. {progress}" if status.override else ""
+    is_open, has_failed = status.phase == "Open", status.phase == "Failed"
     return [
         _StatusCondition(
             "Open",
-            holds=opened,
-            reason="ByHand" if status.override else "Complete" if opened else "Incomplete",
-            message=override or met,
+            holds=is_open,
+            reason="ByHand" if status.override else "Complete" if is_open else "Incomplete",
+            message=override or progress,
         ),
         _StatusCondition(
             "Failed",
-            holds=failed,
-            reason="Failed" if failed else "InTime",
-            message=(failure if failed else None) or "Its conditions can still come true.",
+            holds=has_failed,
+            reason="Failed" if has_failed else "InTime",
+            message=(failure if has_failed else None) or "Its conditions can still come true.",
         ),
     ]
 
 
-def _known(status: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    return {each.get("type", ""): each for each in status.get("conditions") or []}
+def _conditions_by_type(status: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    return {condition.get("type", ""): condition for condition in status.get("conditions") or []}
 
 
-def _merge(
+def _conditions_for_api(
     conditions: list[_StatusCondition], before: Mapping[str, Any], generation: int, now_ms: int
 ) -> list[dict[str, Any]]:
-    """Return the conditions in the API's form. An unchanged one keeps the time of its last transition."""
-    known, now = _known(before), rfc3339(now_ms)
+    """Return the conditions in the API's form. One that stays true or false keeps its `lastTransitionTime`."""
+    former_conditions, now = _conditions_by_type(before), rfc3339(now_ms)
     merged = []
     for condition in conditions:
         truth = "True" if condition.holds else "False"
-        old = known.get(condition.type, {})
+        former = former_conditions.get(condition.type, {})
         merged.append(
             {
                 "type": condition.type,
                 "status": truth,
                 "reason": condition.reason,
                 "message": condition.message,
-                "lastTransitionTime": old.get("lastTransitionTime", now) if old.get("status") == truth else now,
+                "lastTransitionTime": former.get("lastTransitionTime", now) if former.get("status") == truth else now,
                 "observedGeneration": generation,
             }
         )
     return merged
 
 
-def _news(status: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the part of a status whose change causes a patch.
+def _significant_part(status: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the part of a status whose change is worth a patch.
 
-    Not the moments that a renewal moves, nor counters by themselves (a refused try, a renewal), nor how much of the
-    history was reported. Of a list too long to be shown, the total is: which part of it Redis has first changes with
-    every renewal.
+    This leaves out the expiry times of holders, which each renewal moves, the counters, which a refused attempt or a
+    renewal changes, and `observedEvent`. Of a list that was cut, only the length counts, because each renewal changes
+    which of the entries Redis returns first.
     """
-    facts = {name: value for name, value in status.items() if name not in _NO_NEWS}
-    for name, total in _LISTS.items():
+    part = {name: value for name, value in status.items() if name not in _FIELDS_WITHOUT_OWN_PATCH}
+    for name, total_field in _TOTAL_FIELD_OF_LIST.items():
         items = status.get(name) or []
-        if len(items) < status.get(total, 0):
-            facts[name] = len(items)
+        if len(items) < status.get(total_field, 0):
+            part[name] = len(items)
         elif name == "holders":
-            facts[name] = [{field: each[field] for field in each if field != "expires"} for each in items]
-    return facts
+            part[name] = [{field: holder[field] for field in holder if field != "expires"} for holder in items]
+    return part
 
 
 def status_patch(before: Mapping[str, Any], after: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the JSON merge patch (RFC 7386) that turns one status into the other; empty if there is no news."""
-    if _news(before) == _news(after):
+    """Return the JSON merge patch (RFC 7386) from one status to the other. Empty if no significant part differs."""
+    if _significant_part(before) == _significant_part(after):
         return {}
-    return _difference(before, after)
+    return _merge_patch(before, after)
 
 
-def _difference(before: Mapping[str, Any], after: Mapping[str, Any]) -> dict[str, Any]:
+def _merge_patch(before: Mapping[str, Any], after: Mapping[str, Any]) -> dict[str, Any]:
     patch: dict[str, Any] = {}
     for name in before.keys() | after.keys():
         if name not in after:
@@ -354,5 +375,5 @@ def _difference(before: Mapping[str, Any], after: Mapping[str, Any]) -> dict[str
             patch[name] = after[name]
         elif before[name] != after[name]:
             old, new = before[name], after[name]
-            patch[name] = _difference(old, new) if isinstance(old, dict) and isinstance(new, dict) else new
+            patch[name] = _merge_patch(old, new) if isinstance(old, dict) and isinstance(new, dict) else new
     return patch

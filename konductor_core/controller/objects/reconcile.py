@@ -1,9 +1,11 @@
-"""Reconciliation of one object: the resource's spec goes to Redis, the object's state to the resource's status.
+"""Reconciles one object: copies its custom resource's spec to Redis, and its state in Redis to the resource's status.
 
-Each call compares the present states, and repeating a call changes nothing.
+An *object* is a lock, barrier or the like in Redis, and its *resource* is the custom resource of the same name. Each
+call compares the present states of the two, so repeating a call changes nothing. A variable named `status` holds a
+*snapshot*, the object's state as read from Redis.
 
-An object that koncli or the library has created gets a mirror: a resource with the label `konductor.io/mirror=true`
-that follows the object. Deleting the mirror deletes the object. Redis records the mirror's uid, so that a deletion is
+An object that koncli or the library has created gets a *mirror*: a resource with the label `konductor.io/mirror=true`
+that follows the object. Deleting the mirror deletes the object. Redis records the mirror's UID, so that a deletion is
 noticed even if no controller was running.
 """
 
@@ -48,22 +50,15 @@ __all__ = ["Reconciler"]
 log = logging.getLogger(__name__)
 
 CLI: Final = "cli"
-"""The owner of objects that no resource defines."""
+"""The owner that Redis records for an object that no resource defines."""
 EXPIRY_MARGIN: Final = 0.02
-"""Seconds added to the moment when an object changes by itself, so that the change has happened."""
+"""Seconds to wait beyond the time at which an object changes by itself, so that the change has surely happened."""
 UNWATCHED: Final = 1.0
-"""Seconds until a resource is read again whose kind is not watched yet."""
+"""Seconds between two reads of a resource whose kind is not watched yet."""
 
 
 class Reconciler:
-    """Reconciles one key per call, for a `WorkQueue`. Raises `Unavailable` and `ApiError`; the queue retries.
-
-    `restore` is awaited before a missing object is created, so that lost data is restored first. `observe` is called
-    with every snapshot, and with None for an object that is gone. `problem` returns what prevents an object from
-    working although its spec is valid. `eviction` returns a warning if Redis evicts keys. `limit` decides if one more
-    object may be created. `watched` tells if the watch of a kind runs. `bound` returns the leases that running pods
-    without a sidecar have of an object. `observe_keys` gets the keys that were read of a keyed object.
-    """
+    """Reconciles one object per call, for a `WorkQueue`. Raises `Unavailable` and `ApiError`, and the queue retries."""
 
     def __init__(
         self,
@@ -90,39 +85,47 @@ class Reconciler:
         self._recorder = recorder
         self._hold_times = hold_times
         self._restore = restore
+        """Restores a namespace if Redis has lost it. Awaited before a missing object is created anew."""
         self._observe = observe
+        """Called with every snapshot, and with None for an object that is gone."""
         self._observe_keys = observe_keys
+        """Called with the keys that were read of a keyed object."""
         self._problem = problem
+        """Returns what prevents an object from working although its spec is valid, or None."""
         self._eviction = eviction
+        """Returns a warning if Redis evicts keys, and else empty text."""
         self._limit = limit
-        self._watched = watched
-        self._bound = bound
+        self._is_watched = watched
+        """Returns whether the watch of a kind is running."""
+        self._bound_leases = bound
+        """Returns an object's *bound* leases: those of running pods without a sidecar."""
         self._unwatched: set[ObjectRef] = set()
         """The resources that were in the cache before their kind was watched."""
         self._sizes = StatusSizes()
         self.degraded: dict[ObjectRef, str] = {}
-        """Why an object could not be restored completely; an Event reports that with its next status."""
-        self._keys: dict[ObjectRef, tuple[set[ObjectRef], int]] = {}
-        """The keys of each keyed object whose holders were passed on, and how many busy ones were skipped last."""
+        """For each object that was restored incompletely, what was lost. Its next reconciliation writes the Event."""
+        self._observed_keys: dict[ObjectRef, tuple[set[ObjectRef], int]] = {}
+        """For each keyed object: its keys that `observe` has seen, and how many busy keys the last read skipped."""
 
     async def reconcile(self, key: ObjectRef) -> float | None:
-        """Bring object and resource in line; return the seconds until the key is due again by itself, or None.
+        """Reconcile an object and its resource. Return the seconds until that is due again by itself, or None.
 
         The first mirror of a kind may be created, and deleted by a user, before the watch of its kind has begun. The
-        watch then reports neither. So such a mirror is read again until the watch runs, and once more after that.
+        watch then reports neither change. So such a mirror is read again until the watch runs, and once more after
+        that.
         """
-        watched = self._watched(key.kind)
+        is_watched = self._is_watched(key.kind)
         if key in self._unwatched:
             await self._fetch(key)
-        due = await self._reconcile(key)
-        if watched or self._cache.resource(key) is None:
+        requeue_after = await self._reconcile(key)
+        if is_watched or self._cache.resource(key) is None:
             self._unwatched.discard(key)
-            return due
+            return requeue_after
         self._unwatched.add(key)
-        return UNWATCHED if due is None else min(due, UNWATCHED)
+        return UNWATCHED if requeue_after is None else min(requeue_after, UNWATCHED)
 
     async def _reconcile(self, key: ObjectRef) -> float | None:
-        """Bring object and resource in line, as the cache has the resource."""
+        """Reconcile an object with its resource as the cache has it: an ordinary resource, a mirror, or none."""
         resource = self._cache.resource(key)
         if resource is not None and resource.is_mirror and resource.applied:
             await self._adopt(resource)
@@ -133,7 +136,7 @@ class Reconciler:
         if self._cache.resource(key) is None:
             self._observe(key, None)
             self._sizes.forget(key)
-            for ref in self._keys.pop(key, (set(), 0))[0]:
+            for ref in self._observed_keys.pop(key, (set(), 0))[0]:
                 self._observe(ref, None)
         return requeue_after
 
@@ -142,16 +145,17 @@ class Reconciler:
         try:
             status = await self._store.read(resource.key)
         except Unreadable as error:
-            reported = [condition.get("reason") for condition in resource.status.get("conditions", ())]
-            if "Unreadable" not in reported:
+            reported_reasons = [condition.get("reason") for condition in resource.status.get("conditions", ())]
+            if "Unreadable" not in reported_reasons:
                 log.warning("%s: %s", resource.key, error, exc_info=may_be_bug(error))
             return await self._update_status(resource, None, Problem("Unreadable", f"{error}; {error.hint}"))
         try:
             spec = resource.checked_spec()
         except InvalidInput as error:
             problem = Problem("InvalidSpec", str(error))
-            own = status if status is not None and status.owner == resource.owner else None
-            return await self._update_status(resource, own, problem)
+            # An object of this resource keeps working with its last valid spec, so show its state.
+            own_status = status if status is not None and status.owner == resource.owner else None
+            return await self._update_status(resource, own_status, problem)
         if status is None:
             await self._restore(resource.key.namespace)
             status = await self._store.read(resource.key)
@@ -160,7 +164,7 @@ class Reconciler:
         if status is None or not _is_applied(status, resource, spec):
             try:
                 await self._store.define(
-                    resource.key, spec, resource.own_labels, resource.owner, self._bound(resource.key)
+                    resource.key, spec, resource.own_labels, resource.owner, self._bound_leases(resource.key)
                 )
             except InvalidInput as error:  # `keyed` or `window` differs from the object that it would adopt
                 command = f"koncli -n {resource.key.namespace} delete {resource.key.id}"
@@ -174,60 +178,67 @@ class Reconciler:
     async def _update_status(
         self, resource: Resource, status: Status | None, problem: Problem | None = None
     ) -> float | None:
-        """Patch the resource's status if it differs; return the seconds until the object is due again, or None."""
+        """Pass on the snapshot, patch the resource's status if it differs, and write Events for the object's history.
+
+        `status` is None if the resource has no usable object. Return the seconds until the object is due again, or
+        None.
+        """
         key = resource.key
         keys = await self._read_keys(status) if status is not None and status.spec.keyed else None
-        self._observe(key, _with_phase_of(keys, status))
+        self._observe(key, _with_phase_of_newest_run(keys, status))
         if (loss := self.degraded.pop(key, "")) and status:
-            # No condition: Helm, Flux and Argo CD would wait for the end of something that is over.
+            # An Event, not a status condition: Helm, Flux and Argo CD would wait for such a condition to clear.
             identity = str(status.now_ms)
             await self._recorder.emit(key, resource.uid, DEGRADED, loss, identity=identity)
         if status is None:
             now_ms = await self._store.now_ms()
-            wanted = project_absent(resource.status, resource.generation, problem or _UNKNOWN, now_ms)
+            new_status = project_absent(resource.status, resource.generation, problem or _UNKNOWN_PROBLEM, now_ms)
             if problem is not None and problem.reason == "Unreadable":
-                wanted = {**resource.status, **wanted}  # the last readable state, from which it can be restored
+                new_status = {**resource.status, **new_status}  # the last readable state, from which it can be restored
         else:
             problem = problem or self._problem(status)
             room = self._sizes.room(key, resource.status)
-            wanted = project(
+            new_status = project(
                 status, resource.status, resource.generation, problem, keys, room=room, eviction=self._eviction()
             )
-            wanted |= self._events.cursor(resource)
+            new_status |= self._events.cursor(resource)
             if isinstance(status, GateStatus):
-                wanted |= verdict_scope(status.spec, key.namespace, self._cache.installation)
-        if patch := status_patch(resource.status, wanted):
+                new_status |= verdict_scope(status.spec, key.namespace, self._cache.installation)
+        if patch := status_patch(resource.status, new_status):
             if await self._patch(resource, {"status": patch}, part="status") is None:
                 return None  # deleted or changed: its watch makes the key due again
-            self._sizes.wrote(key, wanted)
+            self._sizes.wrote(key, new_status)
         if status is None:
             return None
         await self._store.run(self._hold_times.follow(status))
-        more_events = await self._events.write(resource, status)
+        next_events_in = await self._events.write(resource, status)
         next_change_ms = status.next_change_ms if keys is None else keys.next_change_ms
         if keys is not None and next_change_ms < 0 and getattr(status, "pause", None):
             next_change_ms = status.next_change_ms
-        change = None if next_change_ms < 0 else next_change_ms / 1000 + EXPIRY_MARGIN
-        return min((each for each in (change, more_events) if each is not None), default=None)
+        next_change_in = None if next_change_ms < 0 else next_change_ms / 1000 + EXPIRY_MARGIN
+        return min((seconds for seconds in (next_change_in, next_events_in) if seconds is not None), default=None)
 
     async def _read_keys(self, status: Status) -> KeysStatus:
-        """Read the keys of a keyed object that its status lists, and pass on who holds them.
+        """Read and return the keys that a keyed object's status lists, and pass each key's snapshot to `observe`.
 
-        Of more busy keys than that, some others are read each time.
+        If more than `BUSY_KEYS` keys are busy, each call also reads a further page of them for `observe`, in rotation.
         """
         keys = await self._store.keys(status.ref)
-        found, (known, skip) = {each.ref: each for each in keys.statuses}, self._keys.get(status.ref, (set(), 0))
+        snapshots, (observed_refs, skip) = (
+            {snapshot.ref: snapshot for snapshot in keys.statuses},
+            self._observed_keys.get(status.ref, (set(), 0)),
+        )
         if keys.busy > BUSY_KEYS:
             skip = skip + BUSY_KEYS if skip + BUSY_KEYS < keys.busy else BUSY_KEYS
-            found |= {each.ref: each for each in (await self._store.keys(status.ref, skip)).statuses}
+            snapshots |= {snapshot.ref: snapshot for snapshot in (await self._store.keys(status.ref, skip)).statuses}
         else:
-            for ref in known - found.keys():
+            for ref in observed_refs - snapshots.keys():
                 self._observe(ref, None)
-            known, skip = set(), 0
-        for ref, each in found.items():
-            self._observe(ref, each)
-        self._keys[status.ref] = known | found.keys(), skip
-        self._observe_keys(status.ref, replace(keys, statuses=tuple(found.values())))
+            observed_refs, skip = set(), 0
+        for ref, snapshot in snapshots.items():
+            self._observe(ref, snapshot)
+        self._observed_keys[status.ref] = observed_refs | snapshots.keys(), skip
+        self._observe_keys(status.ref, replace(keys, statuses=tuple(snapshots.values())))
         return keys
 
     async def _patch(self, resource: Resource, patch: Mapping[str, Any], part: str = "") -> Resource | None:
@@ -243,12 +254,12 @@ class Reconciler:
         return patched
 
     async def _fetch(self, key: ObjectRef) -> Resource | None:
-        """Read a resource from the API into the cache."""
+        """Read a resource from the API into the cache, and return it. None if it does not exist."""
         earlier = self._cache.resource(key)
         body = await self._api.get(key)
-        found = None if body is None else Resource.of(Kind(key.kind), body)
-        self._cache.resources.put_reply(key, found, earlier=earlier)
-        return found
+        resource = None if body is None else Resource.of(Kind(key.kind), body)
+        self._cache.resources.put_reply(key, resource, earlier=earlier)
+        return resource
 
     # ------------------------------------------------------------------------------------------------- mirrors
 
@@ -258,26 +269,29 @@ class Reconciler:
             log.info("%s: the mirror was applied and now owns the object", mirror.key)
 
     async def _reconcile_mirror(self, key: ObjectRef, mirror: Resource | None) -> float | None:
-        """Bring an object without a resource of its own and its mirror in line. Either may be missing."""
+        """Reconcile an object that no resource defines with its mirror. Either of the two may be missing."""
         status = await self._store.read(key)
         if status is None and mirror is not None:
             await self._restore(key.namespace)
             status = await self._store.read(key)
+        # A mirror from a backup that has no state in its status cannot be restored, so its spec defines the object.
         if status is None and mirror is not None and mirror.restored and "epoch" not in mirror.status:
             status = await self._define_restored(mirror)
         if status is None:
             await self._remove_mirror(key, mirror)
             return None
         if status.owner == INHERITED_OWNER:
-            return None  # it awaits a resource, or a user's deletion; a mirror would be in the way of Helm
-        if status.owner != CLI:
+            # The object was taken over from another cluster, and waits until a resource adopts it or a user deletes it.
+            # A mirror would keep Helm from creating that resource.
+            return None
+        if status.owner != CLI:  # the object belongs to a resource that the cache does not have
             return await self._remove_orphan(key, status.owner)
-        recorded = await self._store.run(object_metadata.mirror_of(keys_of(key)))
+        recorded_uid = await self._store.run(object_metadata.mirror_of(keys_of(key)))
         if mirror is None:
-            mirror = await self._missing_mirror(key, status, recorded)
-        elif recorded != mirror.uid:
+            mirror = await self._handle_missing_mirror(key, status, recorded_uid)
+        elif recorded_uid != mirror.uid:
             await self._record_mirror(key, mirror.uid)
-        if mirror is not None and not _is_alike(mirror, status):
+        if mirror is not None and not _mirror_matches(mirror, status):
             mirror = await self._update_mirror(mirror, status)
         return None if mirror is None else await self._update_status(mirror, status)
 
@@ -289,7 +303,7 @@ class Reconciler:
         return await self._store.read(mirror.key)
 
     async def _record_mirror(self, key: ObjectRef, uid: str) -> None:
-        """Record the uid of an object's mirror in Redis; empty for none."""
+        """Record the UID of an object's mirror in Redis. An empty `uid` records that there is no mirror."""
         await self._store.run(object_metadata.note_mirror(keys_of(key), uid))
 
     async def _remove_mirror(self, key: ObjectRef, mirror: Resource | None) -> None:
@@ -300,25 +314,25 @@ class Reconciler:
 
     async def _remove_orphan(self, key: ObjectRef, owner: str) -> float | None:
         """Delete the object of a deleted resource, unless the API still has that resource."""
-        found = await self._fetch(key)
-        if found is not None and found.owner == owner:
+        resource = await self._fetch(key)
+        if resource is not None and resource.owner == owner:
             return None  # the cache has changed, so the key is due again
         with suppress(Owned):  # by a new resource
             if await self._store.delete(key, owner):
                 log.info("%s: deleted with its resource", key)
         return 0.0  # a mirror may be left over
 
-    async def _missing_mirror(self, key: ObjectRef, status: Status, recorded: str) -> Resource | None:
-        """Create a missing mirror and return it.
+    async def _handle_missing_mirror(self, key: ObjectRef, status: Status, recorded_uid: str) -> Resource | None:
+        """Create the mirror of an object that has none in the cache, or delete the object. Return the mirror, or None.
 
-        If Redis has recorded one that no longer exists, a user has deleted it: then the object is deleted instead.
-        The semaphore of the election stays, since a reinstall deletes its mirror.
+        If Redis has recorded a mirror that no longer exists, a user has deleted it, and so the object is deleted too.
+        The semaphore of the leader election is an exception, because a reinstall deletes its mirror.
         """
-        if not recorded or key == ObjectRef(Kind.SEMAPHORE, self._store.system, CONTROLLER):
+        if not recorded_uid or key == ObjectRef(Kind.SEMAPHORE, self._store.system, CONTROLLER):
             return None if self._cache.is_terminating(key.namespace) else await self._create_mirror(key, status)
-        found = await self._fetch(key)
-        if found is not None and found.uid == recorded:
-            return found
+        resource = await self._fetch(key)
+        if resource is not None and resource.uid == recorded_uid:
+            return resource
         with suppress(Owned):  # by a new resource
             if await self._store.delete(key, CLI):
                 log.info("%s: deleted, because its mirror was deleted", key)
@@ -326,6 +340,7 @@ class Reconciler:
         return None
 
     async def _create_mirror(self, key: ObjectRef, status: Status) -> Resource | None:
+        """Create and return an object's mirror. None if the namespace is full or deleted, or the resource exists."""
         if not await self._limit.admits(key):
             return None
         labels = {**status.labels, MIRROR_LABEL: "true"}
@@ -346,19 +361,21 @@ class Reconciler:
     async def _update_mirror(self, mirror: Resource, status: Status) -> Resource | None:
         """Copy spec and labels of an object to its mirror."""
         spec = status.spec.to_dict()
-        removed = {name: None for name in mirror.spec if name not in spec}
+        # In a merge patch, null removes a field.
+        removed_fields = {name: None for name in mirror.spec if name not in spec}
         removed_labels = {name: None for name in mirror.own_labels if name not in status.labels}
         labels = {**removed_labels, **status.labels}
-        return await self._patch(mirror, {"metadata": {"labels": labels}, "spec": {**removed, **spec}})
+        return await self._patch(mirror, {"metadata": {"labels": labels}, "spec": {**removed_fields, **spec}})
 
 
-_UNKNOWN: Final = Problem("Unknown", "The object is absent.")
+_UNKNOWN_PROBLEM: Final = Problem("Unknown", "The object is absent.")
 
 
-def _with_phase_of(keys: KeysStatus | None, status: Status | None) -> Status | None:
-    """Return a keyed barrier in the phase of its newest run, for its alert.
+def _with_phase_of_newest_run(keys: KeysStatus | None, status: Status | None) -> Status | None:
+    """Return a snapshot for the metrics: a keyed barrier gets the phase of its newest key, on which its alert depends.
 
-    Superseded runs and past failures do not count, and its own timeout means nothing.
+    Each key is one run. Superseded runs and past failures do not count, and the timeout of the keyed barrier itself
+    means nothing. Any other snapshot is returned as it is.
     """
     if keys is None or not isinstance(status, BarrierStatus):
         return status
@@ -369,12 +386,12 @@ def _with_phase_of(keys: KeysStatus | None, status: Status | None) -> Status | N
 
 
 def _is_applied(status: Status, resource: Resource, spec: Spec) -> bool:
-    """Tell if an object already has the spec, labels and owner of its resource."""
+    """Return whether an object already has the spec, labels and owner of its resource."""
     return status.owner == resource.owner and status.spec == spec and status.labels == resource.own_labels
 
 
-def _is_alike(mirror: Resource, status: Status) -> bool:
-    """Tell if a mirror has the spec and labels of its object."""
+def _mirror_matches(mirror: Resource, status: Status) -> bool:
+    """Return whether a mirror has the spec and labels of its object."""
     try:
         return mirror.checked_spec() == status.spec and mirror.own_labels == status.labels
     except InvalidInput:

@@ -1,8 +1,10 @@
-"""Restoring data that Redis has lost, from the statuses of the custom resources.
+"""Restores the objects that Redis has lost, from the statuses of their custom resources.
 
-Each namespace has a marker in Redis. A missing marker means that Redis has lost the namespace. Until an object is back,
-its holders keep renewing their leases, and its waiters keep asking. A status is slightly behind Redis: changes just
-before the loss are lost, and so are entries that its lists were too short for. The Event `Degraded` reports that.
+Each namespace has a *marker*, a key in Redis. If the marker is missing, Redis has lost the namespace's data. Until an
+object is back, its holders keep trying to renew their leases, and its waiters keep asking.
+
+A status is slightly behind Redis, so the changes just before the loss cannot be restored. Neither can the entries that
+were cut from a status' lists, which the Event `Degraded` reports.
 """
 
 from __future__ import annotations
@@ -45,11 +47,12 @@ __all__ = ["NamespaceRestorer", "recover"]
 log = logging.getLogger(__name__)
 
 INTERVAL: Final = 2.0
-"""Seconds between checks of the markers: well below the time for which holders try to renew."""
+"""Seconds between two checks of the markers. That is well below the time for which holders try to renew."""
 CLEAN_UP_EVERY: Final = 15
-"""Checks of the markers between two checks for deleted namespaces."""
+"""The markers of deleted namespaces are looked for once in this many checks."""
 
-_USES: Final = ("holdersTotal", "waiting", "listening")
+_FIELDS_OF_BUSY_KEY: Final = ("holdersTotal", "waiting", "listening")
+"""A key in a status is in use if one of these counts is not zero."""
 
 
 class NamespaceRestorer:
@@ -74,31 +77,35 @@ class NamespaceRestorer:
         self._cache = cache
         self._store = store
         self._error_reporter = error_reporter
-        self._degraded = degraded
+        self._on_incomplete = degraded
+        """Called with an object that could not be restored completely, and a sentence on what was lost."""
         self._add = add
-        self._restored = restored
-        self._bound = bound
+        """Queues an object for reconciliation."""
+        self._on_restored = restored
+        """Called with a namespace after its objects are back."""
+        self._bound_leases = bound
+        """Returns an object's *bound* leases: those of running pods without a sidecar."""
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
     async def run(self) -> None:
         """Check the markers until cancelled."""
-        checks = 0
+        check_count = 0
         while True:
             try:
                 if self._cache.synced:
-                    used = self._cache.namespaces_in_use(ENABLED_LABEL)
-                    for namespace in () if await self._store.are_marked(used) else used:
+                    namespaces = self._cache.namespaces_in_use(ENABLED_LABEL)
+                    for namespace in () if await self._store.are_marked(namespaces) else namespaces:
                         async with self._error_reporter.contained(namespace, "cannot restore the objects"):
                             await self.restore(namespace)
-                    if checks % CLEAN_UP_EVERY == 0:
-                        await self._clean_up()
-                    checks += 1
+                    if check_count % CLEAN_UP_EVERY == 0:
+                        await self._remove_stale_markers()
+                    check_count += 1
             except Unavailable as error:
                 log.debug("cannot check the markers: %s", error)
             await asyncio.sleep(INTERVAL)
 
     async def restore(self, namespace: str) -> None:
-        """Restore the missing objects of a namespace without a marker, then set the marker.
+        """If a namespace has no marker, restore its missing objects, and then set the marker.
 
         The marker comes last, so that it proves that the namespace is complete. If the controller dies before that, the
         next one restores again.
@@ -107,7 +114,7 @@ class NamespaceRestorer:
             return
         async with self._locks[namespace]:
             if await self._store.run(namespace_markers.is_marked(namespace)):
-                return
+                return  # another task has restored it while this one waited for the lock
             resources = [each for key, each in self._cache.resources.items.items() if key.namespace == namespace]
             count = 0
             for resource in resources:
@@ -115,12 +122,12 @@ class NamespaceRestorer:
             await self._store.run(namespace_markers.mark(self._store.system, namespace))
         if count:
             log.warning("%s: Redis had lost this namespace; restored %d of its objects", namespace, count)
-            self._restored(namespace)
+            self._on_restored(namespace)
         for resource in resources:
             self._add(resource.key)
 
     async def _restore_object(self, resource: Resource) -> bool:
-        """Restore one object; return False if it exists or if its status says nothing about it."""
+        """Restore one object. Return False if it exists, if its spec is invalid, or if its status has no state."""
         try:
             spec = resource.checked_spec()
         except InvalidInput:
@@ -136,8 +143,8 @@ class NamespaceRestorer:
             state, losses = recover(self._without_released(resource.key, resource.status), spec)
         if state is None:
             return False
-        if bound := self._bound(resource.key):
-            state.lists["bound"] = bound
+        if bound_leases := self._bound_leases(resource.key):
+            state.lists["bound"] = bound_leases
             losses = losses and f"{losses}; pods without a sidecar have kept their leases"
         if not await self._store.run(recovery.restore(keys_of(resource.key), spec, resource.own_labels, owner, state)):
             return False
@@ -147,17 +154,18 @@ class NamespaceRestorer:
                 await self._store.run(pod_arrivals.report(keys, superseded, epoch=status["epoch"]))
         if losses:
             log.warning("%s: restored, but %s", resource.key, losses)
-            self._degraded(resource.key, f"Redis had lost it, and {losses}")
+            self._on_incomplete(resource.key, f"Redis had lost it, and {losses}")
         return True
 
     async def _restore_keys(self, resource: Resource, spec: Spec, owner: str) -> None:
         """Restore the keys that the status of a keyed object lists, the newest last.
 
-        The object itself comes after them. Until then, no other key is granted, and the holders that are back renew.
+        The object itself is restored after its keys. Until then, no other key is granted, and the holders of the
+        restored keys can renew.
         """
-        bound = defaultdict(list)
-        for lease in self._bound(resource.key):
-            bound[lease["object"]].append(lease)
+        bound_by_key = defaultdict(list)
+        for lease in self._bound_leases(resource.key):
+            bound_by_key[lease["object"]].append(lease)
         for row in reversed(resource.status.get("keys") or []):
             ref = resource.key._replace(key=row["key"])
             # Pods can join the lease of a key as soon as that is back, so the records of its holds come with it.
@@ -166,7 +174,8 @@ class NamespaceRestorer:
             if losses:
                 log.warning("%s: restored, but %s", ref, losses)
             if state is not None:
-                state.lists["bound"] = bound[keys_of(ref).id]  # the key serves its waiters at once
+                # A restored key serves its waiters at once, so its bound leases must come back in the same call.
+                state.lists["bound"] = bound_by_key[keys_of(ref).id]
                 within = resource.status["epoch"]
                 flow = recovery.restore(keys_of(ref), spec, resource.own_labels, owner, state, within=within)
                 await self._store.run(flow)
@@ -180,7 +189,7 @@ class NamespaceRestorer:
                 status = {**status, "holders": others, "holdersTotal": status.get("holdersTotal", 1) - 1}
         return status
 
-    async def _clean_up(self) -> None:
+    async def _remove_stale_markers(self) -> None:
         """Remove the markers of deleted namespaces once they have no objects."""
         system = self._store.system
         for namespace in await self._store.run(namespace_markers.marked(system)):
@@ -196,7 +205,10 @@ class NamespaceRestorer:
 
 
 def recover(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState | None, str]:
-    """Return the state that can be restored from a status, or None, and a phrase about what is lost, or empty text."""
+    """Return the state that can be restored from a resource's status, and a phrase that says what is lost.
+
+    The state is None if the status has none that fits the spec. The phrase is empty if nothing is lost.
+    """
     if not status.get("epoch") or not status.get("createdAt"):
         return None, ""
     if isinstance(spec, BarrierSpec) and spec.cyclic != ("cycle" in status):
@@ -213,25 +225,25 @@ def recover(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState | Non
 
 
 def recover_keyed(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState | None, str]:
-    """Return what `recover` does, for a keyed object without its keys.
+    """Return the state of a keyed object without its keys, and a phrase on what is lost, like `recover`.
 
-    If permits of some keys are held by holders that the status does not list, the object must grant nothing until their
-    leases have ended.
+    If some keys have holders that the status does not list, the object must grant nothing until those leases have
+    ended.
     """
     if not status.get("epoch") or not status.get("createdAt"):
         return None, ""
     state, keys = RecoveredState(encode_status(Status, status), {}), status.get("keys") or []
     if not isinstance(spec, SemaphoreSpec | LockSpec):
-        return state, _unlisted(status, "keys")
+        return state, _describe_unlisted(status, "keys")
     state.fields["paused"] = _stored_pause(status, "")
     state.lists["holds"] = [encode_status(Hold, hold) for hold in status.get("holds") or []]
-    listed = sum(any(map(row.get, _USES)) or bool(_stored_pause(row, row["key"])) for row in keys)
-    missing = int(status.get("keysBusy", 0)) - listed
-    if missing <= 0:
+    listed_count = sum(any(map(row.get, _FIELDS_OF_BUSY_KEY)) or bool(_stored_pause(row, row["key"])) for row in keys)
+    missing_count = int(status.get("keysBusy", 0)) - listed_count
+    if missing_count <= 0:
         return state, ""
     delay_ms = to_ms(status.get("longestTTL", spec.ttl_ms / 1000))
     return state._replace(delay_ms=delay_ms), (
-        f"its status did not list {missing} of {missing + listed} keys in use: it grants nothing for "
+        f"its status did not list {missing_count} of {missing_count + listed_count} keys in use: it grants nothing for "
         f"{to_text(delay_ms)}, the longest TTL of their leases"
     )
 
@@ -239,30 +251,36 @@ def recover_keyed(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState
 def _with_leases(
     state: RecoveredState, status: Mapping[str, Any], spec: SemaphoreSpec | LockSpec
 ) -> tuple[RecoveredState, str]:
-    """Add what a status has in several fields and Redis in one, and the delay for leases that are not listed."""
-    stops, longest_ms = "", spec.ttl_ms
+    """Complete the recovered state of a lock or semaphore, and return it with a phrase on what is lost.
+
+    This adds the values that a status has in several fields and Redis in one. If leases with slots were cut from the
+    status, it also adds the delay for which no slot is granted.
+    """
+    token_to_stop, longest_ttl_ms = "", spec.ttl_ms
     for lease, holder in zip(state.lists["holders"], status.get("holders") or [], strict=True):
         lease["pod"] = Owner(holder.get("pod", ""), within=holder.get("within", "")).place
-        lease["members"] = "\n".join(map(_member, holder.get("members") or []))
-        longest_ms = max(longest_ms, int(lease.setdefault("ttl", spec.ttl_ms)))
+        lease["members"] = "\n".join(map(_stored_member, holder.get("members") or []))
+        longest_ttl_ms = max(longest_ttl_ms, int(lease.setdefault("ttl", spec.ttl_ms)))
         if "supersededBy" in holder:
-            stops = str(lease["token"])
+            token_to_stop = str(lease["token"])
         elif status.get("holderOutdated"):
-            stops = legacy.deferred_stop(holder["token"])
-    newest = Newest(moment_ms(status.get("newestAt")), status.get("newestUid", ""), stops, status.get("newest", ""))
+            token_to_stop = legacy.deferred_stop(holder["token"])
+    newest = Newest(
+        moment_ms(status.get("newestAt")), status.get("newestUid", ""), token_to_stop, status.get("newest", "")
+    )
     state.fields.update(latest=str(newest), paused=_stored_pause(status, status.get("key", "")))
     if paused_slots := status.get("pausedSlots"):
         lines = [SlotPause(slot=pause["slot"], **_pause_fields(pause)).line for pause in paused_slots]
         state.fields["slotpauses"] = "\n".join(lines)
-    losses = _unlisted(status, "holders", "leases", "have ended")
+    losses = _describe_unlisted(status, "holders", "leases", "have ended")
     if losses and isinstance(spec, SemaphoreSpec) and spec.slots:
-        state = state._replace(delay_ms=longest_ms or DEFAULT_TTL)
+        state = state._replace(delay_ms=longest_ttl_ms or DEFAULT_TTL)
         losses += f": their slots are not known, so it is paused for {to_text(state.delay_ms)}"
     return state, losses
 
 
 def _stored_pause(status: Mapping[str, Any], key: str) -> str:
-    """Return the pause of a key, or with an empty key that of the whole object; nothing if there is none."""
+    """Return the pause of a key as Redis stores it, or empty text. An empty `key` means the whole object."""
     for pause in status.get("pauses") or []:
         if pause.get("key", "") == key:
             return Pause(**_pause_fields(pause)).stored
@@ -270,34 +288,40 @@ def _stored_pause(status: Mapping[str, Any], key: str) -> str:
 
 
 def _pause_fields(pause: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the arguments of `Pause` or `SlotPause` for a pause in a status."""
     since_ms, until_ms = moment_ms(pause.get("since")), moment_ms(pause.get("until")) or None
     return {"reason": pause.get("reason", ""), "by": pause.get("by", ""), "since_ms": since_ms, "until_ms": until_ms}
 
 
-def _member(member: Mapping[str, str]) -> str:
+def _stored_member(member: Mapping[str, str]) -> str:
+    """Return the name that Redis stores for a member of a shared lease in a status."""
     return member_name(Owner(*(member.get(name, "") for name in ("pod", "uid", "node"))), member.get("client", ""))
 
 
-def _unlisted(status: Mapping[str, Any], field: str, noun: str = "", fate: str = "are lost") -> str:
-    """Return a phrase on the items that a list of the status was too short for; nothing if it has all."""
+def _describe_unlisted(status: Mapping[str, Any], field: str, noun: str = "", fate: str = "are lost") -> str:
+    """Return a phrase on the items that were cut from the status' list `field`. Empty if the list is complete."""
     total = int(status.get(f"{field}Total", 0))
     missing = total - len(status.get(field) or [])
     return f"{missing} of its {total} {noun or field}, which its status did not list, {fate}" if missing > 0 else ""
 
 
 def _losses_of_latch(status: Mapping[str, Any]) -> list[str]:
-    losses = [_unlisted(status, "members")]
-    if _unlisted(status, "finished"):
+    """Return phrases on what cannot be restored of a *latch*: an object that opens, such as a barrier or wait group."""
+    losses = [_describe_unlisted(status, "members")]
+    if _describe_unlisted(status, "finished"):
         losses.append("the names of the finished members are lost")
     if status.get("phase") == "Waiting":  # a barrier that has opened or failed does not count any more
-        losses.append(_unlisted(status, "arrivals"))
+        losses.append(_describe_unlisted(status, "arrivals"))
     if status.get("cycle", 1) > 1:
         losses.append("the arrivals of its earlier cycles are lost")
     return [loss for loss in losses if loss]
 
 
 def _superseded_participants(status: Mapping[str, Any]) -> list[pod_arrivals.Expected]:
-    """Return the failures of a latch that only superseded work keeps closed. Without them, its timeout would alert."""
+    """Return the failed participants of a barrier or wait group that is closed only because they were superseded.
+
+    If they were not reported to Redis again, the object's timeout would raise an alert.
+    """
     if not status.get("isSuperseded"):
         return []
     participants = []

@@ -1,7 +1,7 @@
-"""Complete checks: at the start and at intervals everything is listed and reconciled, in case an event was missed.
+"""The *sweep*: at the start and at intervals, lists all objects and queues them, in case a change was missed.
 
-They also find objects without a resource: koncli has created them, or their resource was deleted while no controller
-was running.
+A sweep also finds the objects in Redis that have no custom resource: koncli has created them, or their resource was
+deleted while no controller was running.
 """
 
 from __future__ import annotations
@@ -33,25 +33,26 @@ __all__ = ["Sweeper", "kinds_in_use", "refresh", "retry"]
 log = logging.getLogger(__name__)
 
 STARTUP_RETRY: Final = 2.0
+"""Seconds between the attempts of `retry`."""
 RETRY: Final = 5.0
-"""Seconds until the next attempt after a failed check."""
+"""Seconds until the next attempt after a failed sweep."""
 SETTLE: Final = 2.0
-"""Seconds for which requests for an early check are collected."""
+"""Seconds by which a requested sweep is delayed, so that one sweep serves a burst of requests."""
 
 
 T = TypeVar("T")
 
 
 async def retry(work: Callable[[], Awaitable[T]], purpose: str) -> T:
-    """Return the result of `work`, repeated until it raises no `ApiError`. Log each new error with the purpose."""
-    logged = ""
+    """Call `work` until it raises no `ApiError`, and return its result. Log each new error after the text `purpose`."""
+    logged_error = ""
     while True:
         try:
             return await work()
         except ApiError as error:
-            if str(error) != logged:
+            if str(error) != logged_error:
                 log.warning("%s: %s", purpose, error)
-            logged = str(error)
+            logged_error = str(error)
             await asyncio.sleep(STARTUP_RETRY)
 
 
@@ -60,30 +61,30 @@ async def kinds_in_use(api: KubernetesClient) -> set[str]:
 
     Raises `ApiError` if the API does not answer, or does not serve one of them.
     """
-    used = set()
+    used_kinds = set()
     for kind in SPECS:
         try:
             if await api.has_any(kind):
-                used.add(str(kind))
+                used_kinds.add(str(kind))
         except ApiError as error:
             if error.status != 404:
                 raise
             raise ApiError(f"it does not know {kind.plural}.{GROUP}: apply the CRDs of this version") from None
-    return used
+    return used_kinds
 
 
 async def refresh(cache: ClusterCache, api: KubernetesClient) -> int:
     """Update Konductor's resources in the cache by complete lists; return the number of changes. Raises `ApiError`."""
-    changed = 0
+    change_count = 0
     for kind in SPECS:
-        earlier = {key: each for key, each in cache.resources.items.items() if key.kind == kind}
-        listed = await api.list(kind, partial(Resource.of, kind))
-        changed += cache.resources.replace(earlier, {each.key: each for each in listed})
-    return changed
+        earlier = {key: resource for key, resource in cache.resources.items.items() if key.kind == kind}
+        resources = await api.list(kind, partial(Resource.of, kind))
+        change_count += cache.resources.replace(earlier, {resource.key: resource for resource in resources})
+    return change_count
 
 
 class Sweeper:
-    """Runs a complete check every `interval` seconds, and soon after `request`. `add` is called with each object."""
+    """Sweeps every `interval` seconds, and soon after a `request`. A sweep calls `add` with each object."""
 
     def __init__(
         self,
@@ -103,23 +104,23 @@ class Sweeper:
         self._interval = interval
         self._requested = asyncio.Event()
         self.done_at: float | None = None
-        """When the last check ended, by the event loop's clock."""
+        """When the last sweep ended, by the event loop's clock. None before the first."""
 
     def request(self) -> None:
-        """Request a check within seconds."""
+        """Request a sweep within seconds."""
         self._requested.set()
 
     async def run(self) -> None:
-        """Check until cancelled."""
-        logged = ""
+        """Sweep until cancelled."""
+        logged_error = ""
         while True:
             try:
                 await self._sweep()
-                pause, logged = self._interval, ""
+                pause, logged_error = self._interval, ""
             except (ApiError, Unavailable) as error:
-                if logged != str(error):
+                if logged_error != str(error):
                     log.warning("cannot check all objects, retrying every %g s: %s", RETRY, error)
-                pause, logged = RETRY, str(error)
+                pause, logged_error = RETRY, str(error)
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause):
                     await self._requested.wait()
@@ -127,12 +128,14 @@ class Sweeper:
             self._requested.clear()
 
     async def _sweep(self) -> None:
-        if changed := await refresh(self._cache, self._api):
-            log.debug("the lists had %d changes that the watches had not reported", changed)
+        """Refresh the cache from the API, then queue all resources, and all objects in Redis that have no resource."""
+        if change_count := await refresh(self._cache, self._api):
+            log.debug("the lists had %d changes that the watches had not reported", change_count)
         for key in tuple(self._cache.resources.items):
             self._add(key)
-        marked = await self._store.run(namespace_markers.marked(self._store.system))
-        for namespace in {*self._cache.namespaces.items, *marked}:
+        # Redis may still have objects of a namespace that the cluster no longer has.
+        marked_namespaces = await self._store.run(namespace_markers.marked(self._store.system))
+        for namespace in {*self._cache.namespaces.items, *marked_namespaces}:
             async with self._error_reporter.contained(namespace, "cannot list the objects"):
                 for key in await self._store.objects(namespace):
                     if self._cache.resource(key) is None:
