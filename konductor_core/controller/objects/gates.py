@@ -82,9 +82,9 @@ class GateController:
         if key.kind == Kind.GATE:
             references = gates.references(status.spec, key.namespace) if isinstance(status, GateStatus) else ()
             self._set_targets(key, tuple(dict.fromkeys(target.parent for target in references)))
-            is_settled = not isinstance(status, GateStatus) or not (_conditions_matter(status) or status.spec.keyed)
-            self._state_reader.watch(key, () if is_settled else references)
-            if is_settled:
+            is_followed = isinstance(status, GateStatus) and (_conditions_matter(status) or status.spec.keyed)
+            self._state_reader.watch(key, references if is_followed else ())
+            if not is_followed:
                 self._reported_remedies.pop(key, None)
             if status is None:
                 self._queue.forget(key)

@@ -52,18 +52,21 @@ class ObjectLimit:
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Count an object. If it is gone (`status` is None), uncount it, and queue a refused object in its place."""
-        admitted, refused = self._admitted[key.namespace], self._refused[key.namespace]
+        admitted = self._admitted[key.namespace]
+        refused = self._refused[key.namespace]
         if status is not None:
             admitted.add(key)
             refused.pop(key, None)
         elif key in admitted:
             admitted.discard(key)
             if refused:
-                self._add(refused.popitem()[0])
+                last_refused, _ = refused.popitem()
+                self._add(last_refused)
 
     async def admits(self, key: ObjectRef) -> bool:
         """Return whether an object may be created, and count it if so. A namespace's first refusal gets an Event."""
-        admitted, refused = self._admitted[key.namespace], self._refused[key.namespace]
+        admitted = self._admitted[key.namespace]
+        refused = self._refused[key.namespace]
         if key in admitted or len(admitted) < self._limit:
             admitted.add(key)
             return True
@@ -90,8 +93,10 @@ class StatusSizes:
         if key not in self._sizes:
             self._record_size(key, status)
         bytes_of_others = self._namespace_sizes[key.namespace] - self._sizes.get(key, 0)
-        may_be_long = bytes_of_others + MAX_BYTES <= MOST_BYTES and self._write_budgets[key.namespace].left >= MAX_BYTES
-        return MAX_BYTES if may_be_long else SHORT_BYTES
+        has_room = bytes_of_others + MAX_BYTES <= MOST_BYTES
+        if has_room and self._write_budgets[key.namespace].left >= MAX_BYTES:
+            return MAX_BYTES
+        return SHORT_BYTES
 
     def wrote(self, key: ObjectRef, status: Mapping[str, Any]) -> None:
         """Record the size of a status that was written, and charge it to the namespace's rate of writes."""

@@ -96,28 +96,39 @@ def project(
     - `eviction` is a warning that Redis evicts keys, or empty.
     """
     current_keys = [key for key in (keys.statuses if keys else ()) if not _is_past(key)]
-    shown = max(current_keys, key=lambda each: (each.created_ms, each.key), default=status)
+    shown = max(current_keys, key=lambda key: (key.created_ms, key.key), default=status)
     document = _status_fields(shown, before, room)
+
     if keys is not None:
-        document = {
-            name: value for name, value in document.items() if name not in {*_TOTAL_FIELD_OF_LIST, "competitors"}
-        }
+        # The lists are in the entries of `keys`. The epoch, the creation time and the holds are the whole object's.
+        lists = {*_TOTAL_FIELD_OF_LIST, "competitors"}
+        document = {name: value for name, value in document.items() if name not in lists}
         document |= {"epoch": status.epoch, "createdAt": rfc3339(status.created_ms), **_key_fields(keys, room)}
         document["keysSummary"] = f"showing {shown.key or 'no key'} ({keys.busy} of {keys.total} busy)"
         if isinstance(status, PermitStatus) and status.holds:
             document["holds"] = _status_fields(status, {}, room)["holds"]
-    others = [key for key in current_keys if not _is_superseded(key)]
-    if blocked := next(filter(None, map(_blocked_by, sorted((shown, *others), key=_is_superseded))), ""):
-        document["blockedBy"] = blocked
+
+    # `blockedBy` describes the shown key if that is blocked, and else another key. A superseded key comes last.
+    unsuperseded_keys = [key for key in current_keys if not _is_superseded(key)]
+    for candidate in sorted((shown, *unsuperseded_keys), key=_is_superseded):
+        if blocked_by := _blocked_by(candidate):
+            document["blockedBy"] = blocked_by
+            break
+
     document["observedGeneration"] = generation
-    is_short = room < MAX_BYTES and any(
-        len(document.get(name, ())) < document.get(total, 0) for name, total in _TOTAL_FIELD_OF_LIST.items()
-    )
+    is_short = room < MAX_BYTES and _has_cut_list(document)
     conditions = [_ready_condition(problem, is_short=is_short), *_conditions_of_kind(shown)]
     if eviction:
         conditions.append(_StatusCondition("Durable", holds=False, reason=EVICTS, message=eviction))
     document["conditions"] = _conditions_for_api(conditions, before, generation, status.now_ms)
     return document
+
+
+def _has_cut_list(document: Mapping[str, Any]) -> bool:
+    """Return whether a list in a status has fewer entries than its total."""
+    return any(
+        len(document.get(name, ())) < document.get(total_field, 0) for name, total_field in _TOTAL_FIELD_OF_LIST.items()
+    )
 
 
 def _is_past(key: Status) -> bool:
@@ -138,25 +149,39 @@ def _blocked_by(status: Status) -> str:
     """
     if not isinstance(status, BarrierStatus | WaitGroupStatus) or not status.failures:
         return ""
+    # A barrier with a quorum can open without some of its arrivals.
     spare_arrivals = status.spec.expected - status.spec.needed if isinstance(status, BarrierStatus) else 0
-    if sum(max(1, failure.lost) for failure in status.failures) <= spare_arrivals:
+    missing_arrivals = sum(max(1, failure.lost) for failure in status.failures)
+    if missing_arrivals <= spare_arrivals:
         return ""
+
+    # Name a failure that needs action, and preferably one that did not happen while waiting for something else.
     first, *others = sorted(status.failures, key=lambda failure: (not failure.needs_action, bool(failure.waited_for)))
-    text = f"{first.shown[:100]}{f' and {len(others)} more' if others else ''}"
-    outcome = "failed waiting" if first.waited_for else "failed"
-    return f"{text} {outcome if first.needs_action else 'superseded'}" + (f" ({status.key})" if status.key else "")
+    text = first.shown[:100]
+    if others:
+        text += f" and {len(others)} more"
+    if not first.needs_action:
+        text += " superseded"
+    elif first.waited_for:
+        text += " failed waiting"
+    else:
+        text += " failed"
+    if status.key:
+        text += f" ({status.key})"
+    return text
 
 
 def _key_fields(keys: KeysStatus, room: int) -> dict[str, Any]:
     """Return the status fields that list a keyed object's keys, newest first, each with what a restore needs."""
     rows = []
-    for status in sorted(keys.statuses, key=lambda each: (each.created_ms, each.key), reverse=True):
-        left_out = _FIELDS_OMITTED_FROM_KEYS | status.spec.to_dict().keys() - {"permits"}  # an override may change them
+    for status in sorted(keys.statuses, key=lambda key: (key.created_ms, key.key), reverse=True):
+        # The fields of the spec are the same for all keys, except `permits`, which an override may change.
+        left_out = _FIELDS_OMITTED_FROM_KEYS | (status.spec.to_dict().keys() - {"permits"})
         row = {name: value for name, value in _status_fields(status, {}, room).items() if name not in left_out}
         for holder in row.get("holders", ()):
             holder.pop("expires", None)  # every renewal changes it
         rows.append(row)
-    if len(_cut(rows, room)) < len(rows):  # the leases of further keys matter more
+    if len(_cut(rows, room)) < len(rows):  # make room for further keys, whose leases matter more
         for row in rows:
             row.pop("competitors", None)
     longest = {"longestTTL": to_text(int(min(keys.longest_ms, MAX_MS)))} if keys.longest_ms else {}
@@ -177,12 +202,9 @@ def _status_fields(status: Status, before: Mapping[str, Any], room: int) -> dict
     if "holders" in document:
         # Redis has them in the order of their expiry, which every renewal changes.
         document["holders"].sort(key=lambda holder: (holder["since"], holder["holder"]))
-    for name in [
-        name
-        for name in (*_TOTAL_FIELD_OF_LIST, "failures", "holds", "competitors")
-        if isinstance(document.get(name), list)
-    ]:
-        document[name] = _cut(document[name], room)
+    for name in (*_TOTAL_FIELD_OF_LIST, "failures", "holds", "competitors"):
+        if isinstance(document.get(name), list):
+            document[name] = _cut(document[name], room)
     return document
 
 
@@ -198,8 +220,11 @@ def _shown_expiry(document: Mapping[str, Any], before: Mapping[str, Any], now: s
     A renewal must not cause a patch, so the time that is shown stays as long as it lies between now and the actual
     expiry of the same lease.
     """
-    fresh, shown = str(document["expires"]), str(before.get("expires", ""))
-    return shown if before.get("token") == document["token"] and now < shown < fresh else fresh
+    actual_expiry = str(document["expires"])
+    shown_expiry = str(before.get("expires", ""))
+    is_same_lease = before.get("token") == document["token"]
+    # RFC 3339 times in UTC can be compared as text.
+    return shown_expiry if is_same_lease and now < shown_expiry < actual_expiry else actual_expiry
 
 
 def _cut(items: list[dict[str, Any]], room: int) -> list[dict[str, Any]]:
@@ -234,27 +259,42 @@ def _conditions_of_kind(status: Status) -> list[_StatusCondition]:
             free = f"{status.available} of {status.spec.permits} permits are free."
             return [_StatusCondition("Available", holds=status.available > 0, reason=status.phase, message=free)]
         case OnceStatus():
-            runner = f"{status.executor} runs it." if status.executor else "It is not running."
-            done = f"Done by {status.executor}." if status.phase == "Done" else runner
-            return [_StatusCondition("Done", holds=status.phase == "Done", reason=status.phase, message=done)]
+            return [_once_condition(status)]
         case PermitStatus():
-            who = f"Held by {status.first.holder}." if status.holders_total == 1 and status.first else ""
-            held = who or (f"Held by {status.holders_total} holders." if status.holders_total else "It is free.")
-            return [_StatusCondition("Available", holds=not status.holders_total, reason=status.phase, message=held)]
+            return [_lock_condition(status)]
         case WaitGroupStatus():
-            failed = (
-                [_StatusCondition("Failed", holds=True, reason="Aborted", message=status.reason)]
-                if status.reason
-                else []
-            )
-            left = f"{status.counter} of {status.added} members are not done."
-            return [
-                _StatusCondition("Done", holds=status.phase == "Done", reason=status.phase, message=left),
-                *failed,
-                *_participant_failed(status),
-            ]
+            return _wait_group_conditions(status)
         case _:
             return []
+
+
+def _once_condition(status: OnceStatus) -> _StatusCondition:
+    is_done = status.phase == "Done"
+    if is_done:
+        message = f"Done by {status.executor}."
+    elif status.executor:
+        message = f"{status.executor} runs it."
+    else:
+        message = "It is not running."
+    return _StatusCondition("Done", holds=is_done, reason=status.phase, message=message)
+
+
+def _lock_condition(status: PermitStatus) -> _StatusCondition:
+    if status.holders_total == 1 and status.first:
+        message = f"Held by {status.first.holder}."
+    elif status.holders_total:
+        message = f"Held by {status.holders_total} holders."
+    else:
+        message = "It is free."
+    return _StatusCondition("Available", holds=not status.holders_total, reason=status.phase, message=message)
+
+
+def _wait_group_conditions(status: WaitGroupStatus) -> list[_StatusCondition]:
+    progress = f"{status.counter} of {status.added} members are not done."
+    conditions = [_StatusCondition("Done", holds=status.phase == "Done", reason=status.phase, message=progress)]
+    if status.reason:
+        conditions.append(_StatusCondition("Failed", holds=True, reason="Aborted", message=status.reason))
+    return conditions + _participant_failed(status)
 
 
 def _barrier_conditions(status: BarrierStatus) -> list[_StatusCondition]:
@@ -280,8 +320,8 @@ def _barrier_conditions(status: BarrierStatus) -> list[_StatusCondition]:
 def _participant_failed(status: BarrierStatus | WaitGroupStatus) -> list[_StatusCondition]:
     """Return the condition `ParticipantFailed` with the first failures and their remedies, if any needs action."""
     failures = [failure for failure in status.failures if failure.needs_action]
-    message = "; ".join(each.sentence(status.namespace) for each in failures[:3])[:4_000]
-    reason = "JobFailed" if any(each.job for each in failures) else "PodFailed"
+    message = "; ".join(failure.sentence(status.namespace) for failure in failures[:3])[:4_000]
+    reason = "JobFailed" if any(failure.job for failure in failures) else "PodFailed"
     return [_StatusCondition("ParticipantFailed", holds=True, reason=reason, message=message)] if message else []
 
 
@@ -298,20 +338,20 @@ def _gate_conditions(status: GateStatus) -> list[_StatusCondition]:
             failure += (
                 f" Now {present_text}. To judge it anew: koncli gate reset {status.ref.target} -n {status.namespace}"
             )
-    override = f"Manual override: {status.override}. {progress}" if status.override else ""
-    is_open, has_failed = status.phase == "Open", status.phase == "Failed"
+    is_open = status.phase == "Open"
+    if status.override:
+        open_reason = "ByHand"
+        progress = f"Manual override: {status.override}. {progress}"
+    else:
+        open_reason = "Complete" if is_open else "Incomplete"
+    has_failed = status.phase == "Failed"
     return [
-        _StatusCondition(
-            "Open",
-            holds=is_open,
-            reason="ByHand" if status.override else "Complete" if is_open else "Incomplete",
-            message=override or progress,
-        ),
+        _StatusCondition("Open", holds=is_open, reason=open_reason, message=progress),
         _StatusCondition(
             "Failed",
             holds=has_failed,
             reason="Failed" if has_failed else "InTime",
-            message=(failure if has_failed else None) or "Its conditions can still come true.",
+            message=failure if has_failed and failure else "Its conditions can still come true.",
         ),
     ]
 
@@ -324,7 +364,8 @@ def _conditions_for_api(
     conditions: list[_StatusCondition], before: Mapping[str, Any], generation: int, now_ms: int
 ) -> list[dict[str, Any]]:
     """Return the conditions in the API's form. One that stays true or false keeps its `lastTransitionTime`."""
-    former_conditions, now = _conditions_by_type(before), rfc3339(now_ms)
+    former_conditions = _conditions_by_type(before)
+    now = rfc3339(now_ms)
     merged = []
     for condition in conditions:
         truth = "True" if condition.holds else "False"

@@ -136,7 +136,8 @@ class Reconciler:
         if self._cache.resource(key) is None:
             self._observe(key, None)
             self._sizes.forget(key)
-            for ref in self._observed_keys.pop(key, (set(), 0))[0]:
+            observed_refs, _skip = self._observed_keys.pop(key, (set(), 0))
+            for ref in observed_refs:
                 self._observe(ref, None)
         return requeue_after
 
@@ -186,37 +187,48 @@ class Reconciler:
         key = resource.key
         keys = await self._read_keys(status) if status is not None and status.spec.keyed else None
         self._observe(key, _with_phase_of_newest_run(keys, status))
-        if (loss := self.degraded.pop(key, "")) and status:
+        loss = self.degraded.pop(key, "")
+        if loss and status:
             # An Event, not a status condition: Helm, Flux and Argo CD would wait for such a condition to clear.
-            identity = str(status.now_ms)
-            await self._recorder.emit(key, resource.uid, DEGRADED, loss, identity=identity)
+            await self._recorder.emit(key, resource.uid, DEGRADED, loss, identity=str(status.now_ms))
+
         if status is None:
-            now_ms = await self._store.now_ms()
-            new_status = project_absent(resource.status, resource.generation, problem or _UNKNOWN_PROBLEM, now_ms)
-            if problem is not None and problem.reason == "Unreadable":
-                new_status = {**resource.status, **new_status}  # the last readable state, from which it can be restored
+            new_status = await self._status_without_object(resource, problem)
         else:
-            problem = problem or self._problem(status)
-            room = self._sizes.room(key, resource.status)
-            new_status = project(
-                status, resource.status, resource.generation, problem, keys, room=room, eviction=self._eviction()
-            )
-            new_status |= self._events.cursor(resource)
-            if isinstance(status, GateStatus):
-                new_status |= verdict_scope(status.spec, key.namespace, self._cache.installation)
+            new_status = self._status_from_snapshot(resource, status, keys, problem)
         if patch := status_patch(resource.status, new_status):
             if await self._patch(resource, {"status": patch}, part="status") is None:
                 return None  # deleted or changed: its watch makes the key due again
             self._sizes.wrote(key, new_status)
         if status is None:
             return None
+
         await self._store.run(self._hold_times.follow(status))
         next_events_in = await self._events.write(resource, status)
-        next_change_ms = status.next_change_ms if keys is None else keys.next_change_ms
-        if keys is not None and next_change_ms < 0 and getattr(status, "pause", None):
-            next_change_ms = status.next_change_ms
-        next_change_in = None if next_change_ms < 0 else next_change_ms / 1000 + EXPIRY_MARGIN
+        next_change_in = _seconds_to_next_change(status, keys)
         return min((seconds for seconds in (next_change_in, next_events_in) if seconds is not None), default=None)
+
+    async def _status_without_object(self, resource: Resource, problem: Problem | None) -> dict[str, Any]:
+        """Return the new status of a resource that has no usable object in Redis."""
+        now_ms = await self._store.now_ms()
+        new_status = project_absent(resource.status, resource.generation, problem or _UNKNOWN_PROBLEM, now_ms)
+        if problem is not None and problem.reason == "Unreadable":
+            return {**resource.status, **new_status}  # keep the last readable state, which a restore can use
+        return new_status
+
+    def _status_from_snapshot(
+        self, resource: Resource, status: Status, keys: KeysStatus | None, problem: Problem | None
+    ) -> dict[str, Any]:
+        """Return the new status of a resource whose object has the snapshot `status`."""
+        problem = problem or self._problem(status)
+        room = self._sizes.room(resource.key, resource.status)
+        new_status = project(
+            status, resource.status, resource.generation, problem, keys, room=room, eviction=self._eviction()
+        )
+        new_status |= self._events.cursor(resource)
+        if isinstance(status, GateStatus):
+            new_status |= verdict_scope(status.spec, resource.key.namespace, self._cache.installation)
+        return new_status
 
     async def _read_keys(self, status: Status) -> KeysStatus:
         """Read and return the keys that a keyed object's status lists, and pass each key's snapshot to `observe`.
@@ -224,17 +236,19 @@ class Reconciler:
         If more than `BUSY_KEYS` keys are busy, each call also reads a further page of them for `observe`, in rotation.
         """
         keys = await self._store.keys(status.ref)
-        snapshots, (observed_refs, skip) = (
-            {snapshot.ref: snapshot for snapshot in keys.statuses},
-            self._observed_keys.get(status.ref, (set(), 0)),
-        )
+        snapshots = {snapshot.ref: snapshot for snapshot in keys.statuses}
+        observed_refs, skip = self._observed_keys.get(status.ref, (set(), 0))
         if keys.busy > BUSY_KEYS:
+            # Read the next page. After the last one comes the second, since the first is read every time.
             skip = skip + BUSY_KEYS if skip + BUSY_KEYS < keys.busy else BUSY_KEYS
-            snapshots |= {snapshot.ref: snapshot for snapshot in (await self._store.keys(status.ref, skip)).statuses}
+            page = await self._store.keys(status.ref, skip)
+            snapshots |= {snapshot.ref: snapshot for snapshot in page.statuses}
         else:
+            # All busy keys were read, so a key that is missing now is idle or gone.
             for ref in observed_refs - snapshots.keys():
                 self._observe(ref, None)
-            observed_refs, skip = set(), 0
+            observed_refs = set()
+            skip = 0
         for ref, snapshot in snapshots.items():
             self._observe(ref, snapshot)
         self._observed_keys[status.ref] = observed_refs | snapshots.keys(), skip
@@ -371,6 +385,14 @@ class Reconciler:
 _UNKNOWN_PROBLEM: Final = Problem("Unknown", "The object is absent.")
 
 
+def _seconds_to_next_change(status: Status, keys: KeysStatus | None) -> float | None:
+    """Return the seconds until an object will have changed by itself, as when a lease expires. None for never."""
+    next_change_ms = status.next_change_ms if keys is None else keys.next_change_ms
+    if keys is not None and next_change_ms < 0 and getattr(status, "pause", None):
+        next_change_ms = status.next_change_ms  # no key will change, but the pause of the whole object may end
+    return None if next_change_ms < 0 else next_change_ms / 1000 + EXPIRY_MARGIN
+
+
 def _with_phase_of_newest_run(keys: KeysStatus | None, status: Status | None) -> Status | None:
     """Return a snapshot for the metrics: a keyed barrier gets the phase of its newest key, on which its alert depends.
 
@@ -381,7 +403,7 @@ def _with_phase_of_newest_run(keys: KeysStatus | None, status: Status | None) ->
         return status
     runs = [run for run in keys.statuses if isinstance(run, BarrierStatus) and not run.is_superseded]
     runs = [run for run in runs if not is_past_failure(run)]
-    newest = max(runs, key=lambda each: (each.created_ms, each.key), default=None)
+    newest = max(runs, key=lambda run: (run.created_ms, run.key), default=None)
     return replace(status, phase=newest.phase if newest else "Waiting")
 
 

@@ -93,16 +93,21 @@ class NamespaceRestorer:
         while True:
             try:
                 if self._cache.synced:
-                    namespaces = self._cache.namespaces_in_use(ENABLED_LABEL)
-                    for namespace in () if await self._store.are_marked(namespaces) else namespaces:
-                        async with self._error_reporter.contained(namespace, "cannot restore the objects"):
-                            await self.restore(namespace)
+                    await self._restore_lost_namespaces()
                     if check_count % CLEAN_UP_EVERY == 0:
                         await self._remove_stale_markers()
                     check_count += 1
             except Unavailable as error:
                 log.debug("cannot check the markers: %s", error)
             await asyncio.sleep(INTERVAL)
+
+    async def _restore_lost_namespaces(self) -> None:
+        namespaces = self._cache.namespaces_in_use(ENABLED_LABEL)
+        if await self._store.are_marked(namespaces):
+            return
+        for namespace in namespaces:
+            async with self._error_reporter.contained(namespace, "cannot restore the objects"):
+                await self.restore(namespace)
 
     async def restore(self, namespace: str) -> None:
         """If a namespace has no marker, restore its missing objects, and then set the marker.
@@ -115,13 +120,15 @@ class NamespaceRestorer:
         async with self._locks[namespace]:
             if await self._store.run(namespace_markers.is_marked(namespace)):
                 return  # another task has restored it while this one waited for the lock
-            resources = [each for key, each in self._cache.resources.items.items() if key.namespace == namespace]
-            count = 0
+            resources = [
+                resource for key, resource in self._cache.resources.items.items() if key.namespace == namespace
+            ]
+            restored_count = 0
             for resource in resources:
-                count += await self._restore_object(resource)
+                restored_count += await self._restore_object(resource)
             await self._store.run(namespace_markers.mark(self._store.system, namespace))
-        if count:
-            log.warning("%s: Redis had lost this namespace; restored %d of its objects", namespace, count)
+        if restored_count:
+            log.warning("%s: Redis had lost this namespace; restored %d of its objects", namespace, restored_count)
             self._on_restored(namespace)
         for resource in resources:
             self._add(resource.key)
@@ -145,17 +152,24 @@ class NamespaceRestorer:
             return False
         if bound_leases := self._bound_leases(resource.key):
             state.lists["bound"] = bound_leases
-            losses = losses and f"{losses}; pods without a sidecar have kept their leases"
-        if not await self._store.run(recovery.restore(keys_of(resource.key), spec, resource.own_labels, owner, state)):
+            if losses:
+                losses += "; pods without a sidecar have kept their leases"
+        flow = recovery.restore(keys_of(resource.key), spec, resource.own_labels, owner, state)
+        if not await self._store.run(flow):
             return False
-        for status in resource.status.get("keys") or [] if spec.keyed else [resource.status]:
-            if superseded := _superseded_participants(status):
-                keys = keys_of(resource.key._replace(key=status.get("key", "")))
-                await self._store.run(pod_arrivals.report(keys, superseded, epoch=status["epoch"]))
+        await self._restore_superseded(resource, spec)
         if losses:
             log.warning("%s: restored, but %s", resource.key, losses)
             self._on_incomplete(resource.key, f"Redis had lost it, and {losses}")
         return True
+
+    async def _restore_superseded(self, resource: Resource, spec: Spec) -> None:
+        """Report to Redis again which participants of a restored object, or of its keys, were superseded."""
+        statuses = (resource.status.get("keys") or []) if spec.keyed else [resource.status]
+        for status in statuses:
+            if superseded := _superseded_participants(status):
+                keys = keys_of(resource.key._replace(key=status.get("key", "")))
+                await self._store.run(pod_arrivals.report(keys, superseded, epoch=status["epoch"]))
 
     async def _restore_keys(self, resource: Resource, spec: Spec, owner: str) -> None:
         """Restore the keys that the status of a keyed object lists, the newest last.
@@ -176,8 +190,8 @@ class NamespaceRestorer:
             if state is not None:
                 # A restored key serves its waiters at once, so its bound leases must come back in the same call.
                 state.lists["bound"] = bound_by_key[keys_of(ref).id]
-                within = resource.status["epoch"]
-                flow = recovery.restore(keys_of(ref), spec, resource.own_labels, owner, state, within=within)
+                object_epoch = resource.status["epoch"]
+                flow = recovery.restore(keys_of(ref), spec, resource.own_labels, owner, state, within=object_epoch)
                 await self._store.run(flow)
 
     def _without_released(self, ref: ObjectRef, status: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -232,12 +246,13 @@ def recover_keyed(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState
     """
     if not status.get("epoch") or not status.get("createdAt"):
         return None, ""
-    state, keys = RecoveredState(encode_status(Status, status), {}), status.get("keys") or []
+    state = RecoveredState(encode_status(Status, status), {})
+    keys = status.get("keys") or []
     if not isinstance(spec, SemaphoreSpec | LockSpec):
         return state, _describe_unlisted(status, "keys")
     state.fields["paused"] = _stored_pause(status, "")
     state.lists["holds"] = [encode_status(Hold, hold) for hold in status.get("holds") or []]
-    listed_count = sum(any(map(row.get, _FIELDS_OF_BUSY_KEY)) or bool(_stored_pause(row, row["key"])) for row in keys)
+    listed_count = sum(_is_busy(row) for row in keys)
     missing_count = int(status.get("keysBusy", 0)) - listed_count
     if missing_count <= 0:
         return state, ""
@@ -248,6 +263,11 @@ def recover_keyed(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState
     )
 
 
+def _is_busy(row: Mapping[str, Any]) -> bool:
+    """Return whether a key in a status is held, waited for, or paused."""
+    return any(row.get(name) for name in _FIELDS_OF_BUSY_KEY) or bool(_stored_pause(row, row["key"]))
+
+
 def _with_leases(
     state: RecoveredState, status: Mapping[str, Any], spec: SemaphoreSpec | LockSpec
 ) -> tuple[RecoveredState, str]:
@@ -256,11 +276,13 @@ def _with_leases(
     This adds the values that a status has in several fields and Redis in one. If leases with slots were cut from the
     status, it also adds the delay for which no slot is granted.
     """
-    token_to_stop, longest_ttl_ms = "", spec.ttl_ms
+    token_to_stop = ""  # of the lease that a mutex's newest request has superseded
+    longest_ttl_ms = spec.ttl_ms
     for lease, holder in zip(state.lists["holders"], status.get("holders") or [], strict=True):
         lease["pod"] = Owner(holder.get("pod", ""), within=holder.get("within", "")).place
-        lease["members"] = "\n".join(map(_stored_member, holder.get("members") or []))
-        longest_ttl_ms = max(longest_ttl_ms, int(lease.setdefault("ttl", spec.ttl_ms)))
+        lease["members"] = "\n".join(_stored_member(member) for member in holder.get("members") or [])
+        lease.setdefault("ttl", spec.ttl_ms)
+        longest_ttl_ms = max(longest_ttl_ms, int(lease["ttl"]))
         if "supersededBy" in holder:
             token_to_stop = str(lease["token"])
         elif status.get("holderOutdated"):
@@ -289,13 +311,18 @@ def _stored_pause(status: Mapping[str, Any], key: str) -> str:
 
 def _pause_fields(pause: Mapping[str, Any]) -> dict[str, Any]:
     """Return the arguments of `Pause` or `SlotPause` for a pause in a status."""
-    since_ms, until_ms = moment_ms(pause.get("since")), moment_ms(pause.get("until")) or None
-    return {"reason": pause.get("reason", ""), "by": pause.get("by", ""), "since_ms": since_ms, "until_ms": until_ms}
+    return {
+        "reason": pause.get("reason", ""),
+        "by": pause.get("by", ""),
+        "since_ms": moment_ms(pause.get("since")),
+        "until_ms": moment_ms(pause.get("until")) or None,
+    }
 
 
 def _stored_member(member: Mapping[str, str]) -> str:
     """Return the name that Redis stores for a member of a shared lease in a status."""
-    return member_name(Owner(*(member.get(name, "") for name in ("pod", "uid", "node"))), member.get("client", ""))
+    owner = Owner(member.get("pod", ""), member.get("uid", ""), member.get("node", ""))
+    return member_name(owner, member.get("client", ""))
 
 
 def _describe_unlisted(status: Mapping[str, Any], field: str, noun: str = "", fate: str = "are lost") -> str:

@@ -116,11 +116,13 @@ class Sweeper:
         while True:
             try:
                 await self._sweep()
-                pause, logged_error = self._interval, ""
+                pause = self._interval
+                logged_error = ""
             except (ApiError, Unavailable) as error:
                 if logged_error != str(error):
                     log.warning("cannot check all objects, retrying every %g s: %s", RETRY, error)
-                pause, logged_error = RETRY, str(error)
+                pause = RETRY
+                logged_error = str(error)
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause):
                     await self._requested.wait()
