@@ -34,7 +34,7 @@ RULES: Final = (
     | rules("list watch delete", "ConfigMap")
     | rules("create list watch", "Event")
 )
-"""Everything that the controller and its watches do."""
+"""The RBAC rights that the controller needs: every call that it and its watches make."""
 
 
 async def configuration(kubeconfig: str = "", context: str = "") -> Configuration:
@@ -44,16 +44,16 @@ async def configuration(kubeconfig: str = "", context: str = "") -> Configuratio
     """
     if kubeconfig and not any(map(os.path.exists, kubeconfig.split(os.pathsep))):
         raise InvalidInput(f"kubeconfig {quoted(kubeconfig)} does not exist: name the file of a cluster")
-    found = Configuration()
+    api_configuration = Configuration()
     try:
         if not kubeconfig and os.environ.get("KUBERNETES_SERVICE_HOST"):
-            load_incluster_config(client_configuration=found)
+            load_incluster_config(client_configuration=api_configuration)
         else:
-            await load_kube_config(kubeconfig or None, context or None, found, persist_config=False)
+            await load_kube_config(kubeconfig or None, context or None, api_configuration, persist_config=False)
     except (ConfigException, OSError) as error:
         hint = "run it in a cluster, or give --kubeconfig"
         raise InvalidInput(f"the Kubernetes API is not configured: {error}", hint=hint) from None
-    return found
+    return api_configuration
 
 
 def connect(
@@ -61,7 +61,10 @@ def connect(
     observe: Callable[[RbacRule, int], None] | None = None,
     gate_kinds: Collection[ApiKind] = (),
 ) -> KubernetesClient:
-    """Return a client with the controller's rules, which also reads `gate_kinds`. `observe` is the client's."""
+    """Return an API client with the controller's `RULES`, and the right to read `gate_kinds`.
+
+    `observe` is called after each request, with the RBAC rule that the request uses and the HTTP status.
+    """
     return KubernetesClient(
         settings, CONTROLLER, RULES | rules("get list watch", *map(str, gate_kinds)), observe=observe
     )

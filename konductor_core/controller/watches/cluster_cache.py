@@ -1,4 +1,8 @@
-"""The cluster as the controller has last seen it: plain data in memory, kept current by watches and lists."""
+"""The controller's in-memory copy of the cluster, like the informer caches of client-go.
+
+Watches and lists keep it current. It has one `Table` each for Konductor's custom resources, pods, namespaces, and the
+objects that conditions name. Only the fields that the controller reads are stored.
+"""
 
 from __future__ import annotations
 
@@ -34,20 +38,21 @@ LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 @dataclass(frozen=True, slots=True)
 class Resource:
-    """A custom resource. `applied` is true if another client than the controller has written its spec.
-
-    `restored` is true for a mirror that another client has written as one, with its label: from a backup.
-    """
+    """One of Konductor's custom resources. Its *object* is the lock, barrier or the like of the same name in Redis."""
 
     key: ObjectRef
     uid: str
     generation: int
     version: str
+    """The `resourceVersion`."""
     labels: Mapping[str, str]
     spec: Mapping[str, Any]
     status: Mapping[str, Any]
     applied: bool
+    """True if a client other than the controller has written the spec, and the resource is not `restored`."""
     restored: bool
+    """True if another client has written the resource together with the mirror label, as the restore of a backup
+    does."""
 
     @property
     def kind(self) -> Kind:
@@ -61,22 +66,22 @@ class Resource:
 
     @property
     def is_mirror(self) -> bool:
-        """Tell if the resource only shows an object that koncli or the library has created."""
+        """Whether the resource is a *mirror*: it only shows an object that koncli or the library has created."""
         return self.labels.get(MIRROR_LABEL) == "true"
 
     @property
     def is_current(self) -> bool:
-        """Tell if a controller has applied the present spec."""
+        """Whether a controller has seen the present spec, as `observedGeneration` shows."""
         return self.status.get("observedGeneration") == self.generation
 
     @property
     def is_in_use(self) -> bool:
-        """Tell if the status shows holders or waiters."""
+        """Whether the status shows holders or waiters."""
         return any(self.status.get(name) for name in ("holdersTotal", "waiting", "keysBusy"))
 
     @property
     def own_labels(self) -> dict[str, str]:
-        """The labels that the object in Redis has too."""
+        """The labels that the object in Redis has too: all but the mirror label."""
         return {name: value for name, value in self.labels.items() if name != MIRROR_LABEL}
 
     def checked_spec(self) -> Spec:
@@ -85,16 +90,16 @@ class Resource:
 
     @classmethod
     def of(cls, kind: Kind, body: Mapping[str, Any]) -> Resource:
-        """Return the resource in an answer of the API."""
+        """Build a `Resource` from its JSON in the API."""
         resource = KubeObject(body)
-        configuration = resource.annotations.get(LAST_APPLIED, "")
-        managed = [
+        last_applied = resource.annotations.get(LAST_APPLIED, "")
+        foreign_field_sets = [
             fields
             for each in resource.metadata.get("managedFields") or []
             if each.get("manager") != CONTROLLER and "f:spec" in (fields := each.get("fieldsV1") or {})
         ]
-        restored = f'"{MIRROR_LABEL}"' in configuration or any(
-            f"f:{MIRROR_LABEL}" in fields.get("f:metadata", {}).get("f:labels", {}) for fields in managed
+        restored = f'"{MIRROR_LABEL}"' in last_applied or any(
+            f"f:{MIRROR_LABEL}" in fields.get("f:metadata", {}).get("f:labels", {}) for fields in foreign_field_sets
         )
         return cls(
             key=resource.ref(kind),
@@ -104,28 +109,33 @@ class Resource:
             labels=dict(resource.labels),
             spec=dict(resource.spec),
             status=dict(resource.status),
-            applied=not restored and bool(configuration or managed),
+            applied=not restored and bool(last_applied or foreign_field_sets),
             restored=restored,
         )
 
 
 @dataclass(frozen=True, slots=True)
 class AwaitedObject:
-    """An object of Kubernetes that a gate may name: only the state that its conditions can name."""
+    """A Kubernetes object that a gate or `wait-for` may name, reduced to what their conditions need."""
 
     key: ObjectRef
     version: str
+    """The `resourceVersion`."""
     observed_state: ObservedState
+    """The state against which conditions are judged."""
     uid: str = ""
     waiting_generation: int = 0
-    """Of a workload whose pods have `wait-for`: the generation for which its controller has made a revision."""
+    """Of a workload whose pods have `wait-for`: its `observedGeneration`, for which a revision exists. Else 0."""
     job: SeenJob | None = None
+    """Of a Job: the details that `wait-for` needs. None for other kinds."""
     template: Template | None = None
+    """The pod template of a Job, or of a workload whose pods have `wait-for`."""
 
     @classmethod
     def of(cls, kind: str, body: Mapping[str, Any]) -> AwaitedObject:
-        """Return the object in an answer of the API."""
-        subject = KubeObject({"metadata": body.get("metadata")})  # the rest of a further kind may have any form
+        """Build an `AwaitedObject` from its JSON in the API."""
+        # Only the metadata has a known form: `kind` may be any kind that the administrator has allowed for gates.
+        subject = KubeObject({"metadata": body.get("metadata")})
         key = subject.ref(kind)
         if kind == "Job":
             job = SeenJob.of(body)
@@ -139,29 +149,31 @@ class AwaitedObject:
 
 
 Workload = AwaitedObject
-"""Its name in earlier releases."""
+"""The name of `AwaitedObject` in earlier releases."""
 
 
 @dataclass(frozen=True, slots=True)
 class Namespace:
-    """A namespace. Nothing can be created in one that `is_terminating`. A later one of this name has another `uid`.
-
-    `gates_from` is the annotation that lists the namespaces whose gates may refer to this one, or None without it.
-    `shared_with` is the one that invites other namespaces, the `guests`, to use its objects.
-    """
+    """A Kubernetes namespace, with the labels and annotations that concern Konductor."""
 
     key: str
+    """The namespace's name."""
     uid: str
+    """Tells the namespace apart from an earlier or later one of the same name."""
     version: str
     labels: Mapping[str, str]
     is_terminating: bool
+    """True if the namespace is being deleted, so that nothing can be created in it."""
     gates_from: str | None
+    """The annotation that lists the namespaces whose gates may refer to this one. None if it is absent."""
     shared_with: str = ""
+    """The annotation that invites other namespaces to use this one's objects."""
     guests: frozenset[str] = frozenset()
+    """The other namespaces that `shared_with` names."""
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Namespace:
-        """Return the namespace in an answer of the API."""
+        """Build a `Namespace` from its JSON in the API."""
         namespace = KubeObject(body)
         return cls(
             key=namespace.metadata["name"],
@@ -180,29 +192,27 @@ V = TypeVar("V")
 
 
 class Table(Generic[K, V]):
-    """Objects by key.
-
-    After each change every function in `event_handlers` is called with the key, the old and the new object, or None for
-    an absent one. Listeners run in the event loop and must not block.
-    """
+    """A dictionary of cached objects that calls event handlers when an entry changes."""
 
     def __init__(self) -> None:
         self.items: dict[K, V] = {}
         self.event_handlers: list[Callable[[K, V | None, V | None], None]] = []
+        """Called after each change with the key, the old object and the new one. None stands for an absent object. The
+        handlers run in the event loop, and must not block."""
 
     @contextmanager
-    def followed_by(self, listener: Callable[[K, V | None, V | None], None]) -> Iterator[None]:
-        """Call a listener with each present object, and with each change until the block ends."""
+    def followed_by(self, handler: Callable[[K, V | None, V | None], None]) -> Iterator[None]:
+        """Call `handler` for each present object as if it had just been added, then for each change in the block."""
         for key, value in tuple(self.items.items()):
-            notify([listener], key, None, value)
-        self.event_handlers.append(listener)
+            notify([handler], key, None, value)
+        self.event_handlers.append(handler)
         try:
             yield
         finally:
-            self.event_handlers.remove(listener)
+            self.event_handlers.remove(handler)
 
     def put(self, key: K, value: V | None, *, silently: bool = False) -> None:
-        """Store an object, or remove it if `value` is None. `silently` calls no listeners."""
+        """Store an object, or remove it if `value` is None. With `silently`, no event handler is called."""
         before = self.items.get(key)
         if before == value:
             return
@@ -214,9 +224,10 @@ class Table(Generic[K, V]):
             notify(self.event_handlers, key, before, value)
 
     def put_reply(self, key: K, value: V | None, *, earlier: V | None, silently: bool = False) -> None:
-        """Store what the API has answered. `earlier` is the item from before the request.
+        """Store the object from a reply of the API, unless the entry has changed since the request was sent.
 
-        A watch can overtake a reply. An item that has changed since the request stays: no later event would repair it.
+        `earlier` is the entry from before the request. A watch can overtake a reply. If the older reply then replaced
+        the watch's newer object, no later event would repair that.
         """
         if self.items.get(key) is earlier:
             self.put(key, value, silently=silently)
@@ -227,23 +238,24 @@ class Table(Generic[K, V]):
         `earlier` is a copy of the items from before the list was requested. Items that have changed since then are
         newer than the list and stay.
         """
-        changed = 0
+        change_count = 0
         for key in earlier.keys() | listed.keys():
             if self.items.get(key) is earlier.get(key) and earlier.get(key) != listed.get(key):
                 self.put(key, listed.get(key))
-                changed += 1
-        return changed
+                change_count += 1
+        return change_count
 
 
 class Resources(Table[ObjectRef, Resource]):
-    """The custom resources. `counts` has their number in each namespace that has any."""
+    """The table of Konductor's custom resources."""
 
     def __init__(self) -> None:
         super().__init__()
         self.counts: Counter[str] = Counter()
+        """The number of resources in each namespace that has any."""
 
     def put(self, key: ObjectRef, value: Resource | None, *, silently: bool = False) -> None:
-        """Store a resource, or remove it if `value` is None. `silently` calls no listeners."""
+        """Update `counts`, and store or remove the resource as `Table.put` does."""
         self.counts[key.namespace] += (value is not None) - (key in self.items)
         if not self.counts[key.namespace]:
             del self.counts[key.namespace]
@@ -251,14 +263,15 @@ class Resources(Table[ObjectRef, Resource]):
 
 
 class Pods(Table[ObjectRef, Pod]):
-    """The pods. `standalone` counts in each namespace those that use Konductor without any resource."""
+    """The table of the pods that concern Konductor."""
 
     def __init__(self) -> None:
         super().__init__()
         self.standalone: Counter[str] = Counter()
+        """For each namespace that has any, the number of pods that use Konductor without needing a resource."""
 
     def put(self, key: ObjectRef, value: Pod | None, *, silently: bool = False) -> None:
-        """Store a pod, or remove it if `value` is None. `silently` calls no listeners."""
+        """Update `standalone`, and store or remove the pod as `Table.put` does."""
         self.standalone[key.namespace] += _is_standalone(value) - _is_standalone(self.items.get(key))
         if not self.standalone[key.namespace]:
             del self.standalone[key.namespace]
@@ -266,21 +279,26 @@ class Pods(Table[ObjectRef, Pod]):
 
 
 def _is_standalone(pod: Pod | None) -> bool:
-    """An awaited Job may have only a run. Like any annotated pod, it cannot start without the namespace's Secret."""
+    """Return whether a pod uses Konductor in a way that needs no resource: it has `wait-for`, or names a run.
+
+    An awaited Job may have no other annotation than its run. Like any annotated pod, its pod cannot start without the
+    namespace's connection Secret.
+    """
     if pod is None or not pod.labelled:
         return False
     return Annotation.WAIT_FOR in pod.annotations or Annotation.RUN in pod.annotations
 
 
 class Namespaces(Table[str, Namespace]):
-    """The namespaces. `invitations` counts for each guest the namespaces that are shared with it."""
+    """The table of namespaces."""
 
     def __init__(self) -> None:
         super().__init__()
         self.invitations: Counter[str] = Counter()
+        """For each guest namespace, the number of namespaces that are shared with it."""
 
     def put(self, key: str, value: Namespace | None, *, silently: bool = False) -> None:
-        """Store a namespace, or remove it if `value` is None. `silently` calls no listeners."""
+        """Update `invitations`, and store or remove the namespace as `Table.put` does."""
         self.invitations -= Counter(self.items[key].guests if key in self.items else ())
         self.invitations.update(value.guests if value else ())
         super().put(key, value, silently=silently)
@@ -288,26 +306,28 @@ class Namespaces(Table[str, Namespace]):
 
 @dataclass(slots=True)
 class ClusterCache:
-    """All tables. `synced` is true once everything was listed and the watches report all changes.
-
-    `pods` has those that concern Konductor, `workloads` what is in the namespaces that undecided gates and
-    waiting pods name, or in which Jobs or waiters have a run.
-    """
+    """All tables of one replica, and the questions that the controller's parts ask of them."""
 
     resources: Resources = field(default_factory=Resources)
     pods: Pods = field(default_factory=Pods)
     workloads: Table[ObjectRef, AwaitedObject] = field(default_factory=Table)
+    """The objects that conditions may name. Only namespaces that matter are watched: those that undecided gates and
+    waiting pods name, and those in which Jobs, or the pods that wait for them, have a run."""
     namespaces: Namespaces = field(default_factory=Namespaces)
     synced: bool = False
+    """True once everything has been listed, and the watches report all changes."""
 
     @property
     def installation(self) -> str:
-        """The ID of this cluster, once its namespaces are listed."""
+        """The ID of this cluster: the UID of `kube-system`. It is "unknown" until the namespaces are listed."""
         namespace = self.namespaces.items.get(ID_NAMESPACE)
         return namespace.uid if namespace else "unknown"
 
     def has_connected_pod(self, before_ms: int, namespace: str = "") -> bool:
-        """Tell if a pod still runs that was created before a moment and has the connection to Redis."""
+        """Return whether a pod with a connection to Redis was created before `before_ms`, and has not ended.
+
+        An empty `namespace` means all namespaces.
+        """
         return any(
             0 < pod.connected_ms < before_ms and not pod.ended and namespace in {"", pod.key.namespace}
             for pod in self.pods.items.values()
@@ -326,34 +346,36 @@ class ClusterCache:
         return self.pods.items.get(key)
 
     def namespaces_in_use(self, label: str) -> set[str]:
-        """Return the namespaces with a resource of Konductor, with `label` set to "true", or with an invitation.
-
-        A pod with `wait-for` or a run counts like an invitation. Ending ones are left out.
-        """
+        """Return the names of the namespaces that use Konductor, as `is_in_use` defines it."""
         return {name for name in self.namespaces.items if self.is_in_use(name, label)}
 
     def is_in_use(self, namespace: str, label: str) -> bool:
-        """Tell if `namespaces_in_use` has a namespace."""
-        found = self.namespaces.items.get(namespace)
-        if found is None or found.is_terminating:
+        """Return whether a namespace uses Konductor. A missing or terminating namespace does not.
+
+        A namespace does if it has a resource of Konductor, or if its label `label` is "true". Unless that label is
+        "false", it also does if it is shared, is the guest of a shared namespace, or has a pod with `wait-for` or a
+        run.
+        """
+        cached = self.namespaces.items.get(namespace)
+        if cached is None or cached.is_terminating:
             return False
-        switch = found.labels.get(label)
-        is_sharing = bool(found.shared_with) or namespace in self.namespaces.invitations
+        label_value = cached.labels.get(label)
+        is_sharing = bool(cached.shared_with) or namespace in self.namespaces.invitations
         is_needed = is_sharing or namespace in self.pods.standalone
-        return namespace in self.resources.counts or switch in TRUE or (is_needed and switch not in FALSE)
+        return namespace in self.resources.counts or label_value in TRUE or (is_needed and label_value not in FALSE)
 
     def is_shared(self, namespace: str) -> bool:
-        """Tell if a namespace invites others."""
+        """Return whether a namespace invites other namespaces to use its objects."""
         return namespace in self.namespaces.items and bool(self.namespaces.items[namespace].guests)
 
     def invites(self, host: str, guest: str) -> bool:
-        """Tell if pods of `guest` may use the objects of `host`: it is their own namespace, or shared with theirs."""
+        """Return whether pods in `guest` may use the objects of `host`: the same namespace, or one shared with them."""
         return host == guest or (host in self.namespaces.items and guest in self.namespaces.items[host].guests)
 
     def is_terminating(self, namespace: str) -> bool:
-        """Tell if a namespace is being deleted or does not exist."""
-        found = self.namespaces.items.get(namespace)
-        return found is None or found.is_terminating
+        """Return whether a namespace is being deleted or does not exist."""
+        cached = self.namespaces.items.get(namespace)
+        return cached is None or cached.is_terminating
 
     def pods_of(self, namespace: str) -> Iterator[Pod]:
         """Yield the pods of a namespace."""

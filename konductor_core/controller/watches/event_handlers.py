@@ -1,4 +1,4 @@
-"""Tells the parts of the controller of a change."""
+"""Calls the event handlers with which the controller's parts follow changes in the cluster cache."""
 
 import logging
 from collections.abc import Callable, Iterable
@@ -12,9 +12,12 @@ Change = TypeVarTuple("Change")
 
 
 def notify(event_handlers: Iterable[Callable[[*Change], None]], *change: *Change) -> None:
-    """Call every listener, even if one fails. No watch repeats a change, so a skipped listener would never learn it."""
-    for listener in event_handlers:
+    """Call each handler with the arguments `change`, even if an earlier handler raises.
+
+    A watch reports a change only once, so a handler that was skipped would never get it.
+    """
+    for handler in event_handlers:
         try:
-            listener(*change)
+            handler(*change)
         except Exception:
             log.exception("a part of the controller has failed at a change of %s", next(iter(change), "the cluster"))

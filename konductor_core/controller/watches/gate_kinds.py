@@ -1,4 +1,10 @@
-"""The further kinds that gates name: which resource each name means, and whether the controller may read it."""
+"""Resolves the kinds that gates name beyond the built-in ones, and checks that the controller may read them.
+
+A gate may wait for a resource of another project, such as a Certificate of cert-manager. API discovery tells which
+resource the gate's name for the kind means. The administrator must also have listed the kind in `--gate-kinds`.
+
+Where a kind cannot be read, the result is an `ObservedState` with the reason and a remedy, which the gate then shows.
+"""
 
 from __future__ import annotations
 
@@ -22,15 +28,19 @@ __all__ = ["KindDiscovery", "resolve"]
 log = logging.getLogger(__name__)
 
 CHART_VALUE: Final = "the chart value controller.gateKinds"
-RETRY: Final = 5.0
-REFRESH: Final = 30.0
-"""Seconds between two discoveries while a kind cannot be read, and while all can."""
-REST: Final = 0.5
-"""The least seconds between two discoveries."""
+RETRY_SECONDS: Final = 5.0
+"""The time between two discoveries while a wanted kind cannot be read."""
+REFRESH_SECONDS: Final = 30.0
+"""The time between two discoveries while all wanted kinds can be read."""
+MIN_PAUSE_SECONDS: Final = 0.5
+"""The least time between two discoveries, even if one is requested."""
 
 
 def resolve(kind: ApiKind, served: Sequence[ServedKind], listed: Collection[ApiKind]) -> ApiKind | ObservedState:
-    """Return the resource that a name means among those `served` in its group, or why gates cannot read it."""
+    """Return the API resource that a gate means by `kind`, or an `ObservedState` that says why gates cannot read it.
+
+    `served` has the kinds that the API serves in that group. `listed` has the kinds that the administrator has allowed.
+    """
     versions = [candidate for candidate in served if kind.name.lower() in candidate.names]
     if not versions:
         remedy = f"install the CRD of {kind}, and list it in {CHART_VALUE} as PLURAL.GROUP"
@@ -49,24 +59,24 @@ def resolve(kind: ApiKind, served: Sequence[ServedKind], listed: Collection[ApiK
     return ObservedState("its version is not served", remedy=f"name the apiVersion {preferred.api_version} in the gate")
 
 
-def _silent(kind: ApiKind) -> ObservedState:
+def _api_unavailable(kind: ApiKind) -> ObservedState:
     return ObservedState("its API does not answer", remedy=f"see why kubectl get {kind} fails")
 
 
 class KindDiscovery:
-    """Discovers the wanted kinds, and calls `changed` with each one whose entry in `known` is new."""
+    """Resolves the wanted kinds at intervals, and calls `changed` with each kind whose entry in `known` changes."""
 
     def __init__(self, api: KubernetesClient, listed: Collection[ApiKind], changed: Callable[[str], None]) -> None:
         self._api = api
         self._listed = listed
-        self._changed = changed
+        self._on_change = changed
         self._wanted: set[str] = set()
-        self._due = asyncio.Event()
+        self._refresh_requested = asyncio.Event()
         self.known: dict[str, ApiKind | ObservedState] = {}
-        """The resource of each kind as a gate spells it, or why it cannot be read."""
+        """For each kind as a gate spells it: its API resource, or why it cannot be read."""
 
     def want(self, kinds: set[str]) -> None:
-        """Keep these kinds discovered. Others stay known if they are readable, so that the next pod does not wait."""
+        """Set the kinds to resolve. Other kinds stay known if they are readable, so that the next pod does not wait."""
         if kinds - self._wanted:
             self.refresh()
         for kind in self.known.keys() - kinds:
@@ -76,20 +86,21 @@ class KindDiscovery:
 
     def refresh(self) -> None:
         """Discover the kinds again soon."""
-        self._due.set()
+        self._refresh_requested.set()
 
     async def run(self) -> None:
         """Discover until cancelled."""
         while True:
-            self._due.clear()
+            self._refresh_requested.clear()
             await self._discover()
-            await asyncio.sleep(REST)
+            await asyncio.sleep(MIN_PAUSE_SECONDS)
             is_complete = all(isinstance(self.known.get(kind), ApiKind) for kind in self._wanted)
             with suppress(TimeoutError):
-                async with asyncio.timeout(REFRESH if is_complete else RETRY):
-                    await self._due.wait()
+                async with asyncio.timeout(REFRESH_SECONDS if is_complete else RETRY_SECONDS):
+                    await self._refresh_requested.wait()
 
     async def _discover(self) -> None:
+        """Resolve all wanted kinds, and update `known`."""
         kinds = {name: ApiKind.parse(name) for name in self._wanted}
         if not kinds:
             return
@@ -98,19 +109,22 @@ class KindDiscovery:
         except ApiError as error:
             log.warning("%s; retrying until it works", error)
             return
-        tried: dict[ApiKind, ApiKind | ObservedState] = {}
+        access_results: dict[ApiKind, ApiKind | ObservedState] = {}
         for name, kind in kinds.items():
-            result = resolve(kind, served[kind.group], self._listed) if kind.group in served else _silent(kind)
+            result = resolve(kind, served[kind.group], self._listed) if kind.group in served else _api_unavailable(kind)
             if isinstance(result, ApiKind):
-                if result not in tried:
-                    tried[result] = await self._try(result)
-                result = tried[result]
+                if result not in access_results:
+                    access_results[result] = await self._check_access(result)
+                result = access_results[result]
             if name in self._wanted and self.known.get(name) != result:
                 self.known[name] = result
-                self._changed(name)
+                self._on_change(name)
 
-    async def _try(self, resource: ApiKind) -> ApiKind | ObservedState:
-        """Return the resource, or why a list of it fails. Without Helm, a kind may be listed but not granted."""
+    async def _check_access(self, resource: ApiKind) -> ApiKind | ObservedState:
+        """Try to list a resource. Return the resource if that works, and else why it cannot be read.
+
+        In an installation without Helm, a kind may be in `--gate-kinds` although RBAC does not grant it.
+        """
         try:
             await self._api.has_any(str(resource))
         except Forbidden:
@@ -120,5 +134,5 @@ class KindDiscovery:
             )
         except ApiError as error:
             log.debug("%s", error)
-            return _silent(resource)
+            return _api_unavailable(resource)
         return resource

@@ -1,4 +1,4 @@
-"""The nodes that are not ready. The status of a pod on such a node is the last one that its kubelet could report."""
+"""Watches which nodes are not ready. The status of a pod on such a node may be stale: its kubelet cannot report."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class _Node(NamedTuple):
 
 
 class UnreadyNodes(Table[str, _Node]):
-    """Has the nodes by name while `run` runs."""
+    """The nodes that are not ready, by name. The table is empty unless `run` is running."""
 
     def __init__(self, api: KubernetesClient) -> None:
         super().__init__()

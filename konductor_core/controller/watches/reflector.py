@@ -1,8 +1,9 @@
 """Lists and watches of the Kubernetes API that keep a table of the `ClusterCache` current.
 
-A `Reflector` works like that of client-go. It lists the objects of a scope, then watches them from the version of the
-list on. Each watch continues where the one before it ended, so that no change is missed, deletions included. If the
-server no longer knows the version, a new list shows what has changed or was deleted in the meantime.
+A `Reflector` works like that of client-go. It lists the objects of a *scope* (a kind, optionally narrowed by namespace
+and labels), then watches them from the list's `resourceVersion` on. Each watch continues where the one before it ended,
+so that no change is missed, deletions included. If the server no longer has that version, a new list shows what has
+changed or was deleted in the meantime.
 """
 
 from __future__ import annotations
@@ -28,8 +29,9 @@ __all__ = ["NamespaceReflectors", "Reflector", "read_or_skip"]
 log = logging.getLogger(__name__)
 
 SHORTEST_PAUSE: Final = 0.1
+"""The pause in seconds between two watches, before jitter. It doubles with each failure in a row."""
 LONGEST_PAUSE: Final = 10.0
-"""Seconds between two watches. They grow while watches fail."""
+"""The limit of that doubling, in seconds."""
 NAMESPACES: Final = 10
 """Namespaces in which a kind is watched one by one. With more, one watch of the whole cluster costs less.
 
@@ -40,7 +42,7 @@ T = TypeVar("T")
 
 
 def read_or_skip(kind: str, body: Mapping[str, Any], make: Callable[[Mapping[str, Any]], T]) -> T | None:
-    """Return the object in an answer of the API, or None if it cannot be read: it must not hide the others."""
+    """Return `make(body)`. If that raises, log it and return None, so that one bad object does not hide the others."""
     try:
         return make(body)
     except Exception:
@@ -49,11 +51,7 @@ def read_or_skip(kind: str, body: Mapping[str, Any], make: Callable[[Mapping[str
 
 
 class Reflector:
-    """Keeps the objects of one scope current in a table that others may share.
-
-    `make` turns an answer of the API into an object of the table. Objects that `keep` refuses are left out. `synced` is
-    set after the first complete list.
-    """
+    """Keeps the objects of one scope current in a table, which other reflectors may share."""
 
     def __init__(
         self,
@@ -68,46 +66,52 @@ class Reflector:
         self._scope = scope
         self._table = table
         self._make = make
+        """Turns an object's JSON into an entry of the table."""
         self._keep = keep
-        self._known: dict[Any, Any] = {}
+        """Returns whether an entry belongs in the table."""
+        self._stored: dict[Any, Any] = {}
+        """The entries that this reflector has put into the table."""
         self._version = ""
+        """The `resourceVersion` from which the next watch continues. Empty if a new list is needed."""
         self.synced = asyncio.Event()
+        """Set after the first complete list."""
 
     async def run(self) -> None:
         """List and watch until cancelled, also while the API is away for hours."""
-        failures, logged = 0, ""
+        failures, logged_error = 0, ""
         while True:
-            least = 0.0
+            retry_after = 0.0
             try:
                 if not self._version:
                     await self._list()
                 await self._watch()
-                failures, logged = 0, ""
+                failures, logged_error = 0, ""
             except Exception as error:  # no reply may end the controller
                 failures += 1
-                status, least = (error.status, error.retry_after) if isinstance(error, ApiError) else (None, 0.0)
+                status, retry_after = (error.status, error.retry_after) if isinstance(error, ApiError) else (None, 0.0)
                 if status in {GONE, None} or failures > 1:  # after an outage, the server may have an earlier state
                     self._version = ""
-                if status != GONE and str(error) != logged:
-                    logged = str(error)
+                if status != GONE and str(error) != logged_error:
+                    logged_error = str(error)
                     log.warning(
                         "watching %s: %s; retrying until it works", self._scope.kind, error, exc_info=may_be_bug(error)
                     )
             pause = min(LONGEST_PAUSE, SHORTEST_PAUSE * 2.0 ** min(failures, 10))
-            await asyncio.sleep(max(least, pause * random.uniform(0.5, 1.0)))
+            await asyncio.sleep(max(retry_after, pause * random.uniform(0.5, 1.0)))
 
     def forget(self) -> None:
         """Remove the objects of this scope from the table."""
-        for key in tuple(self._known):
+        for key in tuple(self._stored):
             self._put(key, None)
 
     async def _list(self) -> None:
-        listed, self._version = await self._api.snapshot(self._scope, self._read)
-        found = {each.key: each for each in listed if each is not None and self._keep(each)}
-        for key in self._known.keys() - found.keys():
+        """List the scope, and replace this reflector's entries in the table with the result."""
+        listed, self._version = await self._api.snapshot(self._scope, self._parse)
+        entries = {entry.key: entry for entry in listed if entry is not None and self._keep(entry)}
+        for key in self._stored.keys() - entries.keys():
             self._put(key, None)
-        for key, each in found.items():
-            self._put(key, each)
+        for key, entry in entries.items():
+            self._put(key, entry)
         self.synced.set()
 
     async def _watch(self) -> None:
@@ -115,26 +119,27 @@ class Reflector:
         async with aclosing(self._api.watch(self._scope, self._version)) as changes:
             async for change, body in changes:
                 self._version = body["metadata"]["resourceVersion"]
-                if change != "BOOKMARK" and (found := self._read(body)) is not None:
-                    self._put(found.key, found if change != "DELETED" and self._keep(found) else None)
+                if change != "BOOKMARK" and (entry := self._parse(body)) is not None:
+                    self._put(entry.key, entry if change != "DELETED" and self._keep(entry) else None)
 
-    def _read(self, body: Mapping[str, Any]) -> Any:  # noqa: ANN401 - of any table
+    def _parse(self, body: Mapping[str, Any]) -> Any:  # noqa: ANN401 - of any table
         return read_or_skip(self._scope.kind, body, self._make)
 
     def _put(self, key: Any, value: Any) -> None:  # noqa: ANN401 - of any table
-        """Store an object, or remove it if it is None and no other reflector has stored it since."""
-        former = self._known.pop(key, None)
+        """Store an entry. If `value` is None, remove the entry, unless another reflector has replaced it since."""
+        former = self._stored.pop(key, None)
         if value is not None:
-            self._known[key] = value
+            self._stored[key] = value
             self._table.put(key, value)
         elif former is not None and self._table.items.get(key) == former:
             self._table.put(key, None)
 
 
 class NamespaceReflectors:
-    """Keeps the objects of some kinds current in those namespaces where they matter at the time.
+    """Keeps the objects of some kinds current, in only those namespaces that `want` has last named for each kind.
 
-    `makers` has the function `make` of each kind. `labels` and `keep` narrow the objects further.
+    `makers` has, for each kind, the function that turns an object's JSON into an entry of the table. The label selector
+    `labels` and the filter `keep` narrow the objects further.
     """
 
     def __init__(
@@ -152,19 +157,20 @@ class NamespaceReflectors:
         self._labels = labels
         self._keep = keep
         self._wanted: defaultdict[str, frozenset[str]] = defaultdict(frozenset)
-        """The namespaces of each kind. The empty name stands for the whole cluster."""
+        """The namespaces in which each kind is to be watched. The empty name stands for the whole cluster."""
         self._tasks: asyncio.TaskGroup | None = None
+        """The task group of the reflectors. None while `run` is not running."""
         self._running: dict[Scope, tuple[Reflector, asyncio.Task[None]]] = {}
 
     def want(self, kind: str, namespaces: Collection[str]) -> None:
-        """Watch a kind in these namespaces, and in no others unless they are many."""
-        most = NAMESPACES // 2 if "" in self._wanted[kind] else NAMESPACES
-        self._wanted[kind] = frozenset(namespaces if len(namespaces) <= most else [""])
+        """Watch a kind in exactly these namespaces, or in the whole cluster if they are many: see `NAMESPACES`."""
+        max_namespaces = NAMESPACES // 2 if "" in self._wanted[kind] else NAMESPACES
+        self._wanted[kind] = frozenset(namespaces if len(namespaces) <= max_namespaces else [""])
         if self._tasks is not None:
             self._start_and_stop(self._tasks)
 
     def covers(self, kind: str, namespace: str) -> bool:
-        """Tell if the table has all objects of a kind in a namespace."""
+        """Return whether the table has all objects of a kind in a namespace."""
         found = [self._running.get(self._scope(kind, each)) for each in (namespace, "")]
         return any(each is not None and each[0].synced.is_set() for each in found)
 

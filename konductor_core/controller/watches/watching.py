@@ -1,4 +1,7 @@
-"""Watches of Konductor's custom resources: how kopf's events change the cache, and what keeps kopf watching."""
+"""kopf's watches of Konductor's custom resources: applies their events to the cache, and keeps them running.
+
+Importing this module replaces two internal functions of kopf with wrappers that retry after an error.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +33,14 @@ class WatchEnded(KonductorError):  # noqa: N818
 
 @dataclass(kw_only=True)
 class RestartingSettings(kopf.OperatorSettings):
-    """Settings of an operator whose failed watches start again, once `before_restart` has returned for their kind.
-
-    `after_relist` is called when a kind has been listed again. kopf has no event for what was deleted before that list.
-    """
+    """kopf's settings for an operator whose failed watches start again, instead of ending the process."""
 
     before_restart: Callable[[str, WatchEnded], Awaitable[None]]
+    """Awaited with the kind and the error before a watch starts again. The kind is empty if discovery has failed."""
     after_relist: Callable[[], None]
+    """Called when a kind has been listed again. kopf has no event for a resource that was deleted before that list."""
     started_kinds: set[str] = field(default_factory=set)
+    """The kinds whose watch has been started at least once."""
 
 
 async def _list_and_watch(**arguments: Any) -> AsyncIterator[Any]:  # noqa: ANN401 - passed on to kopf
@@ -66,6 +69,7 @@ async def _discover_kinds(**arguments: Any) -> Collection[kopf.Resource]:  # noq
 
 
 async def _before_restart(settings: kopf.OperatorSettings, kind: str, error: Exception) -> None:
+    """Wait until a failed watch or discovery may start again. For another operator's settings, raise the error."""
     if not isinstance(settings, RestartingSettings):  # another operator in this process
         raise error
     await settings.before_restart(kind, WatchEnded(f"the watches ended: {error}"))
@@ -80,58 +84,62 @@ scanning.scan_resources = _discover_kinds
 
 
 class EndlessBackoffs:
-    """Seconds between kopf's attempts of a call. They never end, since an API server may be away for hours."""
+    """The seconds between kopf's attempts at one request. They never end, since the API may be away for hours."""
 
     def __iter__(self) -> Iterator[float]:
-        """Begin anew for each call."""
+        """Return a new sequence, so that each request starts with the shortest pause."""
         return itertools.chain((0.5, 1, 2, 3, 5), itertools.repeat(8.0))
 
 
 class NoDiffBase(kopf.DiffBaseStorage):
-    """Stores nothing of an object and compares nothing: kopf would copy each object twice to find its changes."""
+    """Turns off kopf's comparison of objects. Otherwise kopf would copy each object twice to find its changes."""
 
     def build(self, **_: object) -> kopf.BodyEssence:
-        """Return the same for every object."""
+        """Return an empty essence for every object."""
         return kopf.BodyEssence()
 
     def fetch(self, **_: object) -> None:
-        """Find nothing."""
+        """Return None: no earlier state is stored."""
 
     def store(self, **_: object) -> None:
         """Write no annotation."""
 
 
 class ResourceWatcher:
-    """Applies the events of all kinds of Konductor to the cache.
-
-    `heard` has the kinds of which an event has arrived: their watches run, so later changes will be seen.
-    """
+    """Applies kopf's events for all of Konductor's kinds to the cache."""
 
     def __init__(self, cache: ClusterCache) -> None:
         self._cache = cache
         self.heard: set[str] = set()
-        self._heard_more = asyncio.Event()
+        """The kinds for which an event has arrived. Their watches are running, so later changes will be seen."""
+        self._new_kind_heard = asyncio.Event()
 
     async def hears(self, kinds: Collection[str]) -> bool:
         """Wait for an event of each of these kinds; return False if one is still missing after two seconds."""
         with suppress(TimeoutError):
             async with asyncio.timeout(HEARD_WITHIN):
                 while not self.heard.issuperset(kinds):
-                    self._heard_more.clear()
-                    await self._heard_more.wait()
+                    self._new_kind_heard.clear()
+                    await self._new_kind_heard.wait()
         return self.heard.issuperset(kinds)
 
     def apply(self, resource: Resource, event: str | None) -> None:
-        """Apply one event. Its type is None for an object in the list with which a watch starts."""
+        """Apply one event to the cache, unless the cache has a newer version of the resource.
+
+        `event` is the type, such as "DELETED". It is None for a resource in the list with which a watch starts.
+        """
         key = resource.key
         if key.kind not in self.heard:
             self.heard.add(key.kind)
-            self._heard_more.set()
+            self._new_kind_heard.set()
         current = self._cache.resource(key)
         if current is None or not is_older(resource.version, current.version):
             self._cache.resources.put(key, None if event == "DELETED" else resource)
 
 
 def is_older(version: str, current: str) -> bool:
-    """Tell if an event is older than the known object: the controller knows its own writes before their events."""
+    """Return whether an event's `resourceVersion` is older than the `current` one in the cache.
+
+    That happens because the controller caches the replies to its own writes before their events arrive.
+    """
     return version.isdigit() and current.isdigit() and int(version) < int(current)

@@ -28,7 +28,7 @@ DATABASE = databases.condition("Database", "db")
 
 @pytest.fixture(autouse=True)
 def _quick_discovery(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(gate_kinds, "RETRY", 0.05)
+    monkeypatch.setattr(gate_kinds, "RETRY_SECONDS", 0.05)
 
 
 async def begins(stage: Stage, text: str) -> None:
