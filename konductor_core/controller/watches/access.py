@@ -42,7 +42,8 @@ async def configuration(kubeconfig: str = "", context: str = "") -> Configuratio
 
     `kubeconfig` may name several files, separated as in KUBECONFIG.
     """
-    if kubeconfig and not any(map(os.path.exists, kubeconfig.split(os.pathsep))):
+    paths = kubeconfig.split(os.pathsep)
+    if kubeconfig and not any(map(os.path.exists, paths)):
         raise InvalidInput(f"kubeconfig {quoted(kubeconfig)} does not exist: name the file of a cluster")
     api_configuration = Configuration()
     try:
@@ -65,6 +66,5 @@ def connect(
 
     `observe` is called after each request, with the RBAC rule that the request uses and the HTTP status.
     """
-    return KubernetesClient(
-        settings, CONTROLLER, RULES | rules("get list watch", *map(str, gate_kinds)), observe=observe
-    )
+    gate_rules = rules("get list watch", *(str(kind) for kind in gate_kinds))
+    return KubernetesClient(settings, CONTROLLER, RULES | gate_rules, observe=observe)

@@ -93,11 +93,12 @@ class Resource:
         """Build a `Resource` from its JSON in the API."""
         resource = KubeObject(body)
         last_applied = resource.annotations.get(LAST_APPLIED, "")
-        foreign_field_sets = [
-            fields
-            for each in resource.metadata.get("managedFields") or []
-            if each.get("manager") != CONTROLLER and "f:spec" in (fields := each.get("fieldsV1") or {})
-        ]
+        # The `managedFields` of each other client that owns a part of the spec.
+        foreign_field_sets = []
+        for entry in resource.metadata.get("managedFields") or []:
+            fields = entry.get("fieldsV1") or {}
+            if entry.get("manager") != CONTROLLER and "f:spec" in fields:
+                foreign_field_sets.append(fields)
         restored = f'"{MIRROR_LABEL}"' in last_applied or any(
             f"f:{MIRROR_LABEL}" in fields.get("f:metadata", {}).get("f:labels", {}) for fields in foreign_field_sets
         )
@@ -142,9 +143,11 @@ class AwaitedObject:
             return cls(
                 key, subject.version, job.known.observed_state, subject.uid, job=job, template=Template.of(kind, body)
             )
-        generation, template = 0, None
+        generation = 0
+        template = None
         if kind in REPLICATED and Annotation.WAIT_FOR in template_of(kind, body).annotations:
-            generation, template = KubeObject(body).count("observedGeneration"), Template.of(kind, body)
+            generation = KubeObject(body).count("observedGeneration")
+            template = Template.of(kind, body)
         return cls(key, subject.version, awaited_state(kind, body), subject.uid, generation, template=template)
 
 
@@ -240,7 +243,8 @@ class Table(Generic[K, V]):
         """
         change_count = 0
         for key in earlier.keys() | listed.keys():
-            if self.items.get(key) is earlier.get(key) and earlier.get(key) != listed.get(key):
+            is_untouched = self.items.get(key) is earlier.get(key)
+            if is_untouched and earlier.get(key) != listed.get(key):
                 self.put(key, listed.get(key))
                 change_count += 1
         return change_count
@@ -360,9 +364,11 @@ class ClusterCache:
         if cached is None or cached.is_terminating:
             return False
         label_value = cached.labels.get(label)
+        if namespace in self.resources.counts or label_value in TRUE:
+            return True
         is_sharing = bool(cached.shared_with) or namespace in self.namespaces.invitations
         is_needed = is_sharing or namespace in self.pods.standalone
-        return namespace in self.resources.counts or label_value in TRUE or (is_needed and label_value not in FALSE)
+        return is_needed and label_value not in FALSE
 
     def is_shared(self, namespace: str) -> bool:
         """Return whether a namespace invites other namespaces to use its objects."""

@@ -111,7 +111,8 @@ class KindDiscovery:
             return
         access_results: dict[ApiKind, ApiKind | ObservedState] = {}
         for name, kind in kinds.items():
-            result = resolve(kind, served[kind.group], self._listed) if kind.group in served else _api_unavailable(kind)
+            is_served = kind.group in served
+            result = resolve(kind, served[kind.group], self._listed) if is_served else _api_unavailable(kind)
             if isinstance(result, ApiKind):
                 if result not in access_results:
                     access_results[result] = await self._check_access(result)

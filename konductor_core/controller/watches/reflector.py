@@ -78,18 +78,25 @@ class Reflector:
 
     async def run(self) -> None:
         """List and watch until cancelled, also while the API is away for hours."""
-        failures, logged_error = 0, ""
+        failures = 0
+        logged_error = ""
         while True:
             retry_after = 0.0
             try:
                 if not self._version:
                     await self._list()
                 await self._watch()
-                failures, logged_error = 0, ""
+                failures = 0
+                logged_error = ""
             except Exception as error:  # no reply may end the controller
                 failures += 1
-                status, retry_after = (error.status, error.retry_after) if isinstance(error, ApiError) else (None, 0.0)
-                if status in {GONE, None} or failures > 1:  # after an outage, the server may have an earlier state
+                status = None
+                if isinstance(error, ApiError):
+                    status = error.status
+                    retry_after = error.retry_after
+                # List again unless this is a single HTTP error other than 410 Gone. After an outage, the server may be
+                # back with an earlier state.
+                if status in {GONE, None} or failures > 1:
                     self._version = ""
                 if status != GONE and str(error) != logged_error:
                     logged_error = str(error)
@@ -119,8 +126,12 @@ class Reflector:
         async with aclosing(self._api.watch(self._scope, self._version)) as changes:
             async for change, body in changes:
                 self._version = body["metadata"]["resourceVersion"]
-                if change != "BOOKMARK" and (entry := self._parse(body)) is not None:
-                    self._put(entry.key, entry if change != "DELETED" and self._keep(entry) else None)
+                if change == "BOOKMARK":
+                    continue
+                entry = self._parse(body)
+                if entry is not None:
+                    is_kept = change != "DELETED" and self._keep(entry)
+                    self._put(entry.key, entry if is_kept else None)
 
     def _parse(self, body: Mapping[str, Any]) -> Any:  # noqa: ANN401 - of any table
         return read_or_skip(self._scope.kind, body, self._make)
@@ -171,8 +182,12 @@ class NamespaceReflectors:
 
     def covers(self, kind: str, namespace: str) -> bool:
         """Return whether the table has all objects of a kind in a namespace."""
-        found = [self._running.get(self._scope(kind, each)) for each in (namespace, "")]
-        return any(each is not None and each[0].synced.is_set() for each in found)
+        for scope in (self._scope(kind, namespace), self._scope(kind, "")):
+            if scope in self._running:
+                reflector, _task = self._running[scope]
+                if reflector.synced.is_set():
+                    return True
+        return False
 
     async def synced(self) -> None:
         """Wait until the table has all objects that are wanted now."""
