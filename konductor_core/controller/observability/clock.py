@@ -1,4 +1,7 @@
-"""The controller's own clock, for what must work without Redis: Events, and the age of a pod. It ends no lease."""
+"""The controller's own clock, for what must work without Redis: Events, and the age of a pod.
+
+The expiry of a lease never depends on this clock.
+"""
 
 import time
 

@@ -1,4 +1,8 @@
-"""Tells the waits of `wait-for` that need help from ordinary ones, for the alerts. Pure."""
+"""Computes the metric `konductor_wait_for_seconds`: how long pods have waited for what their `wait-for` names.
+
+A pod may rightly wait for hours while the Job `migrate` runs, but not for a Job that has failed, or for a Deployment
+that never gets ready. So each wait gets a `State`, by which the alerts tell these cases apart. Does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -18,27 +22,31 @@ if TYPE_CHECKING:
 __all__ = ["Series", "longest_waits"]
 
 State = Literal["failed", "stalled", "ordinary"]
-"""The worst first."""
+"""How much a wait needs attention, the worst first."""
 
-MOST_SERIES: Final = 100
-"""For one namespace. The worst and longest waits come first, so the limit hides no namespace from an alert."""
+MAX_SERIES_PER_NAMESPACE: Final = 100
+"""The worst and longest waits are kept, so the limit hides no namespace from an alert."""
 
 
 class Series(NamedTuple):
-    """The labels of the metric. `kind` and `name` are those of what pods of the `namespace` wait for."""
+    """The labels of one series of the metric."""
 
     kind: str
+    """The kind of the awaited object."""
     namespace: str
+    """The namespace of the waiting pods."""
     name: str
+    """The name of the awaited object, after its namespace if that is another one."""
     state: State
     waiter: Literal["app", "batch"]
+    """`app` if the pod's `restartPolicy` is Always, and else `batch`."""
 
 
 def longest_waits(
     pods: Mapping[ObjectRef, Pod], waits: Mapping[ObjectRef, Sequence[Unmet]], now_ms: int
 ) -> dict[Series, float]:
     """Return the seconds of the longest wait of each series. `waits` has the unmet conditions of the gated `pods`."""
-    chains = _Chains(pods, waits)
+    chains = _WaitChains(pods, waits)
     longest: dict[Series, float] = {}
     for key in waits.keys() & pods.keys() - chains.optional_pods:
         pod = pods[key]
@@ -53,12 +61,13 @@ def longest_waits(
     counts: Counter[str] = Counter()
     for series in sorted(longest, key=lambda series: (get_args(State).index(series.state), -longest[series], series)):
         counts[series.namespace] += 1
-        if counts[series.namespace] > MOST_SERIES:
+        if counts[series.namespace] > MAX_SERIES_PER_NAMESPACE:
             del longest[series]
     return longest
 
 
-def _state(unmet: Unmet, chains: _Chains) -> State:
+def _state(unmet: Unmet, chains: _WaitChains) -> State:
+    """Return whether a wait has failed, is for something that should not take long (`stalled`), or is ordinary."""
     check = unmet.check
     if unmet.outlook == "failed" or check.remedy:
         return "failed"
@@ -70,50 +79,55 @@ def _state(unmet: Unmet, chains: _Chains) -> State:
     return "ordinary"
 
 
-class _Chains:
-    """Follows waits for Jobs and pods that wait themselves.
-
-    Those are `queued` unless they wait in a circle: their own waits raise the alerts. The `optional_pods` need never
-    start, because of one of their conditions, or of a condition further up their chain.
-    """
+class _WaitChains:
+    """The chains of pods that wait for Jobs and pods that are themselves waiting."""
 
     def __init__(self, pods: Mapping[ObjectRef, Pod], waits: Mapping[ObjectRef, Sequence[Unmet]]) -> None:
         waiting = {key: pod for key, pod in pods.items() if _waits_for_its_turn(pod)}
-        self._names = {key: {key, key._replace(kind="Job", name=pod.job)} for key, pod in waiting.items()}
-        self._needs: dict[ObjectRef, set[ObjectRef]] = {key: set() for key in waiting}
-        self._waiters: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)
-        names = {name for own in self._names.values() for name in own}
+        self._refs_of_pod = {key: {key, key._replace(kind="Job", name=pod.job)} for key, pod in waiting.items()}
+        """For each waiting pod, the two references by which others can await it: its own, and its Job's."""
+        self._awaited_refs: dict[ObjectRef, set[ObjectRef]] = {key: set() for key in waiting}
+        """For each waiting pod, the waiting pods and Jobs that it waits for."""
+        self._dependents: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)
+        """The reverse of `_awaited_refs`: the pods that wait for each pod or Job."""
+        waiting_refs = {ref for own_refs in self._refs_of_pod.values() for ref in own_refs}
         optional = []
         for key in waiting.keys() & waits.keys():
             for unmet in waits[key]:
                 if unmet.may_stay_unmet:
                     optional.append(key)
-                for name in names.intersection(unmet.subjects):
-                    self._needs[key].add(name)
-                    self._waiters[name].add(key)
-        self.optional_pods = self._with_followers(optional)
-        self.queued = self._outside_circles()
+                for ref in waiting_refs.intersection(unmet.subjects):
+                    self._awaited_refs[key].add(ref)
+                    self._dependents[ref].add(key)
+        self.optional_pods = self._with_all_dependents(optional)
+        """The pods that need never start, because a condition of theirs, or one further up their chain, may stay
+        unmet."""
+        self.queued = self._refs_outside_cycles()
+        """The waiting pods and their Jobs, except those in or behind a cycle. A wait for one of these is ordinary,
+        because that pod's own wait raises the alert if one is needed."""
 
-    def _with_followers(self, todo: list[ObjectRef]) -> set[ObjectRef]:
+    def _with_all_dependents(self, todo: list[ObjectRef]) -> set[ObjectRef]:
+        """Return the pods in `todo`, and all pods that wait for them, directly or through others. Empties `todo`."""
         pods = set(todo)
         while todo:
-            for name in self._names[todo.pop()]:
-                todo += self._waiters[name] - pods
-                pods |= self._waiters[name]
+            for ref in self._refs_of_pod[todo.pop()]:
+                todo += self._dependents[ref] - pods
+                pods |= self._dependents[ref]
         return pods
 
-    def _outside_circles(self) -> set[ObjectRef]:
-        names: set[ObjectRef] = set()
-        todo = [key for key, needs in self._needs.items() if not needs]
+    def _refs_outside_cycles(self) -> set[ObjectRef]:
+        """Return the references of the waiting pods whose chains of waits all come to an end."""
+        refs: set[ObjectRef] = set()
+        todo = [key for key, awaited in self._awaited_refs.items() if not awaited]
         while todo:
-            for name in self._names[todo.pop()] - names:
-                names.add(name)
-                todo += [key for key in self._waiters[name] if self._needs[key] <= names]
-        return names
+            for ref in self._refs_of_pod[todo.pop()] - refs:
+                refs.add(ref)
+                todo += [key for key in self._dependents[ref] if self._awaited_refs[key] <= refs]
+        return refs
 
 
 def _waits_for_its_turn(pod: Pod) -> bool:
-    """Tell if a pod is held back on purpose: by a scheduling gate, or by Konductor's init containers."""
+    """Return whether a pod is held back on purpose: by a scheduling gate, or by Konductor's init containers."""
     if pod.gates:
         return pod.is_active
     if pod.phase != "Pending" or pod.containers.stuck or not pod.containers.has_sandbox:

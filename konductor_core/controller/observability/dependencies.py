@@ -1,6 +1,7 @@
-"""Checks of Redis and of the Kubernetes API, on every replica, for the metrics.
+"""Health checks of Redis and of the Kubernetes API, which every replica runs for its metrics and probes.
 
-Redis can answer and still refuse writes: at maxmemory, with a full disk, without its replicas. So the check writes.
+Redis can answer and still refuse writes: at `maxmemory`, with a full disk, or without its replicas. So the check of
+Redis also writes.
 """
 
 from __future__ import annotations
@@ -35,19 +36,15 @@ __all__ = ["ApiCheck", "RedisCheck"]
 log = logging.getLogger(__name__)
 
 REDIS_INTERVAL: Final = 5.0
+"""Seconds between two checks of Redis."""
 API_INTERVAL: Final = 15.0
+"""Seconds between two checks of the Kubernetes API."""
 TRIALS_INTERVAL: Final = 600.0
-"""Seconds between two checks."""
+"""Seconds between two trials of the administrative commands, which a managed Redis may lack."""
 
 
 class RedisCheck:
-    """Keeps the metrics of Redis current.
-
-    `outage` is why it does not answer, and `refusal` why it accepts no writes, as sentences; else they are empty.
-    So are `eviction`, if it evicts keys, and `missing`, for the administrative commands that it does not offer.
-    `answered` tells whether it has ever answered this replica. `evicts` is awaited when `eviction` has changed.
-    `may_write` tells if Redis belongs to this installation.
-    """
+    """Checks Redis at intervals, updates its metrics, and keeps a sentence on each problem. Empty text means none."""
 
     def __init__(
         self,
@@ -60,16 +57,22 @@ class RedisCheck:
         may_write: Callable[[], bool],
     ) -> None:
         self._may_write = may_write
+        """Returns whether Redis belongs to this installation. If it does not, the check only reads."""
         self._has_users = has_users
-        self._evicts = evicts
-        self._next_trials = 0.0
+        """True if each namespace has its own Redis user, so that the commands for users are needed."""
+        self._on_eviction_change = evicts
+        """Awaited after `eviction` has changed."""
+        self._next_trials_at = 0.0
         self.eviction = self.missing = ""
         self._store = store
         self._usage = usage
         self._metrics = metrics
         self.outage = "Redis has not answered yet"
+        """Why Redis does not answer."""
         self.refusal = ""
+        """Why Redis accepts no writes."""
         self.answered = False
+        """True once Redis has answered this replica."""
 
     async def run(self) -> None:
         """Check until cancelled."""
@@ -80,23 +83,23 @@ class RedisCheck:
                 self._metrics.redis_errors.inc()
                 self._metrics.redis_servers.set(0)
                 self.outage = error.message
-                self._report(is_up=False, refusal="")
+                self._record_health(is_up=False, refusal="")
             else:
                 self.outage, self.answered = "", True
-                self._report(is_up=True, refusal=await self._refusal() if self._may_write() else "")
+                self._record_health(is_up=True, refusal=await self._try_write() if self._may_write() else "")
                 await self._measure_load()
                 await self._try_commands()
             await asyncio.sleep(REDIS_INTERVAL)
 
-    async def _refusal(self) -> str:
-        """Return why Redis refuses a write that needs memory, or nothing."""
+    async def _try_write(self) -> str:
+        """Make a write that needs memory. Return why Redis refuses it, or empty text if it succeeds."""
         try:
             await self._store.run(namespace_markers.write(self._store.system))
         except Unavailable as error:
             return "; ".join(filter(None, [error.message, error.hint]))
         return ""
 
-    def _report(self, *, is_up: bool, refusal: str) -> None:
+    def _record_health(self, *, is_up: bool, refusal: str) -> None:
         self._metrics.redis_up.set(is_up)
         self._metrics.redis_writable.set(is_up and not refusal)
         if refusal and refusal != self.refusal:
@@ -104,7 +107,7 @@ class RedisCheck:
         self.refusal = refusal
 
     async def _measure_load(self) -> None:
-        """Note the servers, their memory and connections, and whether they evict keys. That takes INFO."""
+        """Read INFO from each server, and record the number of servers, their memory and connections, and eviction."""
         try:
             loads = (await self._usage.loads()).values()
         except (Unavailable, NoRights):
@@ -112,18 +115,18 @@ class RedisCheck:
             self._metrics.redis_servers.set(0)
             return
         self._metrics.redis_servers.set(len(loads))
-        memory = [load.memory / load.maxmemory for load in loads if load.is_master and load.maxmemory]
-        self._metrics.redis_memory.set(max(memory, default=0.0))
-        connections = [load.connections / load.maxclients for load in loads if load.maxclients]
-        self._metrics.redis_connections.set(max(connections, default=0.0))
-        before, self.eviction = self.eviction, max((load.eviction for load in loads), default="")
+        memory_ratios = [load.memory / load.maxmemory for load in loads if load.is_master and load.maxmemory]
+        self._metrics.redis_memory.set(max(memory_ratios, default=0.0))
+        connection_ratios = [load.connections / load.maxclients for load in loads if load.maxclients]
+        self._metrics.redis_connections.set(max(connection_ratios, default=0.0))
+        former_eviction, self.eviction = self.eviction, max((load.eviction for load in loads), default="")
         self._metrics.redis_evicts.set(bool(self.eviction))
-        if self.eviction != before:
-            await self._evicts()
+        if self.eviction != former_eviction:
+            await self._on_eviction_change()
 
     async def _try_commands(self) -> None:
-        """Find out now and then which administrative commands are missing, and log a change."""
-        if (now := asyncio.get_running_loop().time()) < self._next_trials:
+        """If a trial is due, find out which administrative commands Redis lacks or denies, and log a change."""
+        if (now := asyncio.get_running_loop().time()) < self._next_trials_at:
             return
         key, missing = keys.index(self._store.system), []
         for trial in administration.trials(key):
@@ -134,7 +137,7 @@ class RedisCheck:
                     missing.append(trial)
             except (RedisError, OSError):
                 return
-        self._next_trials = now + TRIALS_INTERVAL
+        self._next_trials_at = now + TRIALS_INTERVAL
         text = f"Redis lacks commands, or denies them: {administration.sentence(missing)}" if missing else ""
         if text and text != self.missing:
             log.warning("%s", text)
@@ -146,11 +149,11 @@ class ApiCheck:
 
     def __init__(self, api: KubernetesClient, system: str) -> None:
         self._api = api
-        self._asked = ObjectRef(Kind.SEMAPHORE, system, CONTROLLER)
+        self._probed_ref = ObjectRef(Kind.SEMAPHORE, system, CONTROLLER)
 
     async def run(self) -> None:
-        """Check until cancelled. Any answer will do; the client counts it."""
+        """Check until cancelled. The reply does not matter: the API client updates the metric after every request."""
         while True:
             with suppress(ApiError):
-                await self._api.get(self._asked)
+                await self._api.get(self._probed_ref)
             await asyncio.sleep(API_INTERVAL)

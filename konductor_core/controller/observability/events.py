@@ -1,7 +1,10 @@
-"""Kubernetes Events: reports from the histories of objects, and about what the controller did to pods and Secrets.
+"""Writes Kubernetes Events.
+
+`EventWriter` turns the *history* of an object, the stream of its events in Redis, into Events on its custom resource.
+`EventRecorder` writes the controller's own reports, such as what it did to a pod or Secret.
 
 Each Event is written once: its name is derived from its content, so the API refuses a second one. The status of a
-resource records how far its history was reported. History older than Events live is not reported.
+resource records how far its history was reported. Old history, whose Events may have expired, is not reported.
 """
 
 from __future__ import annotations
@@ -62,25 +65,28 @@ REASONS_OF_GATES: Final[Mapping[str, tuple[str, Severity, str]]] = {
 }
 
 OLDEST: Final = 30 * MINUTE
-"""Maximum age in ms of reported history. Clusters keep Events for an hour."""
+"""The age in ms beyond which history is not reported. Clusters keep Events for an hour."""
 HISTORY_PAGE: Final = 500
+"""How many history events are read at a time."""
 ONE_BY_ONE: Final = 3
 """More events of one type than this are reported as one Event with a count."""
 BURST: Final = 20
+"""How many Events one object may get at once."""
 REFILL: Final = 15.0
-"""An object may have `BURST` Events at once, then one in `REFILL` seconds. Later history is reported together."""
+"""After a burst, an object gets one Event in this many seconds. The history in between is reported together."""
 NAMESPACE_BURST: Final = 500
+"""How many Events one namespace may get at once. Its objects share one such limit, and the other reports another."""
 NAMESPACE_REFILL: Final = 1.0
-"""The same for all objects of a namespace, and for all reports about its pods."""
+"""After a burst, a namespace gets one Event in this many seconds."""
 
 
 class _Writer:
-    """Writes Events. `instance` is the name of this replica."""
+    """Creates Events, and counts them against their namespace's rate limit. `instance` is this replica's name."""
 
     def __init__(self, api: KubernetesClient, instance: str) -> None:
         self._api = api
         self._instance = instance
-        self._allowances: defaultdict[str, TokenBucket] = defaultdict(
+        self._namespace_budgets: defaultdict[str, TokenBucket] = defaultdict(
             lambda: TokenBucket(NAMESPACE_BURST, 1 / NAMESPACE_REFILL)
         )
 
@@ -95,8 +101,11 @@ class _Writer:
         identity: str,
         count: int = 1,
     ) -> None:
-        """Create an Event unless one with the same `identity` exists. `moments` are the first and last, in ms."""
-        self._allowances[about.namespace].use()
+        """Create an Event about an object, unless one with the same `identity` exists.
+
+        `reason` is the Event's reason and its type. `moments` are the times in ms of the first and last occurrence.
+        """
+        self._namespace_budgets[about.namespace].use()
         name = f"{about.name[:230]}.{sha256(identity.encode()).hexdigest()[:16]}"
         body: dict[str, Any] = {
             "involvedObject": {
@@ -123,7 +132,7 @@ class _Writer:
 
 
 class EventRecorder(_Writer):
-    """Reports to the owner of a pod or Secret, as an Event and in the log. That needs no Redis."""
+    """Reports to the users who own a pod, Secret or resource, in an Event and in the log. Needs no Redis."""
 
     async def emit(
         self,
@@ -135,12 +144,13 @@ class EventRecorder(_Writer):
         identity: str = "",
         is_normal: bool = False,
     ) -> None:
-        """Report a problem once. If the Event cannot be written, only the log has it.
+        """Write an Event about an object, and log the message. If the Event cannot be written, only the log has it.
 
-        Reports with the same `identity` are one, by default those with the same message. If a namespace has too many,
-        the log has them at the level `debug` only. A report that `is_normal` needs no action, and is no warning.
+        Calls with the same object, reason and `identity` create one Event. The default identity is the message. If the
+        namespace is over its rate limit, the message is only logged, at the level `debug`. With `is_normal`, the report
+        needs no action, and the Event is no warning.
         """
-        if self._allowances[about.namespace].left < 1:
+        if self._namespace_budgets[about.namespace].left < 1:
             log.debug("%s: %s", about, message)
             return
         log.log(logging.INFO if is_normal else logging.WARNING, "%s: %s", about, message)
@@ -155,29 +165,30 @@ class EventRecorder(_Writer):
 
 @dataclass(slots=True)
 class _EventCursor:
-    """Position up to which a resource's history was reported, and the number of Events that it may have now.
-
-    History from before `first_ms` is that of an earlier object of the same name.
-    """
+    """How far the history of one resource's object was reported, and the object's rate limit for Events."""
 
     uid: str
+    """The UID of the resource. A new resource of the same name gets a new cursor."""
     reported: str
+    """The stream ID of the last history event that was reported. Empty before the first."""
     token_bucket: TokenBucket
     first_ms: int | None = None
+    """History from before this time belongs to an earlier object of the same name. None until history is read."""
 
 
 class EventWriter(_Writer):
-    """Reports the history of objects. The `event_handlers` get every history event, some more than once."""
+    """Reports the history of objects as Events on their custom resources."""
 
     def __init__(self, api: KubernetesClient, store: RedisStore, instance: str) -> None:
         super().__init__(api, instance)
         self._store = store
         self._cursors: dict[ObjectRef, _EventCursor] = {}
         self.event_handlers: list[Callable[[ObjectRef, Event], None]] = []
+        """Called with every history event, and with some of them more than once."""
 
     def cursor(self, resource: Resource) -> dict[str, str]:
         """Return the field that records in a resource's status how far its history was reported."""
-        reported = self._cursor(resource).reported
+        reported = self._cursor_of(resource).reported
         return {"observedEvent": reported} if reported else {}
 
     def forget(self, key: ObjectRef) -> None:
@@ -186,44 +197,48 @@ class EventWriter(_Writer):
 
     async def write(self, resource: Resource, status: Status) -> float | None:
         """Report new history; return the seconds until the rest may be reported, or None if nothing is left."""
-        cursor = self._cursor(resource)
+        cursor = self._cursor_of(resource)
         if cursor.token_bucket.left < 1:
             return REFILL
         history = objects.events(keys_of(resource.key), HISTORY_PAGE, cursor.reported or "0")
         events = await self._store.run(history)
         if not events:
             return None
-        for event, listener in product(events, self.event_handlers):
-            listener(resource.key, event)
+        for event, handler in product(events, self.event_handlers):
+            handler(resource.key, event)
         if cursor.first_ms is None:
             cursor.first_ms = 0 if cursor.reported else status.created_ms
-        oldest = max(status.now_ms - OLDEST, cursor.first_ms)
-        reasons = _reasons(resource.key)
-        reported = sorted((each for each in events if each.type in reasons and each.at_ms >= oldest), key=_type)
-        for _, group in groupby(reported, key=_type):
-            for some in _portions(list(group)):
-                if self._allowances[resource.key.namespace].left < 1:
-                    return REFILL  # what was written has a name that is taken then
+        oldest_ms = max(status.now_ms - OLDEST, cursor.first_ms)
+        reasons = _reasons_for(resource.key)
+        reportable = sorted(
+            (each for each in events if each.type in reasons and each.at_ms >= oldest_ms), key=_event_type
+        )
+        for _, group in groupby(reportable, key=_event_type):
+            for batch in _batches(list(group)):
+                if self._namespace_budgets[resource.key.namespace].left < 1:
+                    return REFILL  # the retry repeats no Event, because the names of those are taken
                 cursor.token_bucket.use()
-                if not await self._write(resource, some):
+                if not await self._write_event(resource, batch):
                     return None
         cursor.reported = events[-1].id
         return 0.0 if len(events) == HISTORY_PAGE else None
 
-    def _cursor(self, resource: Resource) -> _EventCursor:
+    def _cursor_of(self, resource: Resource) -> _EventCursor:
+        """Return a resource's cursor. A new cursor starts at the `observedEvent` in the resource's status."""
         cursor = self._cursors.get(resource.key)
         if cursor is None or cursor.uid != resource.uid:
             reported = str(resource.status.get("observedEvent", ""))
             cursor = self._cursors[resource.key] = _EventCursor(resource.uid, reported, TokenBucket(BURST, 1 / REFILL))
         return cursor
 
-    async def _write(self, resource: Resource, events: Sequence[Event]) -> bool:
-        """Write one Event for these of one type; return False if the namespace is being deleted."""
+    async def _write_event(self, resource: Resource, events: Sequence[Event]) -> bool:
+        """Write one Event for history events of the same type. Return False if the namespace is being deleted."""
         first, last = events[0], events[-1]
-        reason, severity, text = _reasons(resource.key)[first.type]
+        reason, severity, text = _reasons_for(resource.key)[first.type]
         if first.type == "failed":
-            failed = {resource.key._replace(key=event.key or "").id for event in events}
-            if await self._store.run(are_superseded(resource.key.namespace, failed)):
+            # A failure that only superseded work has caused needs no warning.
+            failed_ids = {resource.key._replace(key=event.key or "").id for event in events}
+            if await self._store.run(are_superseded(resource.key.namespace, failed_ids)):
                 severity = NORMAL
         try:
             await self._create(
@@ -241,21 +256,21 @@ class EventWriter(_Writer):
         return True
 
 
-def _reasons(key: ObjectRef) -> Mapping[str, tuple[str, Severity, str]]:
+def _reasons_for(key: ObjectRef) -> Mapping[str, tuple[str, Severity, str]]:
     return REASONS_OF_GATES if key.kind == Kind.GATE else REASONS
 
 
-def _type(event: Event) -> str:
+def _event_type(event: Event) -> str:
     return event.type
 
 
-def _portions(events: list[Event]) -> list[list[Event]]:
-    """Return the events in groups of one Event each: single ones if they are few, else all together."""
+def _batches(events: list[Event]) -> list[list[Event]]:
+    """Split history events into batches of one Event each: single events if they are few, else one batch of all."""
     return [[event] for event in events] if len(events) <= ONE_BY_ONE else [events]
 
 
 def _message(text: str, events: Sequence[Event]) -> str:
-    """Return the sentence for one or several history events of the same type."""
+    """Return the message for one or several history events of the same type. `text` is a template from `REASONS`."""
     event, detail = events[0], events[0].detail or ""
     if event.type == "overdue":
         with suppress(ValueError):  # users may write anything in their namespace

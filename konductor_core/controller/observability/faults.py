@@ -1,7 +1,7 @@
-"""Containment of faults: an error of one namespace, or of one part of the controller, does not end the others.
+"""Keeps an error in one namespace, or in one part of the controller, from stopping the others.
 
-Everything that the controller reads was written by users: keys in Redis, annotations, statuses. So each look at a
-namespace may fail in any way.
+Users can write everything that the controller reads: keys in Redis, annotations, statuses. So any work on a namespace
+may fail with any exception.
 """
 
 from __future__ import annotations
@@ -28,23 +28,26 @@ __all__ = ["ErrorReporter", "keep_running"]
 log = logging.getLogger(__name__)
 
 FIRST_RESTART: Final = 1.0
+"""Seconds until a part of the controller that has failed runs again. The pause doubles with each failure."""
 LONGEST_RESTART: Final = 30.0
-"""Seconds until a part of the controller that has failed runs again."""
+"""The limit of that pause in seconds. A part that has run for longer than this starts over with the first pause."""
 
 
 class ErrorReporter:
-    """Reports the faults of namespaces: each new one in the log and in an Event there, all in the metrics."""
+    """Reports errors in namespaces. All are counted in a metric, and each new one is logged and gets an Event."""
 
     def __init__(self, recorder: EventRecorder, metrics: Metrics) -> None:
         self._recorder = recorder
         self._metrics = metrics
-        self._reported: dict[tuple[str, str], str] = {}
+        self._last_messages: dict[tuple[str, str], str] = {}
+        """The last reported error for each namespace and purpose, until that work succeeds."""
 
     @asynccontextmanager
     async def contained(self, namespace: str, purpose: str) -> AsyncIterator[None]:
-        """Run the body; report an exception as a fault of the namespace and end the body there.
+        """Catch an exception of the `async with` body, and report it as an error of the namespace.
 
-        Raises `Unavailable` and `ApiUnavailable`, which concern all namespaces.
+        `purpose` begins the message, as in "cannot list the objects". `Unavailable` and `ApiUnavailable` are not
+        caught, because they concern all namespaces.
         """
         try:
             yield
@@ -54,25 +57,26 @@ class ErrorReporter:
             self._metrics.namespace_failures.labels(namespace).inc()
             await self._report(namespace, purpose, error)
         else:
-            self._reported.pop((namespace, purpose), None)
+            self._last_messages.pop((namespace, purpose), None)
 
     async def _report(self, namespace: str, purpose: str, error: Exception) -> None:
+        """Report an error in an Event on the namespace's connection Secret, unless it repeats the last one."""
         message = f"{purpose}: {describe(error)}"
-        if self._reported.get((namespace, purpose)) == message:
+        if self._last_messages.get((namespace, purpose)) == message:
             return
-        self._reported[namespace, purpose] = message
+        self._last_messages[namespace, purpose] = message
         if may_be_bug(error):
             log.warning("%s: %s", namespace, message, exc_info=error)
         await self._recorder.emit(ObjectRef("Secret", namespace, CONNECTION_SECRET), "", "Unreadable", message)
 
 
 def describe(error: Exception) -> str:
-    """Return an exception as one line of a message: the text of a known error, else also its type."""
+    """Return an exception as one line: the message of a `KonductorError`, or the start of any other's `repr`."""
     return error.message if isinstance(error, KonductorError) else repr(error)[:200]
 
 
 async def keep_running(part: Callable[[], Awaitable[None]], name: str) -> None:
-    """Run a part of the controller until it is cancelled, and again with backoff after an exception."""
+    """Run a part of the controller until it returns or is cancelled. After an exception, restart it with backoff."""
     pause = FIRST_RESTART
     while True:
         started = asyncio.get_running_loop().time()

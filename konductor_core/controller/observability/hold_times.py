@@ -1,4 +1,7 @@
-"""Histograms of the time for which leases were held, counted from the events of each object."""
+"""The metric `konductor_held_seconds`: for each object, a histogram of how long its leases were held.
+
+A short lease may begin and end between two snapshots, so the times come from the object's history of events in Redis.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +29,9 @@ if TYPE_CHECKING:
 
 __all__ = ["HoldTimeRecorder"]
 
-BOUNDS: Final = (0.1, 1.0, 10.0, 30.0, 60.0, 300.0, 900.0, 1_800.0, 3_600.0, 7_200.0, 14_400.0, 43_200.0)
-LEASES_FOLLOWED: Final = 2_000
+BUCKET_BOUNDS_SECONDS: Final = (0.1, 1.0, 10.0, 30.0, 60.0, 300.0, 900.0, 1_800.0, 3_600.0, 7_200.0, 14_400.0, 43_200.0)
+MAX_OPEN_LEASES: Final = 2_000
+"""How many leases that have not ended yet are tracked for one object."""
 
 _HELP: Final = (
     "Time from the grant of a lease to its end, for all keys of an object together. Each active replica counts from "
@@ -37,12 +41,16 @@ _HELP: Final = (
 
 @dataclass(slots=True)
 class _Histogram:
-    """The counts of one object, the last event that was read, and the `state` of its leases at that time."""
+    """The hold times of one object, and how far its history has been read."""
 
     cursor: str
+    """The stream ID after which the next read of the history starts."""
     state: tuple[str, int, int] | None = None
+    """The object's epoch, number of grants and number of holders at the last read. A change shows new events."""
     log: LeaseLog = field(default_factory=LeaseLog)
-    counts: list[int] = field(default_factory=lambda: [0] * (len(BOUNDS) + 1))
+    """Replays the history, and has the leases that have begun and not yet ended."""
+    counts: list[int] = field(default_factory=lambda: [0] * (len(BUCKET_BOUNDS_SECONDS) + 1))
+    """The number of leases in each bucket, not cumulative. The last bucket has no upper bound."""
     total_ms: int = 0
 
 
@@ -51,11 +59,13 @@ class HoldTimeRecorder:
 
     def __init__(self) -> None:
         self._histograms: dict[ObjectRef, _Histogram] = {}
-        self._active_ms = 0
+        self._active_since_ms = 0
+        """Redis' time at the first snapshot since this replica became active. 0 before that."""
 
     def follow(self, status: Status) -> Flow[None]:
         """Count the leases of an object that have ended since the last call. Raises `Unavailable`."""
-        self._active_ms = self._active_ms or status.now_ms
+        self._active_since_ms = self._active_since_ms or status.now_ms
+        # Only permits are held, and a semaphore with a window counts starts instead.
         if not isinstance(status, PermitStatus) or (isinstance(status, SemaphoreStatus) and status.spec.window_ms):
             return
         is_keyed, grants = status.spec.keyed, status.counters.get("grants", 0)
@@ -63,26 +73,28 @@ class HoldTimeRecorder:
             if not (is_keyed or grants or status.holders):
                 return
             # A keyed object's status lists no holders, so only earlier events tell when they began.
-            self._histograms[status.ref] = _Histogram("0" if is_keyed else str(self._active_ms - 1))
+            self._histograms[status.ref] = _Histogram("0" if is_keyed else str(self._active_since_ms - 1))
         histogram, state = self._histograms[status.ref], (status.epoch, grants, status.holders_total)
         if state == histogram.state and not is_keyed:
             return
-        for held in status.holders:
-            if ("", held.holder) not in histogram.log.open:
-                histogram.log.adopt("", held)
+        # Add the leases that began before the part of the history that has been read.
+        for holder in status.holders:
+            if ("", holder.holder) not in histogram.log.open:
+                histogram.log.adopt("", holder)
         with suppress(Unreadable):  # a metric is no reason to report the object as broken
             events = yield from objects.events(keys_of(status.ref), EVENTS_READ, histogram.cursor, of_keys=is_keyed)
-            self._count(histogram, events)
+            self._count_ended_leases(histogram, events)
         histogram.state = state
-        histogram.log.trim(LEASES_FOLLOWED)
+        histogram.log.trim(MAX_OPEN_LEASES)
 
-    def _count(self, histogram: _Histogram, events: Iterable[Event]) -> None:
+    def _count_ended_leases(self, histogram: _Histogram, events: Iterable[Event]) -> None:
+        """Replay history events, and count each lease that they end, unless it ended before this replica was active."""
         for event in events:
             histogram.cursor = event.id
             for lease in histogram.log.play(event):
                 is_over = (lease.key, lease.holder) not in histogram.log.open
-                if is_over and lease.held_ms is not None and event.at_ms >= self._active_ms:
-                    histogram.counts[bisect_left(BOUNDS, lease.held_ms / 1000)] += 1
+                if is_over and lease.held_ms is not None and event.at_ms >= self._active_since_ms:
+                    histogram.counts[bisect_left(BUCKET_BOUNDS_SECONDS, lease.held_ms / 1000)] += 1
                     histogram.total_ms += lease.held_ms
 
     def forget(self, ref: ObjectRef) -> None:
@@ -92,13 +104,15 @@ class HoldTimeRecorder:
     def clear(self) -> None:
         """Remove all histograms, because another replica is active now."""
         self._histograms.clear()
-        self._active_ms = 0
+        self._active_since_ms = 0
 
     def family(self, refs: Iterable[ObjectRef], labels: Sequence[str]) -> HistogramMetricFamily:
         """Return the histograms of these objects. `labels` are the names for kind, namespace and name."""
         family = HistogramMetricFamily("konductor_held_seconds", _HELP, labels=labels)
         for ref in refs:
             if histogram := self._histograms.get(ref):
-                buckets = list(zip((*map(str, BOUNDS), "+Inf"), accumulate(histogram.counts), strict=True))
+                buckets = list(
+                    zip((*map(str, BUCKET_BOUNDS_SECONDS), "+Inf"), accumulate(histogram.counts), strict=True)
+                )
                 family.add_metric((str(ref.kind), ref.namespace, ref.name), buckets, histogram.total_ms / 1000)
         return family

@@ -32,11 +32,13 @@ if TYPE_CHECKING:
 __all__ = ["HttpServer", "Metrics"]
 
 SECONDS: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
+"""The histogram buckets, in seconds, for the duration and the lag of reconciliations."""
 WAITS: Final = (1.0, 10.0, 60.0, 300.0, 1_800.0, 3_600.0, 14_400.0, 86_400.0)
+"""The histogram buckets, in seconds, for the time that pods wait behind their scheduling gate."""
 
 
 class Metrics:
-    """All metrics of a replica. `limit` objects of each kind have metrics of their own."""
+    """All Prometheus metrics of a replica. At most `limit` objects of each kind have series of their own."""
 
     def __init__(self, limit: int, stalls: StallDetector | None = None) -> None:
         self.registry = CollectorRegistry()
@@ -129,7 +131,7 @@ class Metrics:
             self.failures.inc()
 
     def called(self, rule: RbacRule, status: int) -> None:
-        """Record a call of the Kubernetes API."""
+        """Record a call of the Kubernetes API. `status` is the HTTP status, or 0 if there was no answer."""
         self.api_requests.labels(rule.verb, rule.resource, str(status)).inc()
         self.api_up.set(status not in {0, 500, 502, 503, 504})
 
@@ -144,10 +146,12 @@ class Metrics:
 
 @dataclass(kw_only=True)
 class HttpServer:
-    """HTTP server of a replica. `stuck` and `unready` are async probes of kopf: they return why a check must fail."""
+    """Serves the probes, the metrics and the status of a replica."""
 
     stuck: Callable[[], Any]
+    """An async probe of kopf that returns the reasons for which `/healthz` and `/readyz` fail."""
     unready: Callable[[], Any]
+    """An async probe of kopf that returns the reasons for which only `/readyz` fails."""
     metrics: Callable[[], bytes]
     status: Callable[[], Mapping[str, Any]]
 
@@ -169,10 +173,10 @@ class HttpServer:
             await runner.cleanup()
 
     async def _healthz(self, _request: web.Request) -> web.Response:
-        return _verdict(await self.stuck())
+        return _probe_response(await self.stuck())
 
     async def _readyz(self, _request: web.Request) -> web.Response:
-        return _verdict(await self.unready() + await self.stuck())
+        return _probe_response(await self.unready() + await self.stuck())
 
     async def _serve_metrics(self, _request: web.Request) -> web.Response:
         return web.Response(body=self.metrics(), headers={"Content-Type": "text/plain; version=0.0.4; charset=utf-8"})
@@ -181,7 +185,7 @@ class HttpServer:
         return web.json_response(self.status())
 
 
-def _verdict(problems: list[str]) -> web.Response:
+def _probe_response(problems: list[str]) -> web.Response:
     if problems:
         return web.Response(status=503, text="".join(f"{problem}\n" for problem in problems))
     return web.Response(text="ok\n")

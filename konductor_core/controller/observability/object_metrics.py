@@ -1,4 +1,7 @@
-"""Metrics of objects, from their latest snapshots. The number of labels is bounded."""
+"""The Prometheus metrics of locks, barriers and the other objects, computed from their latest snapshots in Redis.
+
+Users can create any number of objects, so the number of series is limited for each kind.
+"""
 
 from __future__ import annotations
 
@@ -40,10 +43,11 @@ OBJECT: Final = ("kind", *LABELS)
 """Labels of a metric that several kinds share."""
 
 NAMESPACES_SHOWN: Final = 20
+"""How many of its holders' namespaces get a series of an object. Holders can name any namespace, hence a limit."""
 OTHERS: Final = "_other"
-"""Holders name their namespaces themselves. So an object has series for the busiest only, and the sum of the others."""
+"""The label of the series that sums up all other namespaces."""
 
-_LEASED: Final = (*LEASED, Kind.ONCE)
+_LEASED_KINDS: Final = (*LEASED, Kind.ONCE)
 _LEASED_GAUGES: Final = {
     "holders": "Leases that are held.",
     "waiting": "Queued requests.",
@@ -60,7 +64,7 @@ _GAUGES: Final = {
     "semaphore_permits": "Permits of a semaphore.",
     "semaphore_in_use": "Permits that are in use.",
     "semaphore_max_per_namespace": "The most permits that one namespace may use.",
-    **{f"{kind.key}_{name}": text for kind in _LEASED for name, text in _LEASED_GAUGES.items()},
+    **{f"{kind.key}_{name}": text for kind in _LEASED_KINDS for name, text in _LEASED_GAUGES.items()},
     "barrier_expected": "Arrivals that a barrier expects.",
     "barrier_needed": "Arrivals that open the barrier: its quorum if it has one.",
     "barrier_arrived": "Arrivals so far.",
@@ -78,17 +82,17 @@ _GAUGES: Final = {
     "gate_failed": "1 if the gate has failed, unless superseded work is the only cause.",
     "gate_by_hand": "1 if the gate was opened or closed manually.",
 }
-_BY_NAMESPACE: Final = {
+_GAUGES_BY_HOLDER_NAMESPACE: Final = {
     f"{kind.key}_namespace_{name}": (
         f"{text} of a shared or capped object, by holder_namespace: the {NAMESPACES_SHOWN} busiest, and the rest as "
         f"{OTHERS}. Idle namespaces and keys have no series."
     )
-    for kind in _LEASED
+    for kind in _LEASED_KINDS
     for name, text in (("in_use", "Used permits or leases"), ("waiting", "Queued requests"))
 }
 _COUNTERS: Final = {
-    **{f"{kind.key}_{name}": text for kind in _LEASED for name, text in _LEASED_COUNTERS.items()},
-    **{f"{kind.key}_waited_seconds": "Total time that requests have waited." for kind in _LEASED},
+    **{f"{kind.key}_{name}": text for kind in _LEASED_KINDS for name, text in _LEASED_COUNTERS.items()},
+    **{f"{kind.key}_waited_seconds": "Total time that requests have waited." for kind in _LEASED_KINDS},
     "lease_transitions": "Changes of the holder of a lease.",
     "once_failures": "Failed runs.",
     "barrier_repeats": "Repeated arrivals, which do not count.",
@@ -96,24 +100,28 @@ _COUNTERS: Final = {
 }
 
 
-def _values(status: Status) -> dict[str, float]:
-    """Return the metrics of a snapshot by their names without the prefix."""
+def _metric_values(status: Status) -> dict[str, float]:
+    """Return the values of a snapshot's metrics, by the metric's name without the prefix `konductor_`."""
     match status:
         case SemaphoreStatus():
-            cap = {"semaphore_max_per_namespace": most} if (most := status.spec.max_per_namespace) else {}
+            cap = (
+                {"semaphore_max_per_namespace": max_per_namespace}
+                if (max_per_namespace := status.spec.max_per_namespace)
+                else {}
+            )
             return {
                 "semaphore_permits": status.spec.permits,
                 "semaphore_in_use": status.in_use,
                 **cap,
-                **_leased(status),
+                **_lease_values(status),
             }
         case LeaseStatus():
-            return {"lease_transitions": status.transitions, **_leased(status)}
+            return {"lease_transitions": status.transitions, **_lease_values(status)}
         case OnceStatus():
             done = {"once_done": status.phase == "Done", "once_listening": status.listening}
-            return {**done, "once_failures": status.failures, **_leased(status)}
+            return {**done, "once_failures": status.failures, **_lease_values(status)}
         case PermitStatus():
-            return _leased(status)
+            return _lease_values(status)
         case BarrierStatus():
             return {
                 "barrier_expected": status.spec.expected,
@@ -143,40 +151,43 @@ def _values(status: Status) -> dict[str, float]:
             return {}
 
 
-def _leased(status: PermitStatus) -> dict[str, float]:
-    counted = {name: float(value) for name, value in status.counters.items()}
+def _lease_values(status: PermitStatus) -> dict[str, float]:
+    """Return the values of the metrics that all kinds with leases have, by names such as `mutex_holders`."""
+    counters = {name: float(value) for name, value in status.counters.items()}
     values = {
         "holders": status.holders_total,
         "waiting": status.waiting,
-        "longest_wait_seconds": counted.get("longestWaitMs", 0) / 1000,
-        "waited_seconds": counted.get("waitedMs", 0) / 1000,
-        **{name: counted.get(name, 0) for name in _LEASED_COUNTERS},
+        "longest_wait_seconds": counters.get("longestWaitMs", 0) / 1000,
+        "waited_seconds": counters.get("waitedMs", 0) / 1000,
+        **{name: counters.get(name, 0) for name in _LEASED_COUNTERS},
     }
     return {f"{status.kind.key}_{name}": value for name, value in values.items()}
 
 
-def _namespaces(status: Status | None) -> list[NamespaceUse]:
-    """Return the use of the busiest namespaces, and what is left of the totals as that of `OTHERS`."""
+def _use_by_namespace(status: Status | None) -> list[NamespaceUse]:
+    """Return how much the busiest namespaces use of an object, and the rest of its totals as the row `OTHERS`."""
     if not isinstance(status, PermitStatus):
         return []
-    rows = nlargest(NAMESPACES_SHOWN, status.namespaces, key=lambda each: each.in_use + each.waiting)
+    rows = nlargest(NAMESPACES_SHOWN, status.namespaces, key=lambda row: row.in_use + row.waiting)
     if len(rows) < len(status.namespaces):
         total = status.in_use if isinstance(status, SemaphoreStatus) else status.holders_total
-        in_use, waiting = total - sum(each.in_use for each in rows), status.waiting - sum(each.waiting for each in rows)
+        in_use, waiting = total - sum(row.in_use for row in rows), status.waiting - sum(row.waiting for row in rows)
         rows.append(NamespaceUse(namespace=OTHERS, in_use=in_use, waiting=waiting))
     return rows
 
 
 class ObjectMetrics:
-    """Collector of the metrics of objects. `limit` is the number of objects of each kind with metrics of their own."""
+    """A Prometheus collector for the objects. At most `limit` objects of each kind have series of their own."""
 
     def __init__(self, limit: int, stalls: StallDetector) -> None:
         self._limit = limit
         self._stalls = stalls
         self.hold_times = HoldTimeRecorder()
         self._values: dict[ObjectRef, dict[str, float]] = {}
+        """The metrics of each object, as `_metric_values` returns them."""
         self._namespaces: dict[ObjectRef, list[NamespaceUse]] = {}
-        self._keys_used: dict[ObjectRef, float] = {}
+        """Of each shared or capped object, its use by the namespaces of its holders and waiters."""
+        self._keys_used_ratios: dict[ObjectRef, float] = {}
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Store the metrics of an object's snapshot, or remove them if it is None."""
@@ -184,37 +195,40 @@ class ObjectMetrics:
             self._values.pop(key, None)
             self.hold_times.forget(key)
         else:
-            self._values[key] = _values(status)
+            self._values[key] = _metric_values(status)
         if status is None or not status.spec.keyed:
-            self._keys_used.pop(key, None)
-        if rows := _namespaces(status):
+            self._keys_used_ratios.pop(key, None)
+        if rows := _use_by_namespace(status):
             self._namespaces[key] = rows
         else:
             self._namespaces.pop(key, None)
 
     def note_keys(self, key: ObjectRef, keys: KeysStatus) -> None:
-        """Store how near a keyed object is to refusing a new key. The idle keys of locks make room."""
+        """Store how near a keyed object is to its limit of keys. A lock's idle keys make room, so they are left out."""
         kind = Kind(key.kind)
-        self._keys_used[key] = (keys.total if kind.opens else keys.busy) / keys_limit(kind)
+        self._keys_used_ratios[key] = (keys.total if kind.opens else keys.busy) / keys_limit(kind)
 
     def clear(self) -> None:
         """Remove the metrics of all objects."""
         self._values.clear()
         self.hold_times.clear()
         self._namespaces.clear()
-        self._keys_used.clear()
+        self._keys_used_ratios.clear()
 
     def summary(self) -> Mapping[str, int]:
         """Return the number of known objects of each kind."""
-        counted = Tally(key.kind for key in self._values)
-        return {str(kind): counted[kind] for kind in SPECS}
+        count_by_kind = Tally(key.kind for key in self._values)
+        return {str(kind): count_by_kind[kind] for kind in SPECS}
 
     def describe(self) -> list[Any]:
         """Return nothing, so that the registry does not collect when the collector is registered."""
         return []
 
-    def _in_turns(self) -> list[ObjectRef]:
-        """Return all objects, one of each namespace after the other, so that no namespace hides the others."""
+    def _refs_in_turns(self) -> list[ObjectRef]:
+        """Return all objects: the first of each namespace and kind, then the second of each, and so on.
+
+        In this order, one namespace with many objects cannot use up the limit and hide the other namespaces.
+        """
         ranks: Tally[tuple[str, str]] = Tally()
         ranked = []
         for key in self._values:
@@ -232,11 +246,11 @@ class ObjectMetrics:
         }
         families |= {
             name: GaugeMetricFamily(f"konductor_{name}", text, labels=(*LABELS, "holder_namespace"))
-            for name, text in _BY_NAMESPACE.items()
+            for name, text in _GAUGES_BY_HOLDER_NAMESPACE.items()
         }
         counted: Tally[str] = Tally()
         shown = []
-        for key in self._in_turns():
+        for key in self._refs_in_turns():
             counted[key.kind] += 1
             if counted[key.kind] > self._limit:
                 continue
@@ -261,7 +275,11 @@ class ObjectMetrics:
                 "Time for which requests have waited for an absent object.",
                 self._stalls.undefined(),
             ),
-            ("keys_used_ratio", "Share of the limit of keys in use, without the idle keys of locks.", self._keys_used),
+            (
+                "keys_used_ratio",
+                "Share of the limit of keys in use, without the idle keys of locks.",
+                self._keys_used_ratios,
+            ),
         ):
             family = GaugeMetricFamily(f"konductor_{name}", text, labels=OBJECT)
             for key, value in nlargest(self._limit, values.items(), key=itemgetter(1)):

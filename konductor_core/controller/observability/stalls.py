@@ -1,10 +1,11 @@
-"""Objects that are waited for: since when, and since when without any progress. Derived from snapshots.
+"""Tracks for how long each object has been waited for, and for how long without progress, for metrics and reports.
 
-Progress is an arrival, a member that is done, a condition that is met, or a grant. The durations grow by themselves
-between two snapshots, so that an idle Redis does not hide a wait.
+Progress is an arrival, a member that is done, a condition that is met, or a grant. A *stall* is the time of waiting
+since the last progress. The durations grow with the clock between two snapshots, so that an idle Redis does not hide a
+wait.
 
 Among pods with `early-release: ready`, progress is a holder that becomes ready. Konductor deletes broken holders, and
-their replacements queue again, so their grants would hide that no pod ever starts.
+their replacements queue again, so counting their grants would hide that no pod ever starts.
 """
 
 from __future__ import annotations
@@ -31,49 +32,50 @@ PATIENT: Final = frozenset({Kind.LEASE})
 
 @dataclass(slots=True)
 class _ObjectWaits:
-    """The waits for one object, with moments of the clock. `progress` changes whenever the object makes some.
-
-    `since` is the start of the oldest present wait. The stall may be older, because waiters replace each other.
-    It `is_excused` while the waits are on purpose.
-    """
+    """The present waits for one object. Times are seconds of the detector's clock."""
 
     progress: tuple[object, ...]
+    """A value that changes whenever the object makes progress."""
     since: float
+    """When the oldest present wait began."""
     stalled_since: float
+    """When the stall began. That may be before `since`, because waiters replace each other."""
     is_excused: bool
+    """True while the waits are on purpose, and so are no stall."""
     awaits_readiness: bool
+    """True if all holders release when they become ready."""
 
 
 class StallDetector:
-    """The waits of all objects. `note` must be called with every snapshot, also with those of keys.
-
-    The waiters of the object `standby` stand by on purpose. `clock` returns seconds.
-    """
+    """Tracks the waits for all objects. `note` must be called with every snapshot, also with those of keys."""
 
     def __init__(self, standby: ObjectRef | None = None, clock: Callable[[], float] = time.monotonic) -> None:
         self._standby = standby
+        """An object whose waiters stand by on purpose: the semaphore of the controller's leader election."""
         self._clock = clock
+        """Returns seconds."""
         self._waits: dict[ObjectRef, _ObjectWaits] = {}
-        self._undefined: dict[str, dict[ObjectRef, float]] = {}
+        self._undefined_since: dict[str, dict[ObjectRef, float]] = {}
+        """By namespace, the awaited objects that do not exist, each with the time at which the wait began."""
         self._deadlocked: dict[str, set[ObjectRef]] = {}
 
     def note(self, key: ObjectRef, status: Status | None, *, awaits_readiness: bool = False) -> None:
-        """Take over the waits of a snapshot, or forget those of an object that is gone.
+        """Record the waits in an object's snapshot. If `status` is None or has no waiters, forget the object.
 
-        An object `awaits_readiness` if all its holders release when they are ready.
+        `awaits_readiness` is true if all holders of the object release when they become ready.
         """
-        if status is None or not _waiting(status):
+        if status is None or not _has_waiters(status):
             self._waits.pop(key, None)
             return
-        now, progress, before = self._clock(), _progress(status), self._waits.get(key)
-        since = now - _age(status, _oldest(status))
+        now, progress, before = self._clock(), _progress_counters(status), self._waits.get(key)
+        since = now - _age_seconds(status, _oldest_wait_start_ms(status))
         if before is None:
-            stalled_since = max(since, now - _age(status, _last_progress(status)))
+            stalled_since = max(since, now - _age_seconds(status, _last_progress_ms(status)))
         elif before.progress == progress:
             stalled_since = before.stalled_since
             awaits_readiness |= before.awaits_readiness  # the holder's pod may be gone by now
         elif before.awaits_readiness and awaits_readiness:
-            stalled_since = before.stalled_since
+            stalled_since = before.stalled_since  # a grant is no progress here: see `note_ready`
         else:
             stalled_since = now
         is_excused = self._is_excused(key, status, awaits_readiness=awaits_readiness)
@@ -85,86 +87,86 @@ class StallDetector:
             self._waits[key].stalled_since = self._clock()
 
     def note_undefined(self, namespace: str, waited: Mapping[ObjectRef, float]) -> None:
-        """Take over the objects of a namespace that do not exist, and for how many seconds each was waited for."""
+        """Record the awaited objects of a namespace that do not exist, each with the seconds that it was waited for."""
         now = self._clock()
-        self._undefined[namespace] = {key: now - seconds for key, seconds in waited.items()}
+        self._undefined_since[namespace] = {key: now - seconds for key, seconds in waited.items()}
 
     def note_deadlocks(self, namespace: str, locks: set[ObjectRef]) -> None:
-        """Take over the locks whose waiters have the room that holds of a namespace need."""
+        """Record the locks whose waiters occupy the node or quota that a `hold-until` hold of the namespace needs."""
         if locks:
             self._deadlocked[namespace] = locks
         else:
             self._deadlocked.pop(namespace, None)
 
     def deadlocked(self) -> list[ObjectRef]:
-        """Return those locks for all namespaces."""
+        """Return the locks that `note_deadlocks` has recorded, for all namespaces."""
         return sorted({lock for locks in self._deadlocked.values() for lock in locks})
 
     def clear(self) -> None:
         """Forget all waits."""
         self._waits.clear()
-        self._undefined.clear()
+        self._undefined_since.clear()
         self._deadlocked.clear()
 
     def waited(self, key: ObjectRef) -> float:
         """Return for how many seconds the oldest waiter of an object has waited; 0 if there is none."""
-        found = self._waits.get(key)
-        return 0.0 if found is None else max(0.0, self._clock() - found.since)
+        waits = self._waits.get(key)
+        return 0.0 if waits is None else max(0.0, self._clock() - waits.since)
 
     def stalled(self) -> dict[ObjectRef, float]:
-        """Return for how many seconds each object was waited for without progress, of a keyed one its worst key."""
+        """Return for how many seconds each object has been stalled. For a keyed object, its worst key counts."""
         now = self._clock()
-        found: dict[ObjectRef, float] = {}
+        stalled_seconds: dict[ObjectRef, float] = {}
         for key, wait in self._waits.items():
             if not wait.is_excused:
                 seconds = max(0.0, now - wait.stalled_since)
-                found[key.parent] = max(seconds, found.get(key.parent, 0.0))
-        return found
+                stalled_seconds[key.parent] = max(seconds, stalled_seconds.get(key.parent, 0.0))
+        return stalled_seconds
 
     def undefined(self) -> dict[ObjectRef, float]:
-        """Return for how many seconds each object was waited for that does not exist."""
+        """Return, for each awaited object that does not exist, for how many seconds it has been waited for."""
         now = self._clock()
-        return {key: max(0.0, now - since) for waits in self._undefined.values() for key, since in waits.items()}
+        return {key: max(0.0, now - since) for waits in self._undefined_since.values() for key, since in waits.items()}
 
     def namespaces(self, seconds: float) -> set[str]:
-        """Return the namespaces where a request has waited for at least so long."""
+        """Return the namespaces in which a request, other than a standby's, has waited for at least `seconds`."""
         start = self._clock() - seconds
         return {key.namespace for key, wait in self._waits.items() if wait.since <= start and not self._is_standby(key)}
 
     def waited_for(self, namespace: str, seconds: float) -> list[ObjectRef]:
-        """Return the objects of a namespace for which a request has waited for at least so long, and their keys."""
+        """Return a namespace's objects and keys with a wait of at least `seconds`, other than a standby's."""
         start = self._clock() - seconds
         waits = [(key, wait.since) for key, wait in self._waits.items() if key.namespace == namespace]
         return [key for key, since in waits if since <= start and not self._is_standby(key)]
 
     def _is_excused(self, key: ObjectRef, status: Status, *, awaits_readiness: bool) -> bool:
-        """Tell if a pause will end by itself, or if the waiters stand by and can take over."""
+        """Return whether waits are on purpose: a pause will end by itself, or the waiters stand by to take over."""
         if is_paused(status):
             return resumes_by_itself(status)
         return self._is_standby(key) and not awaits_readiness
 
     def _is_standby(self, key: ObjectRef) -> bool:
-        """Tell if the waiters of an object stand by on purpose, to take over when its holder ends."""
+        """Return whether the waiters of an object stand by on purpose, to take over when its holder ends."""
         return key.kind in PATIENT or key == self._standby
 
 
-def _waiting(status: Status) -> bool:
+def _has_waiters(status: Status) -> bool:
     return bool(getattr(status, "waiting", 0) or getattr(status, "listening", 0))
 
 
-def _age(status: Status, moment_ms: int) -> float:
-    """Return the seconds from a moment of the server's clock to the snapshot."""
+def _age_seconds(status: Status, moment_ms: int) -> float:
+    """Return how many seconds before the snapshot a time of Redis' clock was."""
     return (status.now_ms - moment_ms) / 1000
 
 
-def _oldest(status: Status) -> int:
-    """Return when the oldest wait began. Waiters without a name have no time: the snapshot's counts for them."""
+def _oldest_wait_start_ms(status: Status) -> int:
+    """Return when the oldest wait began. Waiters without a name have no start time, so the snapshot's time counts."""
     waiters = [*getattr(status, "waiters", ()), *getattr(status, "listeners", ())]
-    return min((each.since_ms for each in waiters), default=status.now_ms)
+    return min((waiter.since_ms for waiter in waiters), default=status.now_ms)
 
 
-def _last_progress(status: Status) -> int:
-    """Return when an object last made progress, as far as its snapshot tells; else 0."""
+def _last_progress_ms(status: Status) -> int:
+    """Return the time of an object's last arrival or grant, as far as its snapshot shows it; else 0."""
     match status:
         case BarrierStatus():
             return max((each.at_ms for each in status.arrivals), default=0)
@@ -174,7 +176,8 @@ def _last_progress(status: Status) -> int:
             return 0
 
 
-def _progress(status: Status) -> tuple[object, ...]:
+def _progress_counters(status: Status) -> tuple[object, ...]:
+    """Return a value that changes whenever the object makes progress."""
     match status:
         case BarrierStatus():
             return status.epoch, status.cycle, status.arrived

@@ -1,4 +1,4 @@
-"""A token bucket, which limits how much one namespace or object may cause."""
+"""A token bucket, which limits the rate of the Events and status writes that one namespace or object causes."""
 
 from __future__ import annotations
 
@@ -8,23 +8,23 @@ __all__ = ["TokenBucket"]
 
 
 class TokenBucket:
-    """An amount of which all may be used at once, and then so much per second."""
+    """Holds up to `most` tokens, starts full, and refills at `per_second` tokens a second."""
 
-    __slots__ = ("_at", "_left", "_most", "_per_second")
+    __slots__ = ("_capacity", "_left", "_per_second", "_refilled_at")
 
     def __init__(self, most: float, per_second: float) -> None:
-        self._most = self._left = most
+        self._capacity = self._left = most
         self._per_second = per_second
-        self._at = asyncio.get_running_loop().time()
+        self._refilled_at = asyncio.get_running_loop().time()
 
     @property
     def left(self) -> float:
-        """The amount that may be used now."""
+        """The tokens that may be used now. Negative if `use` has overdrawn the bucket."""
         now = asyncio.get_running_loop().time()
-        self._left = min(self._most, self._left + (now - self._at) * self._per_second)
-        self._at = now
+        self._left = min(self._capacity, self._left + (now - self._refilled_at) * self._per_second)
+        self._refilled_at = now
         return self._left
 
     def use(self, amount: float = 1) -> None:
-        """Use an amount, even if less is left."""
+        """Take tokens from the bucket, even if fewer are left."""
         self._left = self.left - amount

@@ -122,7 +122,7 @@ async def test_a_pod_that_need_not_start_alerts_nobody_even_after_the_ttl_of_its
 
 
 async def test_the_limit_of_series_keeps_the_failure(world, monkeypatch):
-    monkeypatch.setattr(condition_waits, "MOST_SERIES", 1)
+    monkeypatch.setattr(condition_waits, "MAX_SERIES_PER_NAMESPACE", 1)
     replica = await Replica(world).lead()
     for name, state in (("a", "Running"), ("b", "Failed"), ("c", "Running")):
         await job(world, state, name=name)
