@@ -48,18 +48,21 @@ def longest_waits(
     """Return the seconds of the longest wait of each series. `waits` has the unmet conditions of the gated `pods`."""
     chains = _WaitChains(pods, waits)
     longest: dict[Series, float] = {}
-    for key in waits.keys() & pods.keys() - chains.optional_pods:
+    for key in waits.keys() & (pods.keys() - chains.optional_pods):
         pod = pods[key]
         for unmet in waits[key]:
             if unmet.outlook == "absent":  # that has its own metric and alert
                 continue
             target = unmet.check.ref
             name = target.target if target.namespace == key.namespace else f"{target.namespace}/{target.target}"
-            series = Series(target.kind, key.namespace, name, _state(unmet, chains), "batch" if pod.can_fail else "app")
+            waiter: Literal["app", "batch"] = "batch" if pod.can_fail else "app"
+            series = Series(target.kind, key.namespace, name, _state(unmet, chains), waiter)
             longest[series] = max(longest.get(series, 0.0), (now_ms - pod.created_ms) / SECOND)
 
+    # Keep the worst and longest series of each namespace.
+    states = get_args(State)
     counts: Counter[str] = Counter()
-    for series in sorted(longest, key=lambda series: (get_args(State).index(series.state), -longest[series], series)):
+    for series in sorted(longest, key=lambda series: (states.index(series.state), -longest[series], series)):
         counts[series.namespace] += 1
         if counts[series.namespace] > MAX_SERIES_PER_NAMESPACE:
             del longest[series]

@@ -63,7 +63,10 @@ class RedisCheck:
         self._on_eviction_change = evicts
         """Awaited after `eviction` has changed."""
         self._next_trials_at = 0.0
-        self.eviction = self.missing = ""
+        self.eviction = ""
+        """A warning that Redis evicts keys when it is full."""
+        self.missing = ""
+        """Which administrative commands Redis lacks or denies."""
         self._store = store
         self._usage = usage
         self._metrics = metrics
@@ -85,8 +88,10 @@ class RedisCheck:
                 self.outage = error.message
                 self._record_health(is_up=False, refusal="")
             else:
-                self.outage, self.answered = "", True
-                self._record_health(is_up=True, refusal=await self._try_write() if self._may_write() else "")
+                self.outage = ""
+                self.answered = True
+                refusal = await self._try_write() if self._may_write() else ""
+                self._record_health(is_up=True, refusal=refusal)
                 await self._measure_load()
                 await self._try_commands()
             await asyncio.sleep(REDIS_INTERVAL)
@@ -96,7 +101,7 @@ class RedisCheck:
         try:
             await self._store.run(namespace_markers.write(self._store.system))
         except Unavailable as error:
-            return "; ".join(filter(None, [error.message, error.hint]))
+            return "; ".join(part for part in (error.message, error.hint) if part)
         return ""
 
     def _record_health(self, *, is_up: bool, refusal: str) -> None:
@@ -119,21 +124,26 @@ class RedisCheck:
         self._metrics.redis_memory.set(max(memory_ratios, default=0.0))
         connection_ratios = [load.connections / load.maxclients for load in loads if load.maxclients]
         self._metrics.redis_connections.set(max(connection_ratios, default=0.0))
-        former_eviction, self.eviction = self.eviction, max((load.eviction for load in loads), default="")
+        former_eviction = self.eviction
+        self.eviction = max((load.eviction for load in loads), default="")
         self._metrics.redis_evicts.set(bool(self.eviction))
         if self.eviction != former_eviction:
             await self._on_eviction_change()
 
     async def _try_commands(self) -> None:
         """If a trial is due, find out which administrative commands Redis lacks or denies, and log a change."""
-        if (now := asyncio.get_running_loop().time()) < self._next_trials_at:
+        now = asyncio.get_running_loop().time()
+        if now < self._next_trials_at:
             return
-        key, missing = keys.index(self._store.system), []
+        key = keys.index(self._store.system)
+        missing = []
         for trial in administration.trials(key):
             try:
-                await (await self._store.driver.servers.owner(key)).perform(Command(trial.words))
+                server = await self._store.driver.servers.owner(key)
+                await server.perform(Command(trial.words))
             except ResponseError as error:
-                if is_unsupported(error) and (self._has_users or trial.loss not in administration.OF_USERS):
+                is_needed = self._has_users or trial.loss not in administration.OF_USERS
+                if is_unsupported(error) and is_needed:
                     missing.append(trial)
             except (RedisError, OSError):
                 return

@@ -106,6 +106,8 @@ class _Writer:
         `reason` is the Event's reason and its type. `moments` are the times in ms of the first and last occurrence.
         """
         self._namespace_budgets[about.namespace].use()
+        reason_name, severity = reason
+        first_ms, last_ms = moments
         name = f"{about.name[:230]}.{sha256(identity.encode()).hexdigest()[:16]}"
         body: dict[str, Any] = {
             "involvedObject": {
@@ -115,12 +117,12 @@ class _Writer:
                 "name": about.name,
                 "uid": uid,
             },
-            "reason": reason[0],
-            "type": reason[1],
+            "reason": reason_name,
+            "type": severity,
             "message": message[:1_000],
             "count": count,
-            "firstTimestamp": rfc3339(moments[0]),
-            "lastTimestamp": rfc3339(moments[1]),
+            "firstTimestamp": rfc3339(first_ms),
+            "lastTimestamp": rfc3339(last_ms),
             "source": {"component": CONTROLLER, "host": self._instance},
             "reportingComponent": CONTROLLER,
             "reportingInstance": self._instance,
@@ -206,13 +208,14 @@ class EventWriter(_Writer):
             return None
         for event, handler in product(events, self.event_handlers):
             handler(resource.key, event)
+
+        # Report the recent events of this object whose type is worth an Event, grouped by type.
         if cursor.first_ms is None:
             cursor.first_ms = 0 if cursor.reported else status.created_ms
         oldest_ms = max(status.now_ms - OLDEST, cursor.first_ms)
         reasons = _reasons_for(resource.key)
-        reportable = sorted(
-            (each for each in events if each.type in reasons and each.at_ms >= oldest_ms), key=_event_type
-        )
+        reportable = [event for event in events if event.type in reasons and event.at_ms >= oldest_ms]
+        reportable.sort(key=_event_type)
         for _, group in groupby(reportable, key=_event_type):
             for batch in _batches(list(group)):
                 if self._namespace_budgets[resource.key.namespace].left < 1:
@@ -271,16 +274,22 @@ def _batches(events: list[Event]) -> list[list[Event]]:
 
 def _message(text: str, events: Sequence[Event]) -> str:
     """Return the message for one or several history events of the same type. `text` is a template from `REASONS`."""
-    event, detail = events[0], events[0].detail or ""
-    if event.type == "overdue":
+    first_event = events[0]
+    detail = first_event.detail or ""
+    if first_event.type == "overdue":
         with suppress(ValueError):  # users may write anything in their namespace
             detail = to_text(int(detail))
-    first = f"key {event.key}: " if event.key else ""
-    first += text.format(holder=event.holder or "", permits=event.permits, detail=detail)
+    description = f"key {first_event.key}: " if first_event.key else ""
+    description += text.format(holder=first_event.holder or "", permits=first_event.permits, detail=detail)
     if len(events) == 1:
-        return first[:1].upper() + first[1:] + "."
-    holders = [name for each in events if (name := each.key or each.holder)]
-    sentence = f"{len(events)} times: {first}"
-    if others := len(holders) - 1:
-        sentence += f"; also of {', '.join(holders[1:3])}" + (f" and {others - 2} more" if others > 2 else "")
+        return description[:1].upper() + description[1:] + "."
+
+    # Describe the first event, name the keys or holders of two more, and count the rest.
+    names = [name for event in events if (name := event.key or event.holder)]
+    sentence = f"{len(events)} times: {description}"
+    other_count = len(names) - 1
+    if other_count:
+        sentence += f"; also of {', '.join(names[1:3])}"
+    if other_count > 2:
+        sentence += f" and {other_count - 2} more"
     return sentence[:999] + "."

@@ -68,13 +68,15 @@ class HoldTimeRecorder:
         # Only permits are held, and a semaphore with a window counts starts instead.
         if not isinstance(status, PermitStatus) or (isinstance(status, SemaphoreStatus) and status.spec.window_ms):
             return
-        is_keyed, grants = status.spec.keyed, status.counters.get("grants", 0)
+        is_keyed = status.spec.keyed
+        grants = status.counters.get("grants", 0)
         if status.ref not in self._histograms:
             if not (is_keyed or grants or status.holders):
                 return
             # A keyed object's status lists no holders, so only earlier events tell when they began.
             self._histograms[status.ref] = _Histogram("0" if is_keyed else str(self._active_since_ms - 1))
-        histogram, state = self._histograms[status.ref], (status.epoch, grants, status.holders_total)
+        histogram = self._histograms[status.ref]
+        state = (status.epoch, grants, status.holders_total)
         if state == histogram.state and not is_keyed:
             return
         # Add the leases that began before the part of the history that has been read.
@@ -109,10 +111,9 @@ class HoldTimeRecorder:
     def family(self, refs: Iterable[ObjectRef], labels: Sequence[str]) -> HistogramMetricFamily:
         """Return the histograms of these objects. `labels` are the names for kind, namespace and name."""
         family = HistogramMetricFamily("konductor_held_seconds", _HELP, labels=labels)
+        upper_bounds = [str(bound) for bound in BUCKET_BOUNDS_SECONDS] + ["+Inf"]
         for ref in refs:
             if histogram := self._histograms.get(ref):
-                buckets = list(
-                    zip((*map(str, BUCKET_BOUNDS_SECONDS), "+Inf"), accumulate(histogram.counts), strict=True)
-                )
+                buckets = list(zip(upper_bounds, accumulate(histogram.counts), strict=True))
                 family.add_metric((str(ref.kind), ref.namespace, ref.name), buckets, histogram.total_ms / 1000)
         return family

@@ -46,7 +46,8 @@ class Metrics:
         self._objects = ObjectMetrics(limit, self.stalls)
         self.hold_times = self._objects.hold_times
         self.registry.register(self._objects)
-        gauge, counter = partial(Gauge, registry=self.registry), partial(Counter, registry=self.registry)
+        gauge = partial(Gauge, registry=self.registry)
+        counter = partial(Counter, registry=self.registry)
         histogram = partial(Histogram, registry=self.registry)
         self.active = gauge("konductor_active", "1 if this replica is the active one.")
         self.backlog = gauge("konductor_backlog", "Objects that are due or being reconciled; 0 on a standby.")

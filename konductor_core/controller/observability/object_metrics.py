@@ -104,11 +104,8 @@ def _metric_values(status: Status) -> dict[str, float]:
     """Return the values of a snapshot's metrics, by the metric's name without the prefix `konductor_`."""
     match status:
         case SemaphoreStatus():
-            cap = (
-                {"semaphore_max_per_namespace": max_per_namespace}
-                if (max_per_namespace := status.spec.max_per_namespace)
-                else {}
-            )
+            max_per_namespace = status.spec.max_per_namespace
+            cap = {"semaphore_max_per_namespace": max_per_namespace} if max_per_namespace else {}
             return {
                 "semaphore_permits": status.spec.permits,
                 "semaphore_in_use": status.in_use,
@@ -171,7 +168,8 @@ def _use_by_namespace(status: Status | None) -> list[NamespaceUse]:
     rows = nlargest(NAMESPACES_SHOWN, status.namespaces, key=lambda row: row.in_use + row.waiting)
     if len(rows) < len(status.namespaces):
         total = status.in_use if isinstance(status, SemaphoreStatus) else status.holders_total
-        in_use, waiting = total - sum(row.in_use for row in rows), status.waiting - sum(row.waiting for row in rows)
+        in_use = total - sum(row.in_use for row in rows)
+        waiting = status.waiting - sum(row.waiting for row in rows)
         rows.append(NamespaceUse(namespace=OTHERS, in_use=in_use, waiting=waiting))
     return rows
 
@@ -238,6 +236,27 @@ class ObjectMetrics:
 
     def collect(self) -> Iterable[Metric]:
         """Yield the metrics of objects as of their latest snapshots."""
+        count_by_kind: Tally[str] = Tally()
+        shown_refs = []
+        for key in self._refs_in_turns():
+            count_by_kind[key.kind] += 1
+            if count_by_kind[key.kind] <= self._limit:
+                shown_refs.append(key)
+        yield from self._snapshot_families(shown_refs)
+        yield self.hold_times.family(shown_refs, OBJECT)
+        yield from self._alert_families()
+
+        total = GaugeMetricFamily("konductor_objects", "Objects by kind.", labels=("kind",))
+        hidden = GaugeMetricFamily(
+            "konductor_objects_hidden", "Objects without metrics of their own.", labels=("kind",)
+        )
+        for kind in SPECS:
+            total.add_metric((str(kind),), count_by_kind[kind])
+            hidden.add_metric((str(kind),), max(0, count_by_kind[kind] - self._limit))
+        yield from (total, hidden)
+
+    def _snapshot_families(self, refs: Iterable[ObjectRef]) -> Iterable[Metric]:
+        """Return the gauges and counters of each kind, with series for these objects."""
         families: dict[str, GaugeMetricFamily | CounterMetricFamily] = {
             name: GaugeMetricFamily(f"konductor_{name}", text, labels=LABELS) for name, text in _GAUGES.items()
         }
@@ -248,22 +267,20 @@ class ObjectMetrics:
             name: GaugeMetricFamily(f"konductor_{name}", text, labels=(*LABELS, "holder_namespace"))
             for name, text in _GAUGES_BY_HOLDER_NAMESPACE.items()
         }
-        counted: Tally[str] = Tally()
-        shown = []
-        for key in self._refs_in_turns():
-            counted[key.kind] += 1
-            if counted[key.kind] > self._limit:
-                continue
-            shown.append(key)
+        for key in refs:
             for name, value in self._values[key].items():
-                present = self._stalls.waited(key) if name.endswith("_longest_wait_seconds") else 0
-                families[name].add_metric((key.namespace, key.name), max(value, present))
-            for each in self._namespaces.get(key, ()):
-                labels, prefix = (key.namespace, key.name, each.namespace), f"{Kind(key.kind).key}_namespace"
-                families[f"{prefix}_in_use"].add_metric(labels, each.in_use)
-                families[f"{prefix}_waiting"].add_metric(labels, each.waiting)
-        yield from families.values()
-        yield self.hold_times.family(shown, OBJECT)
+                # The longest wait may be one that is still going on, and has grown since the snapshot.
+                ongoing_wait = self._stalls.waited(key) if name.endswith("_longest_wait_seconds") else 0
+                families[name].add_metric((key.namespace, key.name), max(value, ongoing_wait))
+            for use in self._namespaces.get(key, ()):
+                labels = (key.namespace, key.name, use.namespace)
+                prefix = f"{Kind(key.kind).key}_namespace"
+                families[f"{prefix}_in_use"].add_metric(labels, use.in_use)
+                families[f"{prefix}_waiting"].add_metric(labels, use.waiting)
+        return families.values()
+
+    def _alert_families(self) -> Iterable[Metric]:
+        """Yield the gauges of stalls, absent objects, used keys and deadlocks, each with at most `limit` series."""
         for name, text, values in (
             (
                 "stalled_seconds",
@@ -290,11 +307,3 @@ class ObjectMetrics:
         for key in self._stalls.deadlocked()[: self._limit]:
             family.add_metric((str(key.kind), key.namespace, key.name), 1)
         yield family
-        total = GaugeMetricFamily("konductor_objects", "Objects by kind.", labels=("kind",))
-        hidden = GaugeMetricFamily(
-            "konductor_objects_hidden", "Objects without metrics of their own.", labels=("kind",)
-        )
-        for kind in SPECS:
-            total.add_metric((str(kind),), counted[kind])
-            hidden.add_metric((str(kind),), max(0, counted[kind] - self._limit))
-        yield from (total, hidden)

@@ -67,7 +67,9 @@ class StallDetector:
         if status is None or not _has_waiters(status):
             self._waits.pop(key, None)
             return
-        now, progress, before = self._clock(), _progress_counters(status), self._waits.get(key)
+        now = self._clock()
+        progress = _progress_counters(status)
+        before = self._waits.get(key)
         since = now - _age_seconds(status, _oldest_wait_start_ms(status))
         if before is None:
             stalled_since = max(since, now - _age_seconds(status, _last_progress_ms(status)))
@@ -169,9 +171,9 @@ def _last_progress_ms(status: Status) -> int:
     """Return the time of an object's last arrival or grant, as far as its snapshot shows it; else 0."""
     match status:
         case BarrierStatus():
-            return max((each.at_ms for each in status.arrivals), default=0)
+            return max((arrival.at_ms for arrival in status.arrivals), default=0)
         case PermitStatus():
-            return max((each.since_ms for each in status.holders), default=0)
+            return max((holder.since_ms for holder in status.holders), default=0)
         case _:
             return 0
 
