@@ -1,8 +1,9 @@
-"""Redis Functions on all masters. Users of namespaces may call them, but load none.
+"""Keeps Konductor's libraries of Redis Functions loaded on all masters. Namespaces' users can call but not load them.
 
-Functions are missing on a new master of a cluster, and on a server that has lost its data. Versions stand side by side:
-pods of an earlier release, and images with another release of the library, call their own. Such a version is removed
-once nothing has called it for a month, and no pod of that time is left.
+The functions are missing on a new master of a cluster, and on a server that has lost its data. Each version is a
+library of its own, and several are loaded side by side: pods of an earlier release, and images with another release of
+the Python library, call their own version. Such a version is removed once nothing has called it for a month, and no pod
+from that time is left.
 """
 
 from __future__ import annotations
@@ -38,8 +39,11 @@ RESERVE_TEXT: Final = f"""#!lua name={RESERVE}
 redis.register_function('{RESERVE}', function() return 'memory for the next version of the functions' end)
 --{"x" * 1_000_000}
 """
-"""A server at maxmemory accepts no functions. So this library occupies memory that the next version needs: twice its
-text while the command is read, and the buffers of the new controllers' connections."""
+"""A library that only occupies memory, because a server at `maxmemory` accepts no functions.
+
+Deleting it frees what the next version needs: twice that version's text while the command is read, and the buffers of
+the new controllers' connections.
+"""
 
 
 class FunctionLoader:
@@ -50,6 +54,7 @@ class FunctionLoader:
         self._store = store
         self._cache = cache
         self._texts = {NAME: SOURCE, RESERVE: RESERVE_TEXT}
+        """The source of each library that all masters should have, by the library's name."""
         self.problem = ""
         """Why a server lacks functions, for the status of this replica; else empty."""
 
@@ -70,45 +75,47 @@ class FunctionLoader:
             await asyncio.sleep(INTERVAL)
 
     async def _check(self) -> None:
+        """Load each library that a master lacks, and remove the other versions that are no longer used."""
         answers = await self._redis_servers.run("FUNCTION", "LIST", "LIBRARYNAME", "konductor_*", masters=True)
-        denied = [answer for answer in answers.values() if is_unsupported(answer)]
-        if denied:
-            self._report(f"Redis does not let the controller load functions: {denied[0]}")
+        denials = [answer for answer in answers.values() if is_unsupported(answer)]
+        if denials:
+            self._set_problem(f"Redis does not let the controller load functions: {denials[0]}")
             return
-        loaded = {
-            server: {fields_of(each)["library_name"] for each in found}
-            for server, found in answers.items()
-            if not isinstance(found, Exception)
+        names_by_server = {
+            server: {fields_of(library)["library_name"] for library in libraries}
+            for server, libraries in answers.items()
+            if not isinstance(libraries, Exception)
         }
-        for name in set().union(*loaded.values()) - self._texts.keys():
-            await self._learn(name)
+        for name in set().union(*names_by_server.values()) - self._texts.keys():
+            await self._remember_source(name)
         problem = ""
         for name in tuple(self._texts):
-            if any(name not in names for names in loaded.values()):
+            if any(name not in names for names in names_by_server.values()):
                 problem = await self._load(name) or problem
             elif name not in {NAME, RESERVE} and await self._is_unused(name):
                 log.info("removing the functions %s, which nothing calls any more", name)
                 await self._run("FUNCTION", "DELETE", name)
                 del self._texts[name]
-        self._report(problem)
+        self._set_problem(problem)
 
-    async def _learn(self, name: str) -> None:
-        """Remember the text of another version, for servers that lack it."""
-        for found in (await self._run("FUNCTION", "LIST", "LIBRARYNAME", name, "WITHCODE")).values():
-            for each in found:
-                self._texts[name] = fields_of(each)["library_code"]
+    async def _remember_source(self, name: str) -> None:
+        """Read the source of another version from the masters, so that it can be loaded on a server that lacks it."""
+        for libraries in (await self._run("FUNCTION", "LIST", "LIBRARYNAME", name, "WITHCODE")).values():
+            for library in libraries:
+                self._texts[name] = fields_of(library)["library_code"]
 
     async def _load(self, name: str) -> str:
-        """Load a library on all masters, and return why one refused it.
+        """Load a library on all masters. Return why a master has refused it, or empty text.
 
-        For a master that has just become full, free the memory of the reserve, then that of cached scripts.
+        If a master has just become full, free the memory of the reserve, and then that of cached scripts, and try
+        again.
         """
         errors = await self._try_to_load(name)
         if name == RESERVE:
             return ""
-        for free in (("FUNCTION", "DELETE", RESERVE), ("SCRIPT", "FLUSH")):
+        for freeing_command in (("FUNCTION", "DELETE", RESERVE), ("SCRIPT", "FLUSH")):
             if not self.problem and any(isinstance(error, OutOfMemoryError) for error in errors):
-                await self._redis_servers.run(*free, masters=True)
+                await self._redis_servers.run(*freeing_command, masters=True)
                 errors = await self._try_to_load(name)
         return f"Redis does not accept the functions {name}: {errors[0]}" if errors else ""
 
@@ -117,27 +124,27 @@ class FunctionLoader:
         answers = await self._redis_servers.run("FUNCTION", "LOAD", "REPLACE", self._texts[name], masters=True)
         return [answer for answer in answers.values() if isinstance(answer, Exception)]
 
-    def _report(self, problem: str) -> None:
-        """Note a problem, or that there is none any more. Log a new one."""
+    def _set_problem(self, problem: str) -> None:
+        """Set `problem`, and log it if it is new. Empty text means that there is no problem any more."""
         if problem and problem != self.problem:
             log.warning("%s", problem)
         self.problem = problem
 
     async def _is_unused(self, name: str) -> bool:
-        """Tell if nothing has called a version for long enough, and no pod is left from that time."""
+        """Return whether a library was not called for `UNUSED_FOR`, and no pod from before its last call is left."""
         if not self._cache.synced:
             return False
-        used = [int(answer) for answer in (await self._run("FCALL", name + LAST_USED, "0")).values()]
-        if not used or max(used) > await self._store.now_ms() - UNUSED_FOR:
+        last_used_ms = [int(answer) for answer in (await self._run("FCALL", name + LAST_USED, "0")).values()]
+        if not last_used_ms or max(last_used_ms) > await self._store.now_ms() - UNUSED_FOR:
             return False
-        return not self._cache.has_connected_pod(max(used))
+        return not self._cache.has_connected_pod(max(last_used_ms))
 
     async def _run(self, *words: str) -> dict[str, Any]:
-        """Run a command on every master, and return the replies without errors."""
+        """Run a command on every master, and return the replies of those on which it has succeeded."""
         answers = await self._redis_servers.run(*words, masters=True)
         return {server: answer for server, answer in answers.items() if not isinstance(answer, Exception)}
 
 
 def fields_of(reply: Any) -> dict[str, Any]:  # noqa: ANN401 - any reply
-    """Return a reply of names and values as a mapping, in either version of the protocol."""
+    """Return a Redis reply of names and values as a dictionary. RESP3 sends a map, and RESP2 a flat list."""
     return reply if isinstance(reply, dict) else dict(zip(reply[::2], reply[1::2], strict=True))

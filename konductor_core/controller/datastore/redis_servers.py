@@ -1,4 +1,4 @@
-"""Run commands on all servers of a deployment, replicas too. Users, for example, are not replicated."""
+"""Runs commands on every server of a Redis deployment, for state that Redis does not replicate, such as ACL users."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ ROLE: Final = Command(("ROLE",))
 
 
 async def perform_all(server: AsyncServer, commands: Sequence[Command]) -> list[Any]:
-    """Run commands without waiting for each reply, and return all replies. A refusal ends it."""
+    """Send commands in a pipeline, and return all replies. The first error reply raises, and drops the connection."""
     pool = server.pool
     connection = pool.borrow_idle() or await pool.borrow_new(inf)
     try:
@@ -44,18 +44,19 @@ async def perform_all(server: AsyncServer, commands: Sequence[Command]) -> list[
 
 
 class RedisServers:
-    """All servers that the deployment reports at the time of a command."""
+    """Reaches all servers of a deployment, replicas too. For each command, Redis is asked which servers it has."""
 
     def __init__(self, settings: Settings, driver: AsyncDriver) -> None:
         self._settings = settings
         self._driver = driver
-        self._others: dict[Address, AsyncServer] = {}
+        self._servers_by_address: dict[Address, AsyncServer] = {}
+        """The servers to which this object has connections of its own, beside the driver's."""
 
     async def run(self, *words: str, masters: bool = False) -> dict[str, Any]:
-        """Run a command on each server, or on each master, and return the reply or the error of each.
+        """Run a command on each server, or with `masters` on each master. Return each server's reply or error.
 
-        The keys are addresses as `host:port`, and `master`, which is the first. Raises `OSError`, `RedisError` if the
-        deployment does not report its servers.
+        The keys of the result are `master`, which comes first, and `host:port` for the replicas. In Redis Cluster, all
+        keys are `host:port`. Raises `OSError` or `RedisError` if the deployment does not report its servers.
         """
         command = Command(words)
         answers: dict[str, Any] = {}
@@ -81,12 +82,13 @@ class RedisServers:
             raise
 
     async def _listed_by(self, master: AsyncServer, *, masters: bool) -> dict[str, AsyncServer]:
+        """Return the servers that `master` reports: by CLUSTER SLOTS in Redis Cluster, and else by ROLE."""
         if self._settings.redis.topology == "cluster":
             rows = (await master.perform(SLOTS)).reply
-            seed = self._settings.redis.hosts[0][0]
+            seed_host = self._settings.redis.hosts[0][0]
             nodes = [node for row in rows for node in (row[2:3] if masters else row[2:])]
-            found = {(seed if node[0] in UNKNOWN_HOST else str(node[0]), int(node[1])) for node in nodes}
-            return {f"{host}:{port}": self._other((host, port)) for host, port in sorted(found)}
+            addresses = {(seed_host if node[0] in UNKNOWN_HOST else str(node[0]), int(node[1])) for node in nodes}
+            return {f"{host}:{port}": self._server_at((host, port)) for host, port in sorted(addresses)}
         try:
             role = (await master.perform(ROLE)).reply
         except ResponseError as error:
@@ -99,14 +101,16 @@ class RedisServers:
         if masters or role[0] != "master":
             return {"master": master}
         replicas = [(str(host), int(port)) for host, port, *_ in role[2]]
-        return {"master": master, **{f"{host}:{port}": self._other((host, port)) for host, port in replicas}}
+        return {"master": master, **{f"{host}:{port}": self._server_at((host, port)) for host, port in replicas}}
 
     async def close(self) -> None:
         """Close all connections but the driver's."""
-        for server in self._others.values():
+        for server in self._servers_by_address.values():
             await server.pool.close()
 
-    def _other(self, address: Address) -> AsyncServer:
-        if address not in self._others:
-            self._others[address] = AsyncServer(AsyncConnectionPool(self._driver.deployment.options, address))
-        return self._others[address]
+    def _server_at(self, address: Address) -> AsyncServer:
+        if address not in self._servers_by_address:
+            self._servers_by_address[address] = AsyncServer(
+                AsyncConnectionPool(self._driver.deployment.options, address)
+            )
+        return self._servers_by_address[address]

@@ -1,7 +1,8 @@
-"""Redis users of namespaces, on every server of the deployment. Each is confined to the keys of its namespace.
+"""Manages the Redis user of each namespace, on every server. Each user is confined to the keys of its namespace.
 
 All databases of a server share its users, and administrators have users of their own. So each user that the controller
-makes has a mark with its installation, and only such users are changed or deleted.
+creates carries a *mark* with the ID of its *installation*, which is Konductor in one cluster. Only users with this
+installation's mark are changed or deleted.
 """
 
 from __future__ import annotations
@@ -33,9 +34,9 @@ __all__ = ["NamesTaken", "NoRights", "RedisUserManager", "namespace_of", "user_o
 
 log = logging.getLogger(__name__)
 
-_MADE_BY: Final = "%R~konductor:made-by:"
-"""The mark is the right to read a key that never exists. It ends with the installation and its database."""
-_MARK: Final = re.compile(rf"{_MADE_BY}([^:\s]+):(\d+)")
+_MARK_PREFIX: Final = "%R~konductor:made-by:"
+"""A mark is the ACL right to read a key that never exists. The installation and its database follow this prefix."""
+_MARK_PATTERN: Final = re.compile(rf"{_MARK_PREFIX}([^:\s]+):(\d+)")
 
 
 class NoRights(KonductorError):  # noqa: N818 - reads best
@@ -43,20 +44,22 @@ class NoRights(KonductorError):  # noqa: N818 - reads best
 
 
 class NamesTaken(KonductorError):  # noqa: N818 - as above
-    """Others have made users with both names that the user of a namespace can have."""
+    """Both names that a namespace's Redis user can have belong to users that someone else has created."""
 
 
 class _User(NamedTuple):
-    """A user as each server has it, the master first. `trusted` leaves out replicas, which may have missed a change."""
+    """A Redis user, with the reply of ACL GETUSER from each server that has it."""
 
     name: str
     copies: list[dict[str, Any]]
+    """The replies, the master's first. Empty if no server has the user."""
     trusted: list[dict[str, Any]]
+    """The first copy alone, because a replica may have missed a change. In Redis Cluster, all copies."""
 
     @property
     def marks(self) -> set[tuple[str, int]]:
-        """The installations that have made it, each with its database."""
-        return {(maker, int(db)) for copy in self.trusted for maker, db in _MARK.findall(copy["keys"])}
+        """The installation and the database in each of the user's marks."""
+        return {(maker, int(db)) for copy in self.trusted for maker, db in _MARK_PATTERN.findall(copy["keys"])}
 
 
 def user_of(namespace: str) -> str:
@@ -69,16 +72,19 @@ def _digest(password: str) -> str:
 
 
 def _sends_scripts(copies: list[dict[str, Any]]) -> bool:
+    """Return whether any of these copies of a user has the right to send Lua scripts."""
     return any("+eval" in copy["commands"].split() for copy in copies)
 
 
 class RedisUserManager:
-    """Creates Redis users on every server, and disables them. `installation` returns the ID for their marks.
+    """Creates, changes and deletes the namespaces' Redis users. `installation` returns the ID for their marks.
 
     Servers do not replicate users, and lose them in a restart unless they have an ACL file. Methods raise `NoRights`,
-    and `Unavailable` if the master cannot be reached. Failures of replicas are logged, and the caller tries them again.
+    and `Unavailable` if the master cannot be reached. A failure on a replica is only logged; the caller finds it with
+    `outdated` and tries again.
 
-    The connections of `redis_servers` are its own and stay open: it can disable a user that has taken all others.
+    This class has its own connections and keeps them open, so that it can disable a user that has taken all other
+    connections.
     """
 
     def __init__(self, settings: Settings, installation: Callable[[], str] = lambda: "unknown") -> None:
@@ -89,9 +95,11 @@ class RedisUserManager:
         self._read_rights = (acl.READ_INSTALLATION, *election.read_rights(settings.namespace))
         self._own_login = settings.redis.username
         self._is_replicated = settings.redis.topology != "cluster"
-        self._writing = asyncio.Lock()  # a user is read, and then written
-        self._errors: dict[str, str] = {}
-        self._current: set[str] | None = None  # the servers that have answered each command since `outdated`
+        self._write_lock = asyncio.Lock()
+        """Held from the read of a user until its write, so that no other change is overwritten."""
+        self._logged_errors: dict[str, str] = {}
+        self._servers_in_sync: set[str] | None = None
+        """The servers that have answered every command since the last call of `outdated`. None before any command."""
 
     async def __aenter__(self) -> Self:
         return self
@@ -105,57 +113,61 @@ class RedisUserManager:
 
     @property
     def _mark(self) -> str:
-        return f"{_MADE_BY}{self._installation()}:{self._db}"
+        """The ACL rule that marks a user as this installation's."""
+        return f"{_MARK_PREFIX}{self._installation()}:{self._db}"
 
     async def _read(self, name: str) -> _User:
         copies = [fields_of(copy) for copy in (await self._run("ACL", "GETUSER", name)).values() if copy]
         return _User(name, copies, copies[:1] if self._is_replicated else copies)
 
     async def _candidates(self, namespace: str) -> list[_User]:
-        """Return the users with the names that a namespace's user can have: the usual one, and one for a collision."""
+        """Read the users with the names that a namespace's user can have: the usual one, and one for a collision."""
         names = user_of(namespace), f"{user_of(namespace)}.db{self._db}"
         return [await self._read(name) for name in names if name != self._own_login]
 
     def _own_among(self, users: list[_User]) -> _User | None:
         return next((user for user in users if self._installation() in dict(user.marks)), None)
 
-    async def _own(self, namespace: str) -> _User | None:
+    async def _own_user(self, namespace: str) -> _User | None:
         """Return the user that this installation has made for a namespace, or None."""
         return self._own_among(await self._candidates(namespace))
 
     async def name_of(self, namespace: str) -> str:
-        """Return the name of the user that this installation has made for a namespace, or nothing."""
-        user = await self._own(namespace)
+        """Return the name of the user that this installation has made for a namespace, or empty text."""
+        user = await self._own_user(namespace)
         return user.name if user else ""
 
     async def makers(self) -> set[str]:
         """Return the installations that have made users for this database."""
-        names = {name for found in (await self._run("ACL", "USERS")).values() for name in found}
+        names = {name for server_names in (await self._run("ACL", "USERS")).values() for name in server_names}
         users = [await self._read(name) for name in names if namespace_of(name)]
         return {maker for user in users for maker, db in user.marks if db == self._db}
 
     async def recognize(self, namespace: str, password: str) -> None:
-        """Mark the user that an earlier release has made. The proof is the password in the namespace's Secret."""
-        async with self._writing:
+        """Mark a namespace's unmarked user, which an earlier release has made, if it has this `password`.
+
+        The password comes from the namespace's Secret, so it proves that the user is this installation's.
+        """
+        async with self._write_lock:
             for user in await self._candidates(namespace):
                 if not user.marks and any(_digest(password) in copy["passwords"] for copy in user.trusted):
                     await self._put_mark(user)
 
     async def adopt(self, namespaces: Collection[str]) -> None:
         """Mark the users of these namespaces, which the former controller of this database has recorded as its own."""
-        async with self._writing:
+        async with self._write_lock:
             for namespace in namespaces:
                 users, (own_keys, _) = await self._candidates(namespace), acl.keys_and_channels(namespace)
                 marked = [user for user in users if any(db == self._db for _, db in user.marks)]
-                earlier = [user for user in users if user.copies and not user.marks]
-                earlier = [user for user in earlier if own_keys in user.copies[0]["keys"].split()]
-                for user in (marked or earlier)[:1]:
+                unmarked = [user for user in users if user.copies and not user.marks]
+                unmarked = [user for user in unmarked if own_keys in user.copies[0]["keys"].split()]
+                for user in (marked or unmarked)[:1]:
                     await self._put_mark(user)
         await self._save()
 
     async def _put_mark(self, user: _User) -> None:
         """Give a user the mark of this installation in place of any other. Its rights and passwords stay."""
-        patterns = [word for word in user.trusted[0]["keys"].split() if not word.startswith(_MADE_BY)]
+        patterns = [word for word in user.trusted[0]["keys"].split() if not word.startswith(_MARK_PREFIX)]
         await self._run("ACL", "SETUSER", user.name, "resetkeys", *patterns, acl.READ_INSTALLATION, self._mark)
 
     # -------------------------------------------------------------------------------------------------- changes
@@ -170,15 +182,19 @@ class RedisUserManager:
         scripts: bool = False,
         hosts: Collection[str] = (),
     ) -> str:
-        """Create a namespace's user, or reset its rights and password; return its name. Raises `NamesTaken`.
+        """Create a namespace's user, or reset its rights and password. Return its name. Raises `NamesTaken`.
 
-        `name` is the one that its pods know, if any. `keep_former` keeps earlier passwords valid. With `scripts`, the
-        user may still send scripts. `hosts` are the shared namespaces that it has access to. A disabled one stays so.
+        - `name` is the user name that the namespace's pods have, if any. It is preferred for a new user.
+        - `keep_former` keeps the earlier passwords valid.
+        - `scripts` lets the user send Lua scripts.
+        - `hosts` are the shared namespaces to which the user gets access.
+
+        A disabled user stays disabled.
         """
-        async with self._writing:
+        async with self._write_lock:
             candidates = await self._candidates(namespace)
-            free = sorted((user for user in candidates if not user.copies), key=lambda user: user.name != name)
-            user = self._own_among(candidates) or next(iter(free), None)
+            free_names = sorted((user for user in candidates if not user.copies), key=lambda user: user.name != name)
+            user = self._own_among(candidates) or next(iter(free_names), None)
             if user is None:
                 names = " and ".join(user.name for user in candidates)
                 raise NamesTaken(f"this installation has not made the Redis users {names}: delete or rename one")
@@ -190,55 +206,58 @@ class RedisUserManager:
 
     async def set_hosts(self, namespace: str, hosts: Collection[str]) -> None:
         """Give a namespace's user, if it has one, access to exactly these shared namespaces."""
-        async with self._writing:
-            if user := await self._own(namespace):
+        async with self._write_lock:
+            if user := await self._own_user(namespace):
                 digests = {digest for copy in user.trusted for digest in copy["passwords"]}
                 await self._write(namespace, user, digests, hosts, scripts=_sends_scripts(user.trusted))
 
     async def _write(
         self, namespace: str, user: _User, digests: set[str], hosts: Collection[str], *, scripts: bool
     ) -> None:
-        """Replace a user in one command, so that it never lacks a right that it keeps."""
+        """Replace a user's passwords and rights in one command, so that a right that stays is never missing."""
         state = "off" if any("off" in copy["flags"] for copy in user.trusted) else "on"
-        shared = [word for host in sorted(hosts) for word in acl.keys_and_channels(host)]
+        host_rights = [word for host in sorted(hosts) for word in acl.keys_and_channels(host)]
         words = ("reset", state, *(f"#{digest}" for digest in digests), *acl.tenant(namespace, scripts=scripts))
-        await self._run("ACL", "SETUSER", user.name, *words, *shared, *self._read_rights, self._mark)
+        await self._run("ACL", "SETUSER", user.name, *words, *host_rights, *self._read_rights, self._mark)
         await self._save()
 
     async def delete(self, namespace: str) -> None:
         """Delete a namespace's user, if it has one; the servers close its connections."""
-        async with self._writing:
-            if user := await self._own(namespace):
+        async with self._write_lock:
+            if user := await self._own_user(namespace):
                 await self._run("ACL", "DELUSER", user.name)
                 await self._save()
 
     async def disable(self, namespace: str) -> None:
         """Close all connections of a namespace's user, if it has one, and let it open none."""
-        async with self._writing:
-            if user := await self._own(namespace):
+        async with self._write_lock:
+            if user := await self._own_user(namespace):
                 await self._run("ACL", "SETUSER", user.name, "off", self._mark)
                 await self._run("CLIENT", "KILL", "USER", user.name)
                 await self._save()
 
     async def enable(self, namespace: str) -> None:
         """Let a disabled user log in again."""
-        async with self._writing:
-            if user := await self._own(namespace):
+        async with self._write_lock:
+            if user := await self._own_user(namespace):
                 await self._run("ACL", "SETUSER", user.name, "on", self._mark)
                 await self._save()
 
     # ---------------------------------------------------------------------------------------------------- lists
 
-    async def _listed(self) -> list[tuple[str, list[str]]]:
-        """Return the namespace and the words of the rule of each user of this installation, on each server."""
+    async def _own_rules(self) -> list[tuple[str, list[str]]]:
+        """Return the namespace and the ACL words of each user of this installation, once for each server."""
         rules = [line.split() for lines in (await self._run("ACL", "LIST")).values() for line in lines]
         return [(namespace_of(name), words) for _, name, *words in rules if self._mark in words]
 
     async def hosts(self) -> set[tuple[str, frozenset[str]]]:
-        """Return each namespace with a user and the others that this has access to, as any server has them."""
+        """Return pairs of a namespace and the shared namespaces to which its user has access.
+
+        If the servers disagree, a namespace is in several pairs.
+        """
         return {
             (namespace, frozenset(keys.namespace_of(word) for word in words if word.startswith("~")) - {namespace, ""})
-            for namespace, words in await self._listed()
+            for namespace, words in await self._own_rules()
         }
 
     async def is_guest(self, namespace: str) -> bool:
@@ -247,28 +266,30 @@ class RedisUserManager:
 
     async def sends_scripts(self, namespace: str) -> bool:
         """Return whether a namespace's user may send scripts on any server."""
-        user = await self._own(namespace)
+        user = await self._own_user(namespace)
         return user is not None and _sends_scripts(user.copies)
 
     async def disabled(self) -> set[str]:
         """Return the namespaces whose user is disabled on any server."""
-        return {namespace for namespace, (state, *_) in await self._listed() if state == "off"}
+        return {namespace for namespace, (state, *_) in await self._own_rules() if state == "off"}
 
     async def namespaces(self) -> set[str]:
         """Return the namespaces that a user on any server is named after, whoever has made it."""
-        names = {name for found in (await self._run("ACL", "USERS")).values() for name in found}
+        names = {name for server_names in (await self._run("ACL", "USERS")).values() for name in server_names}
         return set(map(namespace_of, names)) - {""}
 
     async def outdated(self, users: Mapping[str, str]) -> tuple[set[str], set[str]]:
-        """Return those namespaces whose user must be created again, and the `namespaces` of servers that have returned.
+        """Return the namespaces whose user must be created again, and those that have a user on a returned server.
 
-        `users` has the name of each namespace's user. A server that was away may have missed any change.
+        `users` has the name of each namespace's user. A user is outdated if a server lacks it. A server has *returned*
+        if it has missed a command since the last call. It may have missed any change, also a deletion, so then all
+        users are outdated.
         """
         answers = await self._run("ACL", "USERS")
-        returned = answers.keys() - (self._current or set())
-        self._current = set(answers)
-        if returned:
-            return set(users), {namespace_of(name) for server in returned for name in answers[server]} - {""}
+        returned_servers = answers.keys() - (self._servers_in_sync or set())
+        self._servers_in_sync = set(answers)
+        if returned_servers:
+            return set(users), {namespace_of(name) for server in returned_servers for name in answers[server]} - {""}
         return {namespace for names in answers.values() for namespace in users if users[namespace] not in names}, set()
 
     async def _run(self, *words: str) -> dict[str, Any]:
@@ -280,20 +301,22 @@ class RedisUserManager:
         for server, answer in answers.items():
             if is_unsupported(answer):
                 raise NoRights(f"Redis does not let the controller run {' '.join(words[:2])}: {answer}")
-            self._log(server, answer)
-        failed = [answer for answer in answers.values() if isinstance(answer, Exception)]
-        if len(failed) == len(answers) or isinstance(answers.get("master"), Exception):
-            raise self.driver.failure(failed[0])
+            self._log_new_error(server, answer)
+        errors = [answer for answer in answers.values() if isinstance(answer, Exception)]
+        if len(errors) == len(answers) or isinstance(answers.get("master"), Exception):
+            raise self.driver.failure(errors[0])
         replies = {server: answer for server, answer in answers.items() if not isinstance(answer, Exception)}
-        self._current = set(replies) if self._current is None else self._current & replies.keys()
+        self._servers_in_sync = (
+            set(replies) if self._servers_in_sync is None else self._servers_in_sync & replies.keys()
+        )
         return replies
 
-    def _log(self, server: str, answer: object) -> None:
+    def _log_new_error(self, server: str, answer: object) -> None:
         """Log an error of a server when it is new."""
         error = str(answer) if isinstance(answer, Exception) else ""
-        if error and self._errors.get(server) != error:
+        if error and self._logged_errors.get(server) != error:
             log.warning("Redis at %s does not accept its users: %s", server, error)
-        self._errors[server] = error
+        self._logged_errors[server] = error
 
     async def _save(self) -> None:
         """Write the users to the ACL files of the servers that have one."""
@@ -303,4 +326,4 @@ class RedisUserManager:
             raise self.driver.failure(error) from None
         for server, answer in answers.items():
             if isinstance(answer, Exception) and not isinstance(answer, ResponseError):
-                self._log(server, answer)
+                self._log_new_error(server, answer)

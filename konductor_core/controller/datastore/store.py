@@ -1,4 +1,8 @@
-"""Redis as the controller uses it: objects of all namespaces over one set of connections, and their change messages."""
+"""The controller's access to the objects in Redis, for all namespaces over one set of connections.
+
+Most methods run a *flow*, a generator from `konductor_core.flows` that yields Redis calls. A *snapshot* is the state of
+one object, read atomically. A *nudge* is the Pub/Sub message with which Redis announces that an object has changed.
+"""
 
 from __future__ import annotations
 
@@ -48,19 +52,22 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 FIRST_BACKOFF: Final = 0.05
+"""Seconds. The pause before a lost subscription is reopened doubles from here, up to `LONGEST_BACKOFF`."""
 LONGEST_BACKOFF: Final = 2.0
 BUSY_KEYS: Final = 200
+"""How many busy keys of a keyed object are read at a time."""
 LATEST_KEYS: Final = 20
+"""How many of the keys that were used last are read along with those."""
 KEY_ITEMS: Final = 1_000
-"""Limits of the keys that are read of an object at a time, and of the holders or arrivals of each."""
+"""How many holders or arrivals are read of each key."""
 MOST_OBJECTS: Final = 50_000
-"""The limit for objects of a namespace, which are listed at once."""
+"""The objects of a namespace are listed at once. A namespace with more than this many counts as unreadable."""
 MESSAGES_IN_TURN: Final = 50
-"""Messages that are read before other tasks run. A namespace may send them without end."""
+"""How many messages are read before other tasks get to run. A namespace may send messages without end."""
 SCANNED: Final = 5_000
-"""Keys that one SCAN looks at."""
+"""The COUNT of one SCAN."""
 POLL_INTERVAL: Final = 30.0
-"""Seconds between complete checks where the server does not let the controller subscribe."""
+"""Seconds between two checks for changed objects, if Redis does not let the controller subscribe."""
 
 
 def keys_of(key: ObjectRef) -> ObjectKeys:
@@ -93,7 +100,11 @@ class RedisStore:
     async def define(
         self, key: ObjectRef, spec: Spec, labels: Mapping[str, str], owner: str, bound: Sequence[Record] = ()
     ) -> Defined:
-        """Create or update an object. `owner` is `cr/<uid>` or `cli`; a new uid starts a new epoch."""
+        """Create or update an object.
+
+        `owner` is `cr/<uid>` for a custom resource, or `cli`. A new UID starts a new epoch. `bound` are the leases that
+        running pods without a sidecar have of the object.
+        """
         return await self.run(objects.define(keys_of(key), cast("Any", spec), labels, owner, bound))
 
     async def read(self, key: ObjectRef, holders: int = snapshots.HOLDERS_SHOWN) -> Status | None:
@@ -105,7 +116,7 @@ class RedisStore:
         return None
 
     async def keys(self, key: ObjectRef, skip: int = 0) -> KeysStatus:
-        """Return the busiest keys of a keyed object after the first `skip`, and without it also those used last."""
+        """Read a page of a keyed object's busy keys, after the first `skip`. The first page adds the keys used last."""
         latest = 0 if skip else LATEST_KEYS
         return await self.run(snapshots.read_keys(keys_of(key), BUSY_KEYS, latest, skip, items=KEY_ITEMS))
 
@@ -116,7 +127,7 @@ class RedisStore:
         return None
 
     async def resolve(self, ref: ObjectRef, run: str) -> ObjectRef:
-        """Return the object that a pod of a run means by a name."""
+        """Return the object, or the key of a keyed object, that `ref` means for a pod of the pipeline run `run`."""
         return await self.run(objects.resolve(ref, run))
 
     async def delete(self, key: ObjectRef, owner: str) -> bool:
@@ -128,44 +139,50 @@ class RedisStore:
         count = await self.run(dirty_set.listed(namespace))
         if count > MOST_OBJECTS:
             raise Unreadable(f"it lists {count:,} objects in Redis, and {MOST_OBJECTS:,} is the limit")
-        found = await self.run(objects.list_objects(namespace, None))
-        return [ObjectRef(kind, namespace, name) for kind, name in found if kind in SPECS]
+        kinds_and_names = await self.run(objects.list_objects(namespace, None))
+        return [ObjectRef(kind, namespace, name) for kind, name in kinds_and_names if kind in SPECS]
 
     async def scan(self, pattern: str) -> set[str]:
         """Return the keys of all masters that match a pattern; none if Redis does not let this user search."""
-        found: set[str] = set()
+        matches: set[str] = set()
         try:
             for server in await self.driver.servers.masters():
                 cursor = ""
                 while cursor != "0":
                     step = Command(("SCAN", cursor or "0", "MATCH", pattern, "COUNT", SCANNED))
                     cursor, names = (await server.perform(step)).reply
-                    found.update(names)
+                    matches.update(names)
         except (RedisError, OSError) as error:
             if not is_unsupported(error):
                 raise self.driver.failure(error) from None
-        return found
+        return matches
 
     async def now_ms(self, namespace: str = "") -> int:
         """Return the time of the server that has this namespace, by default the controller's own."""
         return await self.run(dirty_set.now_ms(namespace or self.system))
 
     async def are_marked(self, namespaces: Collection[str]) -> bool:
-        """Tell if Redis still has the data of all these namespaces. A cluster is asked for each of them."""
+        """Return whether all these namespaces have their marker key, which shows that Redis has not lost their data.
+
+        Redis Cluster takes one call for each namespace.
+        """
         if self._is_cluster:
-            return all([await self.run(namespace_markers.is_marked(each)) for each in namespaces])
+            return all([await self.run(namespace_markers.is_marked(namespace)) for namespace in namespaces])
         return not namespaces or await self.run(namespace_markers.are_marked(namespaces))
 
     async def has_awaited(self, namespaces: Collection[str]) -> bool:
-        """Tell if a request waits for an absent object in any of these namespaces. A cluster is asked for each."""
+        """Return whether a request waits for an absent object in any of these namespaces.
+
+        Redis Cluster takes one call for each namespace.
+        """
         if self._is_cluster:
-            return any([await self.run(namespace_markers.has_awaited([each])) for each in namespaces])
+            return any([await self.run(namespace_markers.has_awaited([namespace])) for namespace in namespaces])
         return bool(namespaces) and await self.run(namespace_markers.has_awaited(namespaces))
 
     async def changed(self, namespace: str) -> list[ObjectRef]:
         """Return the objects that have changed since a controller last reconciled them."""
-        found = await self.run(dirty_set.changed(namespace))
-        return [key for each in found if (key := _parsed(each, namespace)) and key.kind in SPECS]
+        object_ids = await self.run(dirty_set.changed(namespace))
+        return [key for object_id in object_ids if (key := _parsed(object_id, namespace)) and key.kind in SPECS]
 
     async def reconciled(self, namespace: str, moments: Mapping[ObjectRef, int]) -> None:
         """Record that objects of a namespace were reconciled, each with the `now_ms` of its snapshot."""
@@ -174,10 +191,12 @@ class RedisStore:
     async def nudges(self) -> AsyncIterator[ObjectRef | None]:
         """Yield each object of any namespace as it changes, and None after each gap in the messages.
 
-        A reference to a `Pod` has its UID as name, and says that there is news of the request that is parked for it.
+        None also comes first. After None, the caller must call `changed` to find what it has missed. A reference of the
+        kind `Pod` has the pod's UID as its name. It announces news of the *parked* request, which the controller has
+        made for that unscheduled pod.
 
-        None also comes first. After None the caller must check `changed`. In Redis Cluster every server forwards the
-        messages of the others, so one connection is enough. A lost connection is reopened with backoff.
+        In Redis Cluster every server forwards the messages of the others, so one connection is enough. A lost
+        connection is reopened with backoff.
         """
         failures = 0
         while True:
@@ -205,7 +224,7 @@ class RedisStore:
         channel = layout.nudge(SYSTEM_NAMESPACE)
         server = await self.driver.servers.owner(channel)
         connection: AsyncConnection | None = None
-        received = 0
+        received_count = 0
         try:
             connection = await server.pool.borrow_for_wait(inf, shared=True)
             place = server.pool.master_identity
@@ -214,17 +233,18 @@ class RedisStore:
                 try:
                     reply = await connection.read(PROBE_INTERVAL)
                 except RedisTimeoutError:
+                    # Silence is normal, but check that the server is alive and still the master.
                     await server.probe(channel, PROBE_INTERVAL)
                     if server.pool.master_identity != place:
                         raise ConnectionError("it does not answer as the master") from None
                     continue
-                received += 1
-                if received % MESSAGES_IN_TURN == 0:
-                    await asyncio.sleep(0)  # to read what has arrived takes no wait, and other tasks need their turn
-                kind, _, about, *data = reply
-                if kind == "psubscribe":
+                received_count += 1
+                if received_count % MESSAGES_IN_TURN == 0:
+                    await asyncio.sleep(0)  # reading buffered messages never yields, and other tasks need their turn
+                message_type, _, message_channel, *data = reply
+                if message_type == "psubscribe":
                     yield None
-                elif kind == "pmessage" and (key := _parsed(data[0], layout.namespace_of(about))):
+                elif message_type == "pmessage" and (key := _parsed(data[0], layout.namespace_of(message_channel))):
                     yield key
         except (RedisError, OSError):
             self.driver.servers.lost(server)
@@ -235,12 +255,15 @@ class RedisStore:
 
 
 def _parsed(text: str, namespace: str) -> ObjectRef | None:
-    """Return the object that `semaphore/x` names, or the pod of `pod/<uid>`; None if there can be neither."""
+    """Return the object that a text like `semaphore/x` names, or the pod of `pod/<uid>`.
+
+    Return None if the text is invalid, or names an object of another namespace.
+    """
     try:
         if uid := parked.pod_of(text):
             return ObjectRef("Pod", namespace, check_name(uid))
-        found = ObjectRef.parse(text, namespace)
-        check_name(found.name)
+        ref = ObjectRef.parse(text, namespace)
+        check_name(ref.name)
     except InvalidInput:
         return None
-    return found if found.namespace == namespace else None
+    return ref if ref.namespace == namespace else None

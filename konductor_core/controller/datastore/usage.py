@@ -1,7 +1,7 @@
-"""Use of Redis by namespaces: the connections of their users, and the memory of their keys.
+"""Measures how much of Redis each namespace uses, for the quotas: its user's connections, and its keys' memory.
 
-INFO tells cheaply how full a server is. Only for one that is nearly full, the controller lists connections and measures
-keys, a few at a time.
+INFO tells cheaply how full a server is. Only on a server that is nearly full does the controller list the connections
+and measure the keys, a few at a time.
 """
 
 from __future__ import annotations
@@ -30,11 +30,13 @@ if TYPE_CHECKING:
 __all__ = ["Client", "ServerLoad", "UsageReader"]
 
 KEYS_AT_ONCE: Final = 200
+"""The COUNT of the SCAN in one call of a script that measures or deletes keys."""
 SAMPLES: Final = 1_000
+"""From how many of its elements the size of a key is estimated."""
 ALL_SAMPLES: Final = 10_000_000
-"""Elements of one key from which its size is estimated. To measure all takes up to a second for a key of millions."""
+"""A number of samples that covers all elements. That takes up to a second for a key with millions of them."""
 
-_MEASURE: Final = """
+_MEASURE_SCRIPT: Final = """
 local found, sums = redis.call('SCAN', ARGV[1], 'MATCH', ARGV[2], 'COUNT', ARGV[3]), {}
 for _, key in ipairs(found[2]) do
   local namespace = string.match(key, '^konductor:{([^}]+)}:')
@@ -48,9 +50,12 @@ for namespace, bytes in pairs(sums) do
 end
 return reply
 """
-"""Measures some keys on the server, which takes one call in place of one for each."""
+"""Measures one SCAN page of keys on the server, which takes one call instead of one for each key.
 
-_CLEAR: Final = """
+It returns the next cursor, followed by pairs of a namespace and its bytes.
+"""
+
+_CLEAR_SCRIPT: Final = """
 local found = redis.call('SCAN', ARGV[1], 'MATCH', ARGV[2], 'COUNT', ARGV[3])
 for _, key in ipairs(found[2]) do
   local object = ARGV[4] == 'keep' and string.match(key, '^konductor:{[^}]+}:%a+:[^:/]+')
@@ -60,13 +65,13 @@ for _, key in ipairs(found[2]) do
 end
 return found[1]
 """
-"""Deletes some keys. Their names may be any bytes, so they do not leave the server."""
+"""Deletes one SCAN page of keys, and returns the next cursor. Key names may be any bytes, so they stay in Redis."""
 
-_CLIENT: Final = re.compile(r"^id=(\d+) addr=(\S*) .*? name=(\S*) age=(\d+) .* user=(\S*)", re.MULTILINE)
+_CLIENT_LIST_LINE: Final = re.compile(r"^id=(\d+) addr=(\S*) .*? name=(\S*) age=(\d+) .* user=(\S*)", re.MULTILINE)
 
 
 class ServerLoad(NamedTuple):
-    """Connections and bytes that a server has, and the limits of both. A limit of 0 is none."""
+    """The connections and the bytes of memory that a server uses, each with its limit. A limit of 0 means none."""
 
     connections: int
     maxclients: int
@@ -78,19 +83,23 @@ class ServerLoad(NamedTuple):
 
 
 class Client(NamedTuple):
-    """A connection: its ID, the address without the port, its name if it has one, its age in seconds, and its user."""
+    """One connection in the reply of CLIENT LIST."""
 
     id: str
     host: str
+    """The client's address, without the port."""
     name: str
+    """The name that the client has set, or empty text."""
     age: int
+    """Seconds since the connection was opened."""
     user: str
 
 
 class UsageReader:
-    """Reads what servers have and namespaces use, over the connections of `users`.
+    """Measures the load of servers and the use by namespaces, and frees both, over the connections of `users`.
 
-    Methods raise `Unavailable`, and `NoRights` if Redis does not let the controller look.
+    A parameter `server` is a name from the last result of `loads`. Methods raise `Unavailable`, and `NoRights` if Redis
+    denies a command to the controller.
     """
 
     def __init__(self, users: RedisUserManager) -> None:
@@ -103,19 +112,19 @@ class UsageReader:
             self._servers = await self._users.redis_servers.servers()
         except (RedisError, OSError) as error:
             raise self._users.driver.failure(error) from None
-        return {server: _load(await self._run(server, "INFO")) for server in self._servers}
+        return {server: _parse_load(await self._run(server, "INFO")) for server in self._servers}
 
     async def clients(self, server: str) -> list[Client]:
         """Return all connections to a server."""
-        found = _CLIENT.findall(await self._run(server, "CLIENT", "LIST"))
+        rows = _CLIENT_LIST_LINE.findall(await self._run(server, "CLIENT", "LIST"))
         return [
             Client(id_, addr.rpartition(":")[0].strip("[]"), name, int(age), user)
-            for id_, addr, name, age, user in found
+            for id_, addr, name, age, user in rows
         ]
 
     async def close_clients(self, server: str, clients: Iterable[Client]) -> None:
         """Close connections to a server."""
-        commands = [Command(("CLIENT", "KILL", "ID", each.id)) for each in clients]
+        commands = [Command(("CLIENT", "KILL", "ID", client.id)) for client in clients]
         try:
             await perform_all(self._servers[server], commands)
         except (RedisError, OSError) as error:
@@ -128,16 +137,16 @@ class UsageReader:
     async def memory(
         self, server: str, namespace: str = "*", *, samples: int = SAMPLES, is_urgent: bool = False
     ) -> AsyncIterator[Counter[str]]:
-        """Measure all keys of Konductor, or those of one namespace: yield the bytes by namespace that are known so far.
+        """Measure all keys of Konductor, or those of one namespace. After each page, yield the totals by namespace.
 
-        It takes at most a tenth of the server's time, and half of it if it is urgent.
+        Pauses keep this to at most a tenth of the server's time, or to half of it with `is_urgent`.
         """
         cursor, sizes = "0", Counter[str]()
         while True:
             started = boottime()
             words = (cursor, keys.everything(namespace), str(KEYS_AT_ONCE), str(samples))
-            cursor, *found = await self._run(server, "EVAL", _MEASURE, "0", *words)
-            sizes.update(dict(zip(found[::2], found[1::2], strict=True)))
+            cursor, *pairs = await self._run(server, "EVAL", _MEASURE_SCRIPT, "0", *words)
+            sizes.update(dict(zip(pairs[::2], pairs[1::2], strict=True)))
             yield sizes
             if cursor == "0":
                 return
@@ -146,13 +155,13 @@ class UsageReader:
     async def clear(self, namespace: str, *, keep_leases: bool = False) -> None:
         """Delete all keys of a namespace, also those that Konductor did not write.
 
-        With `keep_leases`, what a deleted custom resource leaves to its successor stays.
+        With `keep_leases`, the leases stay that a deleted custom resource leaves to a new one of the same name.
         """
         for server, load in (await self.loads()).items():
             cursor = "" if load.is_master else "0"
             while cursor != "0":
                 words = (cursor or "0", keys.everything(namespace), str(KEYS_AT_ONCE), "keep" if keep_leases else "")
-                cursor = await self._run(server, "EVAL", _CLEAR, "0", *words)
+                cursor = await self._run(server, "EVAL", _CLEAR_SCRIPT, "0", *words)
 
     async def _run(self, server: str, *words: str) -> Any:  # noqa: ANN401 - any reply
         try:
@@ -166,7 +175,7 @@ class UsageReader:
         return self._users.driver.failure(error)
 
 
-def _load(info: str) -> ServerLoad:
+def _parse_load(info: str) -> ServerLoad:
     """Return the load in a reply of INFO. Managed services leave out some of its fields."""
     fields = info_fields(info)
     return ServerLoad(

@@ -1,1 +1,1 @@
-"""The installation that Redis belongs to: its claim by the controller, and its takeover by another cluster."""
+"""Which installation (Konductor in one cluster) a Redis belongs to, and how another cluster takes it over."""

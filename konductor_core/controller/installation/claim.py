@@ -1,4 +1,9 @@
-"""The claim of Redis by this installation. Every replica checks it, and writes to Redis only while it stands."""
+"""Checks that Redis belongs to this *installation*, which is Konductor in one cluster.
+
+A controller deletes the objects whose custom resources it cannot find. If two clusters used one Redis by mistake, each
+would delete the other's locks. So the first controller *claims* Redis by storing a *mark* with its installation's ID.
+Every replica checks the mark, and writes to Redis only while the claim *stands*.
+"""
 
 from __future__ import annotations
 
@@ -29,18 +34,18 @@ __all__ = ["RedisOwnership"]
 
 log = logging.getLogger(__name__)
 
-INTERVAL: Final = 1.0
-"""Seconds between two looks at the mark."""
-SEARCH_INTERVAL: Final = 30.0
-"""Seconds between two searches of a refused Redis without a mark for proof that it is this cluster's."""
-EVENT_INTERVAL: Final = 1_800
-"""Seconds after which a refusal gets a new Event. Clusters keep Events for an hour."""
+CHECK_INTERVAL_SECONDS: Final = 1.0
+"""How often the mark is read."""
+SEARCH_INTERVAL_SECONDS: Final = 30.0
+"""How often a Redis that has no mark, and was refused, is searched again for proof that it is this cluster's."""
+EVENT_INTERVAL_SECONDS: Final = 1_800
+"""How often a lasting refusal gets a new Event. Clusters keep Events for an hour."""
 
 
 class RedisOwnership:
-    """Needs a cache that is synced. `refusal` is why this installation may not use Redis; else it is empty.
+    """Claims Redis, checks the claim at intervals, and stops other work while Redis is another installation's.
 
-    An outage changes nothing. `has_users` is false if all namespaces share the controller's Redis user.
+    The cluster cache must be synced before `run` starts. During an outage of Redis, the last result stays in force.
     """
 
     def __init__(
@@ -57,12 +62,14 @@ class RedisOwnership:
         self._users = users
         self._recorder = recorder
         self._has_users = has_users
+        """False if all namespaces share the controller's Redis user."""
         self._checking = asyncio.Lock()
         self._granted, self._refused = asyncio.Event(), asyncio.Event()
-        self._next_search = 0.0
+        self._next_search_at = 0.0
         self._reported_ms = 0
-        self._reported = self._outage = ""
+        self._reported_refusal = self._logged_outage = ""
         self.refusal = ""
+        """Why this installation may not use Redis. Empty if it may, or if Redis has not answered yet."""
 
     @property
     def stands(self) -> bool:
@@ -75,15 +82,15 @@ class RedisOwnership:
             await self._check()
             if self.refusal:
                 await self._report()
-            await asyncio.sleep(INTERVAL)
+            await asyncio.sleep(CHECK_INTERVAL_SECONDS)
 
     async def while_it_stands(self, work: Callable[[], Coroutine[None, None, None]]) -> None:
-        """Run `work` whenever the claim stands, and cancel it when another installation has Redis."""
+        """Run `work` once the claim stands. Cancel it during a refusal, and start it again afterwards."""
         await self._granted.wait()
         await self.unless_refused(work)
 
     async def unless_refused(self, work: Callable[[], Coroutine[None, None, None]]) -> None:
-        """Run `work` also before Redis has answered, and not while another installation is known to have Redis."""
+        """Run `work` at once, even before Redis has answered. Cancel it during a refusal, and restart it afterwards."""
         while True:
             async with asyncio.TaskGroup() as tasks:
                 task = tasks.create_task(work())
@@ -98,7 +105,7 @@ class RedisOwnership:
         new leader's confirmation and the end of its lease.
         """
         while not (await self._check() and self.stands):  # noqa: ASYNC110 - each check asks Redis
-            await asyncio.sleep(INTERVAL)
+            await asyncio.sleep(CHECK_INTERVAL_SECONDS)
 
     async def _check(self) -> bool:
         """Compare the mark with this installation; return False if Redis does not answer."""
@@ -107,45 +114,52 @@ class RedisOwnership:
                 mark = await self._store.run(installation.read_mark())
                 self._decide(await self._claim() if mark is None else mark.refusal(self._cache.installation))
         except Unavailable as error:
-            if error.message != self._outage:
+            if error.message != self._logged_outage:
                 log.warning("cannot check which installation Redis belongs to: %s", error.message)
-            self._outage = error.message
+            self._logged_outage = error.message
             return False
-        self._outage = ""
+        self._logged_outage = ""
         return True
 
     async def _claim(self) -> str:
-        """Mark a Redis that has no mark, if it is this cluster's or nobody's. Else return the refusal."""
-        own = self._cache.installation
-        is_proven = self.stands  # then Redis has lost its data, or was too full for the mark
+        """Write the mark into a Redis that has none, if it is this cluster's or nobody's.
+
+        Return the refusal, or empty text if this installation may use Redis.
+        """
+        own_id = self._cache.installation
+        is_proven = self.stands  # if the claim stood before, Redis has lost its data, or was too full for the mark
         if not is_proven:
             now = asyncio.get_running_loop().time()
-            if now < self._next_search:
+            if now < self._next_search_at:
                 return self.refusal
-            is_proven, refusal = await self._search()
+            is_proven, refusal = await self._search_for_proof()
             if refusal:
-                self._next_search = now + SEARCH_INTERVAL
+                self._next_search_at = now + SEARCH_INTERVAL_SECONDS
                 return refusal
         try:
-            mark = await self._store.run(installation.claim(own))
+            mark = await self._store.run(installation.claim(own_id))
         except Unavailable:
             if not is_proven:
                 raise
             return ""  # a full Redis needs its controller; the next check tries again
-        return (mark or InstallationMarker(own)).refusal(own)
+        return (mark or InstallationMarker(own_id)).refusal(own_id)
 
-    async def _search(self) -> tuple[bool, str]:
-        """Return whether a Redis without a mark is proven to be this cluster's, and the refusal if it is another's."""
-        own, makers = self._cache.installation, set()
+    async def _search_for_proof(self) -> tuple[bool, str]:
+        """Find out whose a Redis without a mark is. Return whether it is proven to be this cluster's, and a refusal.
+
+        The refusal is empty if this installation may claim Redis, as it may an unused one.
+        """
+        own_id, makers = self._cache.installation, set()
         with suppress(NoRights):
             makers = await self._users.makers() if self._has_users else set()  # users outlast a loss of data
-        if own in makers:
+        if own_id in makers:
             return True, ""
         if makers:
-            return False, InstallationMarker(min(makers)).refusal(own)
+            return False, InstallationMarker(min(makers)).refusal(own_id)
         records = await RecordedNamespaces.read(self._store)
         if not records.namespaces:
-            return False, self.refusal  # the installation that had this Redis is about to restore its data
+            # Redis is empty. A refusal stays, because the installation that had this Redis is about to restore it.
+            return False, self.refusal
         if not await records.are_of(self._cache, self._store):
             return False, UNMARKED
         if self._has_users:
@@ -154,9 +168,10 @@ class RedisOwnership:
         return True, ""
 
     def _decide(self, refusal: str) -> None:
+        """Record the result of a check, which starts or stops the work that depends on it. Empty text is no refusal."""
         if self.refusal and not refusal:
             log.info("Redis now belongs to this installation")
-            self._reported = ""
+            self._reported_refusal = ""
         self.refusal = refusal
         if refusal:
             self._granted.clear()
@@ -168,7 +183,7 @@ class RedisOwnership:
     async def _report(self) -> None:
         """Write the refusal to the log and as an Event, where `koncli doctor` finds it. That needs no Redis."""
         now_ms = wall_clock_ms()
-        if self.refusal != self._reported or now_ms > self._reported_ms + EVENT_INTERVAL * SECOND:
-            self._reported, self._reported_ms = self.refusal, now_ms
+        if self.refusal != self._reported_refusal or now_ms > self._reported_ms + EVENT_INTERVAL_SECONDS * SECOND:
+            self._reported_refusal, self._reported_ms = self.refusal, now_ms
             about = ObjectRef(Kind.SEMAPHORE, self._store.system, CONTROLLER)
             await self._recorder.emit(about, "", FOREIGN_REDIS, f"{self.refusal}; {GUIDE}", identity=str(now_ms))

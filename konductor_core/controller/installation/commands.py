@@ -1,4 +1,7 @@
-"""`konductor-controller take-over` and `unadopted`. They run beside the controller, with its settings and rights."""
+"""The subcommands `take-over` and `unadopted` of `konductor-controller`, which move a Redis between clusters.
+
+They run beside the controller, with its settings and rights.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ __all__ = ["take_over", "unadopted"]
 
 @asynccontextmanager
 async def _connected(settings: ControllerSettings) -> AsyncIterator[tuple[ClusterCache, RedisStore, RedisUserManager]]:
-    """Yield a cache with the namespaces of the cluster, and Redis."""
+    """Yield a cluster cache that has only the namespaces, and the connections to Redis' objects and users."""
     cache = ClusterCache()
     async with connect(await configuration(settings.kubeconfig, settings.context)) as api:
         for namespace in await api.list("Namespace", Namespace.of):
@@ -46,7 +49,10 @@ async def take_over(settings: ControllerSettings) -> None:
 
 
 async def unadopted(settings: ControllerSettings, *, delete: bool) -> None:
-    """Print what nothing has adopted, and with `delete` delete what is not in use. Raises `KonductorError`."""
+    """Print the objects and users of a takeover that this cluster has not adopted. Raises `KonductorError`.
+
+    With `delete`, also delete those that are not in use.
+    """
     async with _connected(settings) as (cache, store, users):
         mark = await store.run(read_mark())
         if refusal := mark.refusal(cache.installation) if mark else "no controller has claimed this Redis yet":

@@ -1,4 +1,7 @@
-"""What controllers have recorded in Redis, whatever their release and their own namespace."""
+"""Reads which namespaces controllers have recorded in Redis, whatever their release and wherever they ran.
+
+The records show whose a Redis without an installation ID is, and what a takeover must inherit.
+"""
 
 from __future__ import annotations
 
@@ -17,21 +20,21 @@ __all__ = ["RecordedNamespaces"]
 
 
 class RecordedNamespaces(NamedTuple):
-    """`systems` are the controllers' own namespaces, and `namespaces` those that they have managed.
-
-    `users` has the uid of each namespace that got a Redis user. The first release has not recorded that.
-    """
+    """The namespaces that the controllers of a Redis have recorded in it."""
 
     systems: set[str]
+    """The namespaces in which the controllers ran."""
     namespaces: set[str]
+    """The namespaces that the controllers have managed."""
     users: dict[str, str]
+    """The UID of each namespace that got a Redis user. The first release did not record this."""
 
     @classmethod
     async def read(cls, store: RedisStore) -> RecordedNamespaces:
         """Read the records. Without the right to SCAN, only the controller's namespace and the default are searched."""
-        found = map(layout.namespace_of, await store.scan(layout.namespaces("*")))
+        scanned_systems = map(layout.namespace_of, await store.scan(layout.namespaces("*")))
         records = cls(set(), set(), {})
-        for system in {store.system, SYSTEM_NAMESPACE, *found}:
+        for system in {store.system, SYSTEM_NAMESPACE, *scanned_systems}:
             marked, users = (
                 await store.run(namespace_markers.marked(system)),
                 await store.run(namespace_markers.users(system)),
@@ -43,7 +46,7 @@ class RecordedNamespaces(NamedTuple):
         return records
 
     async def are_of(self, cache: ClusterCache, store: RedisStore) -> bool:
-        """Tell if Redis has the uid of a namespace or a resource of this cluster. No other cluster has these uids."""
+        """Return whether Redis has the UID of a namespace or resource of this cluster, which no other cluster has."""
         if any(self.users.get(name) == namespace.uid for name, namespace in cache.namespaces.items.items()):
             return True
         for key, resource in tuple(cache.resources.items.items()):

@@ -1,4 +1,12 @@
-"""The takeover of Redis from another cluster, with all its state. Each step may be repeated after a crash."""
+"""Moves a Redis, with all its state, from another cluster's installation of Konductor to this one.
+
+Redis has a *mark* with the ID of the installation that it belongs to. A takeover has three steps, each of which may be
+repeated after a crash:
+
+- Change the mark to "taking over", which stops all controllers, and wait until the former leader has stopped.
+- Replace the former cluster's UIDs with the placeholder `INHERITED`, so that this cluster can adopt the objects.
+- Write the final mark, which lets this cluster's controller start.
+"""
 
 from __future__ import annotations
 
@@ -23,15 +31,16 @@ if TYPE_CHECKING:
 
 __all__ = ["take_over"]
 
-PATIENCE: Final = 45.0
-"""Seconds for the former leader to stand down, or for its lease to expire, also after a grace period."""
-TTL: Final = 15.0
+LEADER_TIMEOUT_SECONDS: Final = 45.0
+"""How long to wait for the former leader to stop, or for its lease to expire, even after a grace period."""
+LEASE_TTL_SECONDS: Final = 15.0
+"""The TTL with which the takeover holds the leader's permit."""
 
 
 async def take_over(own: str, store: RedisStore, users: RedisUserManager, settings: ControllerSettings) -> str:
-    """Give Redis to the installation `own`, and return a sentence about that. Raises `Denied`, `Unavailable`."""
-    former = await store.run(installation.read_mark())
-    if former == InstallationMarker(own):
+    """Give Redis to the installation with the ID `own`, and return a summary. Raises `Denied`, `Unavailable`."""
+    former_mark = await store.run(installation.read_mark())
+    if former_mark == InstallationMarker(own):
         return f"this Redis belongs to this installation already, {own}"
     await store.run(installation.write_mark(InstallationMarker(own, is_taking_over=True)))
     async with AsyncExitStack() as leases:
@@ -39,33 +48,42 @@ async def take_over(own: str, store: RedisStore, users: RedisUserManager, settin
             try:
                 await _displace_leader(system, store, settings, leases)
             except WaitTimeout:
-                await store.run(installation.write_mark(former))
+                await store.run(installation.write_mark(former_mark))
                 raise Denied(
                     f"nothing was taken over: a controller of the other cluster still leads, in namespace {system}",
                     hint="controllers up to 0.2.0 do not stand down: scale that Deployment to 0, or upgrade it",
                 ) from None
         records = await RecordedNamespaces.read(store)  # the former leader may have added to them
-        count = await _inherit(records, store)
+        object_count = await _inherit(records, store)
         if settings.tenancy == "isolated":
             with suppress(NoRights):  # the controller reports that
                 await users.adopt(records.users)
         await store.run(installation.write_mark(InstallationMarker(own)))
-    return f"installation {own} has taken over {count} objects in {len(records.namespaces)} namespaces"
+    return f"installation {own} has taken over {object_count} objects in {len(records.namespaces)} namespaces"
 
 
 async def _displace_leader(
     system: str, store: RedisStore, settings: ControllerSettings, leases: AsyncExitStack
 ) -> None:
-    """Hold the permit of a controller's election. A leader releases it when it has seen the new mark, and stopped."""
+    """Acquire the leader's permit of the controllers in the namespace `system`, and hold it until `leases` closes.
+
+    A leader releases the permit when it has seen the new mark and has stopped its work.
+    """
     caller = Caller.of(settings.redis._replace(holder="take-over"), None)
     semaphore = AsyncSemaphore(store.driver, caller, layout.ObjectKeys(system, Kind.SEMAPHORE, CONTROLLER))
     with suppress(NotFound):
-        lease = await semaphore.acquire(ttl=TTL, timeout=PATIENCE, renew=True, must_exist=True)
+        lease = await semaphore.acquire(
+            ttl=LEASE_TTL_SECONDS, timeout=LEADER_TIMEOUT_SECONDS, renew=True, must_exist=True
+        )
         await leases.enter_async_context(lease)
 
 
 async def _inherit(records: RecordedNamespaces, store: RedisStore) -> int:
-    """Replace the uids of the former cluster, whose absence would mean a deletion. Return the number of objects."""
+    """Replace the former cluster's UIDs with `INHERITED`, and return the number of objects.
+
+    Otherwise this cluster's controller would find no resource or namespace with those UIDs, and take that for a
+    deletion.
+    """
     count = 0
     for namespace in sorted(records.namespaces):
         count += await store.run(installation.inherit_objects(namespace))

@@ -1,4 +1,8 @@
-"""What a takeover has brought, and nothing in this cluster has adopted. Only a user's request deletes it."""
+"""Finds and deletes the objects and Redis users that came with a takeover and that this cluster has not adopted.
+
+After Redis is taken over from another cluster, its objects and users are *inherited* until a custom resource or
+namespace of the same name adopts them. The rest is deleted only at a user's request.
+"""
 
 from __future__ import annotations
 
@@ -23,16 +27,18 @@ __all__ = ["Leftover", "delete_unused", "find_unadopted"]
 
 
 class Leftover(NamedTuple):
-    """An object of this owner, or without a `key` the Redis user of the namespace."""
+    """An object or a Redis user that nothing in this cluster has adopted."""
 
     namespace: str
     key: ObjectRef | None
+    """The object. None if the leftover is the namespace's Redis user."""
     is_in_use: bool
     owner: str = ""
+    """The owner that Redis records for the object."""
 
     @property
     def name(self) -> str:
-        """The name for people."""
+        """The name to print, such as `mutex/db`, or `user`."""
         return self.key.id if self.key else "user"
 
 
@@ -56,7 +62,7 @@ async def find_unadopted(store: RedisStore, users: RedisUserManager, existing: C
 
 
 async def _is_in_use(status: Status, store: RedisStore) -> bool:
-    """Tell if an object or one of its keys is held or waited for."""
+    """Return whether an object or one of its keys is held or waited for."""
     if status.spec.keyed:
         return bool((await store.keys(status.ref)).busy)
     is_held = isinstance(status, PermitStatus) and status.holders_total > 0

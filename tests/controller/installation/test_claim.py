@@ -16,8 +16,8 @@ from tests.controller.tenants.namespaces import connected, secret
 
 @pytest.fixture(autouse=True)
 def _frequent_checks(monkeypatch):
-    monkeypatch.setattr(claim, "INTERVAL", 0.05)
-    monkeypatch.setattr(claim, "SEARCH_INTERVAL", 0.05)
+    monkeypatch.setattr(claim, "CHECK_INTERVAL_SECONDS", 0.05)
+    monkeypatch.setattr(claim, "SEARCH_INTERVAL_SECONDS", 0.05)
 
 
 def unmark(server, *, records):

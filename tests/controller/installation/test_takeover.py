@@ -37,7 +37,7 @@ SPECS = {
 
 @pytest.fixture(autouse=True)
 def _frequent_checks(monkeypatch):
-    monkeypatch.setattr(claim, "INTERVAL", 0.05)
+    monkeypatch.setattr(claim, "CHECK_INTERVAL_SECONDS", 0.05)
 
 
 async def applied(stage, specs=SPECS):
@@ -179,7 +179,7 @@ async def test_what_nobody_adopts_is_listed_and_deleted_on_request_unless_it_is_
 
 
 async def test_a_leader_that_does_not_stand_down_keeps_redis(fresh_server, monkeypatch):
-    monkeypatch.setattr(takeover, "PATIENCE", 0.2)
+    monkeypatch.setattr(takeover, "LEADER_TIMEOUT_SECONDS", 0.2)
     server = fresh_server()
     async with Stage(server.url) as blue, Stage(server.url) as green, blue.namespace("konductor-system") as k:
         async with blue.controller():

@@ -119,7 +119,7 @@ async def test_a_new_leader_deletes_nothing_if_redis_was_taken_over_since_its_la
     await replica.lead()
     assert len(world.k.objects()) == 1
     world.k.driver.run(installation.write_mark(InstallationMarker(OURS)))
-    await world.wait(claim.INTERVAL + SOON)
+    await world.wait(claim.CHECK_INTERVAL_SECONDS + SOON)
     assert world.k.objects() == [], "in its own Redis, an object ends with its resource"
 
 
