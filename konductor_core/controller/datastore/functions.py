@@ -134,7 +134,8 @@ class FunctionLoader:
         """Return whether a library was not called for `UNUSED_FOR`, and no pod from before its last call is left."""
         if not self._cache.synced:
             return False
-        last_used_ms = [int(answer) for answer in (await self._run("FCALL", name + LAST_USED, "0")).values()]
+        replies = await self._run("FCALL", name + LAST_USED, "0")
+        last_used_ms = [int(reply) for reply in replies.values()]
         if not last_used_ms or max(last_used_ms) > await self._store.now_ms() - UNUSED_FOR:
             return False
         return not self._cache.has_connected_pod(max(last_used_ms))

@@ -86,8 +86,10 @@ class RedisServers:
         if self._settings.redis.topology == "cluster":
             rows = (await master.perform(SLOTS)).reply
             seed_host = self._settings.redis.hosts[0][0]
-            nodes = [node for row in rows for node in (row[2:3] if masters else row[2:])]
-            addresses = {(seed_host if node[0] in UNKNOWN_HOST else str(node[0]), int(node[1])) for node in nodes}
+            addresses = set()
+            for _first_slot, _last_slot, *nodes in rows:  # the master of these slots comes before its replicas
+                for host, port, *_ in nodes[:1] if masters else nodes:
+                    addresses.add((seed_host if host in UNKNOWN_HOST else str(host), int(port)))
             return {f"{host}:{port}": self._server_at((host, port)) for host, port in sorted(addresses)}
         try:
             role = (await master.perform(ROLE)).reply

@@ -137,7 +137,8 @@ class RedisTls:
         """Keep the port without TLS open while a namespace has pods from before TLS, and closed otherwise."""
         while True:
             await asyncio.sleep(PORT_INTERVAL)  # sleep first, so that `since` has been called for all namespaces
-            port = PLAIN_PORT if self._namespaces_with_old_pods & self._cache.namespaces.items.keys() else "0"
+            is_needed = bool(self._namespaces_with_old_pods & self._cache.namespaces.items.keys())
+            port = PLAIN_PORT if is_needed else "0"  # 0 closes the port
             with suppress(RedisError, OSError):  # Redis may be restarting
                 await self._redis_servers.run("CONFIG", "SET", "port", port)
 

@@ -157,7 +157,10 @@ class RedisUserManager:
         """Mark the users of these namespaces, which the former controller of this database has recorded as its own."""
         async with self._write_lock:
             for namespace in namespaces:
-                users, (own_keys, _) = await self._candidates(namespace), acl.keys_and_channels(namespace)
+                users = await self._candidates(namespace)
+                own_keys, _channels = acl.keys_and_channels(namespace)
+                # Prefer a user with a mark for this database. An earlier release has left no mark, so otherwise take
+                # an unmarked user with rights on the namespace's keys.
                 marked = [user for user in users if any(db == self._db for _, db in user.marks)]
                 unmarked = [user for user in users if user.copies and not user.marks]
                 unmarked = [user for user in unmarked if own_keys in user.copies[0]["keys"].split()]
@@ -193,8 +196,9 @@ class RedisUserManager:
         """
         async with self._write_lock:
             candidates = await self._candidates(namespace)
-            free_names = sorted((user for user in candidates if not user.copies), key=lambda user: user.name != name)
-            user = self._own_among(candidates) or next(iter(free_names), None)
+            absent_users = [user for user in candidates if not user.copies]
+            absent_users.sort(key=lambda user: user.name != name)
+            user = self._own_among(candidates) or next(iter(absent_users), None)
             if user is None:
                 names = " and ".join(user.name for user in candidates)
                 raise NamesTaken(f"this installation has not made the Redis users {names}: delete or rename one")
@@ -217,7 +221,8 @@ class RedisUserManager:
         """Replace a user's passwords and rights in one command, so that a right that stays is never missing."""
         state = "off" if any("off" in copy["flags"] for copy in user.trusted) else "on"
         host_rights = [word for host in sorted(hosts) for word in acl.keys_and_channels(host)]
-        words = ("reset", state, *(f"#{digest}" for digest in digests), *acl.tenant(namespace, scripts=scripts))
+        passwords = [f"#{digest}" for digest in digests]
+        words = ("reset", state, *passwords, *acl.tenant(namespace, scripts=scripts))
         await self._run("ACL", "SETUSER", user.name, *words, *host_rights, *self._read_rights, self._mark)
         await self._save()
 
@@ -255,10 +260,11 @@ class RedisUserManager:
 
         If the servers disagree, a namespace is in several pairs.
         """
-        return {
-            (namespace, frozenset(keys.namespace_of(word) for word in words if word.startswith("~")) - {namespace, ""})
-            for namespace, words in await self._own_rules()
-        }
+        pairs = set()
+        for namespace, words in await self._own_rules():
+            accessible = frozenset(keys.namespace_of(word) for word in words if word.startswith("~"))
+            pairs.add((namespace, accessible - {namespace, ""}))
+        return pairs
 
     async def is_guest(self, namespace: str) -> bool:
         """Return whether a namespace's user has access to a shared namespace."""
@@ -276,7 +282,7 @@ class RedisUserManager:
     async def namespaces(self) -> set[str]:
         """Return the namespaces that a user on any server is named after, whoever has made it."""
         names = {name for server_names in (await self._run("ACL", "USERS")).values() for name in server_names}
-        return set(map(namespace_of, names)) - {""}
+        return {namespace_of(name) for name in names} - {""}
 
     async def outdated(self, users: Mapping[str, str]) -> tuple[set[str], set[str]]:
         """Return the namespaces whose user must be created again, and those that have a user on a returned server.
@@ -289,8 +295,10 @@ class RedisUserManager:
         returned_servers = answers.keys() - (self._servers_in_sync or set())
         self._servers_in_sync = set(answers)
         if returned_servers:
-            return set(users), {namespace_of(name) for server in returned_servers for name in answers[server]} - {""}
-        return {namespace for names in answers.values() for namespace in users if users[namespace] not in names}, set()
+            on_returned_servers = {namespace_of(name) for server in returned_servers for name in answers[server]}
+            return set(users), on_returned_servers - {""}
+        missing = {namespace for names in answers.values() for namespace in users if users[namespace] not in names}
+        return missing, set()
 
     async def _run(self, *words: str) -> dict[str, Any]:
         """Run a command on every server and return the replies of those that could be reached."""

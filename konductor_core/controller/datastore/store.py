@@ -182,7 +182,8 @@ class RedisStore:
     async def changed(self, namespace: str) -> list[ObjectRef]:
         """Return the objects that have changed since a controller last reconciled them."""
         object_ids = await self.run(dirty_set.changed(namespace))
-        return [key for object_id in object_ids if (key := _parsed(object_id, namespace)) and key.kind in SPECS]
+        refs = [_parsed(object_id, namespace) for object_id in object_ids]
+        return [ref for ref in refs if ref and ref.kind in SPECS]
 
     async def reconciled(self, namespace: str, moments: Mapping[ObjectRef, int]) -> None:
         """Record that objects of a namespace were reconciled, each with the `now_ms` of its snapshot."""
@@ -244,8 +245,10 @@ class RedisStore:
                 message_type, _, message_channel, *data = reply
                 if message_type == "psubscribe":
                     yield None
-                elif message_type == "pmessage" and (key := _parsed(data[0], layout.namespace_of(message_channel))):
-                    yield key
+                elif message_type == "pmessage":
+                    key = _parsed(data[0], layout.namespace_of(message_channel))
+                    if key:
+                        yield key
         except (RedisError, OSError):
             self.driver.servers.lost(server)
             raise

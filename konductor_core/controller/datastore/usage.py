@@ -141,7 +141,8 @@ class UsageReader:
 
         Pauses keep this to at most a tenth of the server's time, or to half of it with `is_urgent`.
         """
-        cursor, sizes = "0", Counter[str]()
+        cursor = "0"
+        sizes = Counter[str]()
         while True:
             started = boottime()
             words = (cursor, keys.everything(namespace), str(KEYS_AT_ONCE), str(samples))
@@ -158,7 +159,9 @@ class UsageReader:
         With `keep_leases`, the leases stay that a deleted custom resource leaves to a new one of the same name.
         """
         for server, load in (await self.loads()).items():
-            cursor = "" if load.is_master else "0"
+            if not load.is_master:
+                continue
+            cursor = ""
             while cursor != "0":
                 words = (cursor or "0", keys.everything(namespace), str(KEYS_AT_ONCE), "keep" if keep_leases else "")
                 cursor = await self._run(server, "EVAL", _CLEAR_SCRIPT, "0", *words)

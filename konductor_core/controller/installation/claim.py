@@ -64,7 +64,8 @@ class RedisOwnership:
         self._has_users = has_users
         """False if all namespaces share the controller's Redis user."""
         self._checking = asyncio.Lock()
-        self._granted, self._refused = asyncio.Event(), asyncio.Event()
+        self._granted = asyncio.Event()
+        self._refused = asyncio.Event()
         self._next_search_at = 0.0
         self._reported_ms = 0
         self._reported_refusal = self._logged_outage = ""
@@ -112,7 +113,8 @@ class RedisOwnership:
         try:
             async with self._checking:
                 mark = await self._store.run(installation.read_mark())
-                self._decide(await self._claim() if mark is None else mark.refusal(self._cache.installation))
+                refusal = await self._claim() if mark is None else mark.refusal(self._cache.installation)
+                self._decide(refusal)
         except Unavailable as error:
             if error.message != self._logged_outage:
                 log.warning("cannot check which installation Redis belongs to: %s", error.message)
@@ -149,13 +151,19 @@ class RedisOwnership:
 
         The refusal is empty if this installation may claim Redis, as it may an unused one.
         """
-        own_id, makers = self._cache.installation, set()
-        with suppress(NoRights):
-            makers = await self._users.makers() if self._has_users else set()  # users outlast a loss of data
+        own_id = self._cache.installation
+
+        # Redis users outlast a loss of data, and each one names the installation that has made it.
+        makers: set[str] = set()
+        if self._has_users:
+            with suppress(NoRights):
+                makers = await self._users.makers()
         if own_id in makers:
             return True, ""
         if makers:
             return False, InstallationMarker(min(makers)).refusal(own_id)
+
+        # Without such users, look for this cluster's UIDs in the data.
         records = await RecordedNamespaces.read(self._store)
         if not records.namespaces:
             # Redis is empty. A refusal stays, because the installation that had this Redis is about to restore it.
@@ -184,6 +192,7 @@ class RedisOwnership:
         """Write the refusal to the log and as an Event, where `koncli doctor` finds it. That needs no Redis."""
         now_ms = wall_clock_ms()
         if self.refusal != self._reported_refusal or now_ms > self._reported_ms + EVENT_INTERVAL_SECONDS * SECOND:
-            self._reported_refusal, self._reported_ms = self.refusal, now_ms
+            self._reported_refusal = self.refusal
+            self._reported_ms = now_ms
             about = ObjectRef(Kind.SEMAPHORE, self._store.system, CONTROLLER)
             await self._recorder.emit(about, "", FOREIGN_REDIS, f"{self.refusal}; {GUIDE}", identity=str(now_ms))

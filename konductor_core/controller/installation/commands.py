@@ -55,7 +55,8 @@ async def unadopted(settings: ControllerSettings, *, delete: bool) -> None:
     """
     async with _connected(settings) as (cache, store, users):
         mark = await store.run(read_mark())
-        if refusal := mark.refusal(cache.installation) if mark else "no controller has claimed this Redis yet":
+        refusal = mark.refusal(cache.installation) if mark else "no controller has claimed this Redis yet"
+        if refusal:
             raise Denied(refusal, hint=GUIDE)
         leftovers = await find_unadopted(store, users, cache.namespaces.items)
         for leftover in leftovers:

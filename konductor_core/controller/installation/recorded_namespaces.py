@@ -32,13 +32,11 @@ class RecordedNamespaces(NamedTuple):
     @classmethod
     async def read(cls, store: RedisStore) -> RecordedNamespaces:
         """Read the records. Without the right to SCAN, only the controller's namespace and the default are searched."""
-        scanned_systems = map(layout.namespace_of, await store.scan(layout.namespaces("*")))
+        scanned_systems = [layout.namespace_of(key) for key in await store.scan(layout.namespaces("*"))]
         records = cls(set(), set(), {})
         for system in {store.system, SYSTEM_NAMESPACE, *scanned_systems}:
-            marked, users = (
-                await store.run(namespace_markers.marked(system)),
-                await store.run(namespace_markers.users(system)),
-            )
+            marked = await store.run(namespace_markers.marked(system))
+            users = await store.run(namespace_markers.users(system))
             if marked or users:
                 records.systems.add(system)
                 records.namespaces.update(marked, users)

@@ -46,7 +46,8 @@ async def find_unadopted(store: RedisStore, users: RedisUserManager, existing: C
     """Return the inherited objects and users, and all objects of namespaces that are not among the `existing` ones."""
     uids = await store.run(namespace_markers.users(store.system))
     leftovers = []
-    for namespace in sorted({*uids, *await store.run(namespace_markers.marked(store.system))}):
+    marked_namespaces = await store.run(namespace_markers.marked(store.system))
+    for namespace in sorted({*uids, *marked_namespaces}):
         objects = []
         for key in await store.objects(namespace):
             status = await store.read_summary(key)
@@ -77,7 +78,8 @@ async def delete_unused(leftover: Leftover, store: RedisStore, users: RedisUserM
         with suppress(Owned):
             return await store.delete(leftover.key, leftover.owner)
         return False
-    if (await store.run(namespace_markers.users(store.system))).get(leftover.namespace) != INHERITED:
+    uids = await store.run(namespace_markers.users(store.system))
+    if uids.get(leftover.namespace) != INHERITED:
         return False
     await users.delete(leftover.namespace)
     await store.run(namespace_markers.note_user(store.system, leftover.namespace, ""))
