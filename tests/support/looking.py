@@ -46,4 +46,4 @@ def _note(k: Konductor, status: GateStatus, observed_states: dict[ObjectRef, Obs
 
 def _observed_state(state: str) -> ObservedState:
     never = {"Complete", "Failed", "Running"} - {state} if state in FINAL else set()
-    return ObservedState(state, frozenset({state}), never=frozenset(never))
+    return ObservedState(state, frozenset({state}), unreachable_states=frozenset(never))
