@@ -1,8 +1,9 @@
-"""Watches of pods: of the whole cluster, the controller is only sent those that concern Konductor.
+"""Watches the pods that concern Konductor, so that the controller is not sent every pod of the cluster.
 
-The API server selects them by the label that the webhook gives to each pod that it changes. Pods without it are those
-that a release before the label has injected, and those that a user has connected to Redis. They are found by lists of
-all pods, and watched in their namespaces until they end.
+The webhook labels each pod that it changes, and one cluster-wide watch selects by that label. Two kinds of pod concern
+Konductor without the label: those that an earlier release has injected, and those that a user has connected to Redis by
+hand. To find them, the controller lists all unlabelled pods from time to time. It then watches their namespaces until
+they end.
 """
 
 from __future__ import annotations
@@ -27,46 +28,50 @@ if TYPE_CHECKING:
 __all__ = ["PodWatcher"]
 
 MINUTE: Final = 60.0
+"""One minute, in seconds."""
 UPGRADE: Final = frozenset({1, 10})
-"""Minutes after the start at which all pods are listed again: a webhook without the label may have changed some."""
+"""Minutes after the controller's start at which the unlabelled pods are listed again. During an upgrade, the old
+webhook may still inject pods without the label.
+"""
 DAY: Final = 24 * 60
-"""Minutes between further lists, for pods that users have connected."""
+"""Minutes between the regular lists of unlabelled pods, which find pods that users have connected to Redis."""
 
 
 class PodWatcher:
-    """Keeps the pods of a `ClusterCache` current. `synced` is set once it has all of them."""
+    """Keeps the pods of a `ClusterCache` up to date."""
 
     def __init__(self, cache: ClusterCache, api: KubernetesClient) -> None:
         self._cache = cache
         self._api = api
         self._labelled = Reflector(api, Scope("Pod", labels=COORDINATED_LABEL), cache.pods, Pod.of)
-        self._others = NamespaceReflectors(
+        self._unlabelled = NamespaceReflectors(
             api, cache.pods, {"Pod": Pod.of}, labels=f"!{COORDINATED_LABEL}", keep=_is_coordinated
         )
         self.synced = asyncio.Event()
+        """Set once the cache has all pods that concern Konductor."""
 
     async def run(self) -> None:
         """Watch until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._labelled.run())
-            tasks.create_task(self._others.run())
+            tasks.create_task(self._unlabelled.run())
             await self._labelled.synced.wait()
             for minute in itertools.count():
                 if minute in UPGRADE or minute % DAY == 0:
-                    await retry(self._find_others, "listing the pods of the cluster")
+                    await retry(self._find_unlabelled, "listing the pods of the cluster")
                 else:
-                    self._others.want("Pod", self._namespaces_of_others())
-                await self._others.synced()
+                    self._unlabelled.want("Pod", self._namespaces_with_unlabelled_pods())
+                await self._unlabelled.synced()
                 self.synced.set()
                 await asyncio.sleep(MINUTE)
 
-    async def _find_others(self) -> None:
+    async def _find_unlabelled(self) -> None:
         """List all pods without the label, and watch the namespaces of those that concern Konductor."""
         scope = Scope("Pod", labels=f"!{COORDINATED_LABEL}")
         found, _ = await self._api.snapshot(scope, _namespace_if_coordinated)
-        self._others.want("Pod", {*filter(None, found), *self._namespaces_of_others()})
+        self._unlabelled.want("Pod", {*filter(None, found), *self._namespaces_with_unlabelled_pods()})
 
-    def _namespaces_of_others(self) -> set[str]:
+    def _namespaces_with_unlabelled_pods(self) -> set[str]:
         """Return the namespaces in which known pods without the label run."""
         return {pod.key.namespace for pod in self._cache.pods.items.values() if not pod.labelled and not pod.ended}
 
@@ -77,5 +82,5 @@ def _namespace_if_coordinated(body: Mapping[str, Any]) -> str:
 
 
 def _is_coordinated(pod: Pod) -> bool:
-    """Tell if a pod has Konductor's annotations, or a connection to its Redis."""
+    """Return whether a pod has Konductor's annotations, or a connection to Konductor's Redis."""
     return bool(pod.annotations or pod.connected_ms)

@@ -1,1 +1,5 @@
-"""Pods behind the scheduling gate: their conditions, their latches, and the requests that are parked for them."""
+"""Looks after pods that wait unscheduled, behind Konductor's scheduling gate.
+
+`scheduling_gates` takes each pod through its waits, and then removes the scheduling gate. It relies on `wait_for` for
+the conditions of `wait-for`, and on `parked_requests` for permits.
+"""

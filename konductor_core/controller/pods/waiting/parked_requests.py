@@ -1,11 +1,15 @@
-"""Permits of unscheduled pods: the controller asks in their names, and keeps the grants until the pods go on.
+"""Requests permits in the names of unscheduled pods, and keeps the grants alive until the pods start.
 
-A pod with `wait-mode: schedule` asks once its waits have ended and no other scheduling gate holds it back. Redis has
-the state of its request, so that another replica continues it. One call sends the heartbeats of many pods. A grant is
-renewed until the pod's own acquire container continues the lease. If the pod is not scheduled in time, or its node
-does not start it, its permits go to others, and that container queues.
+A pod with `wait-mode: schedule` has no container that could wait in a queue. So the controller queues a *parked*
+request for it: one for which no connection waits, and which the controller keeps alive with heartbeats. It does so once
+the pod's other waits have ended and no other tool's scheduling gate is left. Redis has the state of each request, so
+another replica can continue it. One call sends the heartbeats of many pods.
 
-A pod without a sidecar has no such container. Its grant is bound to it, and it is forgotten here with its gate.
+Heartbeats also renew a grant, until the pod's init container `konductor-acquire` takes over the lease. If the pod is
+not scheduled in time, or its node does not start it, the permits go to others, and `konductor-acquire` queues again.
+
+A pod without a sidecar has no such container. Its grant becomes a *bound* lease, which has no TTL and lasts until the
+pod ends. This module forgets such a pod when its scheduling gate is removed.
 """
 
 from __future__ import annotations
@@ -49,57 +53,63 @@ __all__ = ["BOUND", "TAKEN", "ParkedRequestManager"]
 log = logging.getLogger(__name__)
 
 HEARTBEAT: Final = durations.HEARTBEAT / SECOND
+"""Maximum seconds between two heartbeats of a request."""
 TOGETHER: Final = 5.0
-"""Heartbeats that are due within this many seconds are sent with the first one."""
+"""Heartbeats that are due within this many seconds are sent with the first one. Also the seconds until the first
+heartbeat of an immediate grant, and until the next attempt in a namespace that is not shared with the pod's.
+"""
 HEARTBEATS_AT_ONCE: Final = 100
+"""The most heartbeats in one call to Redis."""
 CALLS_AT_ONCE: Final = 200
-"""Pods of a namespace for which the controller asks or cancels before it sends heartbeats again."""
+"""The most requests of a namespace that are cancelled, and the most that are sent, before its heartbeats get a turn."""
 SAME_HOLDER: Final = 2.0
 """Seconds until the next attempt while another request of the same holder is first."""
 REFUSED: Final = 60.0
 """Seconds until the next attempt after a refusal, such as that of a semaphore with too few permits."""
 UNSCHEDULED: Final = MINUTE
-"""Time after a grant in which a pod is usually scheduled, in ms."""
+"""Time in ms after its grant at which a pod that still has no node gets the Event `NotScheduled`."""
 TAKEN: Final = "taken"
-"""State of a pod that has continued its lease, or will ask by itself."""
+"""The state of a request once the pod's acquire container has taken over the lease, or will queue by itself."""
 BOUND: Final = "bound"
-"""State of a pod whose leases are bound to it. Redis has no request for it any more."""
+"""The state of a request whose grant has become bound leases. Redis no longer has the request."""
 UNBOUND_TTL: Final = MINUTE
 """Time in ms for which the grant of a pod without a sidecar waits for a controller to bind it."""
 
 
 @dataclass(slots=True, eq=False)
 class _ParkedPod:
-    """An unscheduled pod that acquires permits.
-
-    `state` is that of its request as of the last heartbeat, empty until the first. `due` is when to send the next one,
-    or to ask if Redis has no request, by the clock of the event loop. `is_ready` once all waits have ended. `order` is
-    that in which the pods were created. `reported` has the messages of its Events. `scheduled_at` is when it was first
-    seen with its grant and a node, and `has_pulled` is true once an Event has shown a pull of one of its images.
-    """
+    """An unscheduled pod that acquires permits, with its request."""
 
     pod: Pod
     request: AcquireRequest
-    order: tuple[int, int, str]
+    creation_order: tuple[int, int, str]
+    """Sorts the pods by their creation time, and within one second by their `resourceVersion` as a number."""
     state: str = ""
-    due: float = 0.0
+    """The last known state of the request: a reply `Code`, `TAKEN` or `BOUND`. Empty until the first heartbeat."""
+    due_at: float = 0.0
+    """When to send the next heartbeat, or the request if Redis lacks it. By the clock of the event loop."""
     is_ready: bool = False
+    """True once the pod's conditions are met and its latches are open."""
     scheduled_at: float | None = None
+    """When the pod was first seen with both its grant and a node. By the clock of the event loop."""
     has_pulled: bool = False
-    is_refused: bool = False
+    """True once an Event has shown that the kubelet pulls one of the pod's images."""
+    is_gate_removal_refused: bool = False
     """True once the API server has refused to remove its scheduling gate."""
-    reported: set[str] = field(default_factory=set)
+    reported_messages: set[str] = field(default_factory=set)
+    """The messages of the Events that were written about the pod."""
 
     @property
     def namespace(self) -> str:
-        """The namespace of its objects."""
+        """The namespace of the pod's locks. For a guest of a shared namespace, that is not the pod's own."""
         return self.request.objects[0].namespace
 
 
 class ParkedRequestManager:
-    """Asks for unscheduled pods, in the order in which they were created.
+    """Sends the requests of unscheduled pods, oldest pod first, and keeps them alive.
 
-    `on_news` is called with the key of a pod that has its permits, and of one that would ask if its waits had ended.
+    It calls `on_news` with a pod that needs another check of its scheduling gate: the pod has got its permits, has been
+    superseded, or has no request yet and needs `ask` once its other waits have ended.
     """
 
     def __init__(
@@ -119,13 +129,13 @@ class ParkedRequestManager:
         self._recorder = recorder
         self._on_news = on_news
         self._parked_pods: defaultdict[str, dict[str, _ParkedPod]] = defaultdict(dict)
-        """The pods that ask in each namespace, by their UIDs."""
+        """The pods by the namespace of their locks, and then by their UID."""
         self._asks_in: dict[str, str] = {}
-        """The namespace in which each pod asks, by its UID."""
+        """The namespace of each pod's locks, by the pod's UID."""
         self._left: defaultdict[str, list[AcquireRequest]] = defaultdict(list)
-        """Requests of pods that have ended."""
+        """The requests that must be cancelled because their pods no longer need them, by the namespace of the locks."""
         self._queue: WorkQueue[str] = WorkQueue(
-            self._work, workers=4, spacing=0.02, longest_spacing=0.05, group=str, outages=(Unavailable,)
+            self._serve_namespace, workers=4, spacing=0.02, longest_spacing=0.05, group=str, outages=(Unavailable,)
         )
         nodes.event_handlers.append(self._node_changed)
 
@@ -143,10 +153,10 @@ class ParkedRequestManager:
         return parked_pod.state if parked_pod else ""
 
     def ask(self, uid: str) -> None:
-        """Queue the request of a pod, because all its waits have ended."""
+        """Have a pod's request sent, unless Redis has it. Call this when the pod's other waits have ended."""
         if (parked_pod := self._parked_pod(uid)) and parked_pod.state == Code.ABSENT:
             parked_pod.is_ready = True
-            self._look(parked_pod)
+            self._make_due(parked_pod)
 
     async def bind(self, uid: str) -> list[BoundLease]:
         """Bind the grant of a pod without a sidecar, and return its leases. Without any, the pod must keep its gate."""
@@ -158,17 +168,21 @@ class ParkedRequestManager:
             flow = binding.bind(request.objects, request.holder, owner, parked_pod.pod.grace_ms, request.request)
             leases = await self._store.run(flow)
         if leases:
-            parked_pod.state, parked_pod.due = BOUND, inf
+            parked_pod.state, parked_pod.due_at = BOUND, inf
         elif parked_pod.state in {Code.GRANTED, BOUND}:
-            parked_pod.state, parked_pod.is_ready, parked_pod.due = Code.ABSENT, True, self._now() + SAME_HOLDER
+            parked_pod.state, parked_pod.is_ready, parked_pod.due_at = Code.ABSENT, True, self._now() + SAME_HOLDER
             self._queue.add(parked_pod.namespace)
         return leases
 
     def note_refusal(self, uid: str) -> None:
         """Apply `schedule-timeout` to the grant of a pod whose scheduling gate cannot be removed."""
-        if (parked_pod := self._parked_pod(uid)) and parked_pod.state == Code.GRANTED and not parked_pod.is_refused:
-            parked_pod.is_refused = True
-            self._look(parked_pod)
+        if (
+            (parked_pod := self._parked_pod(uid))
+            and parked_pod.state == Code.GRANTED
+            and not parked_pod.is_gate_removal_refused
+        ):
+            parked_pod.is_gate_removal_refused = True
+            self._make_due(parked_pod)
 
     def hear(self, namespace: str, uid: str) -> None:
         """Look at the request of a pod, because a message names it. Any pod of the namespace can send one."""
@@ -177,12 +191,12 @@ class ParkedRequestManager:
             parked_pod
             and parked_pod.namespace == namespace
             and parked_pod.state != TAKEN
-            and (parked_pod.is_ready or not _asks(parked_pod))
+            and (parked_pod.is_ready or not _lacks_request(parked_pod))
         ):
-            self._look(parked_pod)
+            self._make_due(parked_pod)
 
     def look_at_all(self) -> None:
-        """Look at all requests, because messages may have been lost."""
+        """Check all requests now. Call this when messages from Redis may have been lost."""
         for namespace, parked_pods in self._parked_pods.items():
             for uid in parked_pods:
                 self.hear(namespace, uid)
@@ -190,11 +204,11 @@ class ParkedRequestManager:
     def _parked_pod(self, uid: str) -> _ParkedPod | None:
         return self._parked_pods[self._asks_in[uid]][uid] if uid in self._asks_in else None
 
-    def _look(self, parked_pod: _ParkedPod) -> None:
-        parked_pod.due = 0.0
+    def _make_due(self, parked_pod: _ParkedPod) -> None:
+        parked_pod.due_at = 0.0
         self._queue.add(parked_pod.namespace)
 
-    def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, _ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if before is not None and (parked_pod := self._parked_pod(before.uid)):
             if after is None or after.uid != before.uid or not after.is_active:
                 self._forget(
@@ -228,7 +242,7 @@ class ParkedRequestManager:
         for parked_pods in self._parked_pods.values():
             for parked_pod in parked_pods.values():
                 if parked_pod.pod.node == name and parked_pod.state == Code.GRANTED:
-                    self._look(parked_pod)
+                    self._make_due(parked_pod)
 
     def _forget(self, parked_pod: _ParkedPod, *, cancels: bool) -> None:
         del self._parked_pods[parked_pod.namespace][parked_pod.pod.uid], self._asks_in[parked_pod.pod.uid]
@@ -237,43 +251,48 @@ class ParkedRequestManager:
             self._queue.add(parked_pod.namespace)
 
     def _is_invited(self, parked_pod: _ParkedPod) -> bool:
-        """Tell if the controller may use its own rights for a pod, whose annotations can change after admission."""
+        """Return whether the pod's locks are in its own namespace, or in one that is shared with it.
+
+        The controller's rights reach every namespace, and a user can change the pod's annotations after admission.
+        """
         return self._cache.invites(parked_pod.namespace, parked_pod.pod.key.namespace)
 
-    async def _work(self, namespace: str) -> float | None:
+    async def _serve_namespace(self, namespace: str) -> float | None:
         """Cancel, ask and send heartbeats for the pods of a namespace; return the seconds until the next of them."""
         left, parked_pods = self._left[namespace], self._parked_pods[namespace]
         for request in left[:CALLS_AT_ONCE]:
             await self._store.run(parked.cancel(request, "abandoned"))
             left.remove(request)
         now = self._now()
-        asking = [parked_pod for parked_pod in parked_pods.values() if _asks(parked_pod) and parked_pod.due <= now]
-        for parked_pod in sorted(asking, key=lambda parked_pod: parked_pod.order)[:CALLS_AT_ONCE]:
+        asking = [
+            parked_pod for parked_pod in parked_pods.values() if _lacks_request(parked_pod) and parked_pod.due_at <= now
+        ]
+        for parked_pod in sorted(asking, key=lambda parked_pod: parked_pod.creation_order)[:CALLS_AT_ONCE]:
             await self._ask(parked_pod)
-        beating = [each for each in parked_pods.values() if not _asks(each)]
-        if any(each.due <= now for each in beating):
-            due = [each for each in beating if each.due <= now + TOGETHER]
-            for at in range(0, len(due), HEARTBEATS_AT_ONCE):
-                await self._send_heartbeats(namespace, due[at : at + HEARTBEATS_AT_ONCE])
+        beating = [each for each in parked_pods.values() if not _lacks_request(each)]
+        if any(each.due_at <= now for each in beating):
+            due_pods = [each for each in beating if each.due_at <= now + TOGETHER]
+            for at in range(0, len(due_pods), HEARTBEATS_AT_ONCE):
+                await self._send_heartbeats(namespace, due_pods[at : at + HEARTBEATS_AT_ONCE])
         if not parked_pods and not left:
             self._queue.forget(namespace)
             del self._left[namespace], self._parked_pods[namespace]
             return None
-        due_at = 0.0 if left else min(each.due for each in parked_pods.values())
+        due_at = 0.0 if left else min(each.due_at for each in parked_pods.values())
         return None if due_at == inf else max(0.0, due_at - self._now())
 
     async def _ask(self, parked_pod: _ParkedPod) -> None:
-        """Send the request of a pod, unless another controller still keeps the pod from being scheduled."""
+        """Send the request of a pod, unless the pod still has the scheduling gate of another tool."""
         if set(parked_pod.pod.gates) - {SCHEDULING_GATE}:
-            parked_pod.due = inf
+            parked_pod.due_at = inf
             return
         try:
             if not self._is_invited(parked_pod):
                 raise not_shared(parked_pod.namespace, parked_pod.pod.key.namespace)
             code = await self._store.run(parked.ask(parked_pod.request))
         except NotShared as error:
-            parked_pod.due = self._now() + TOGETHER
-            await self._report(
+            parked_pod.due_at = self._now() + TOGETHER
+            await self._emit_once(
                 parked_pod, "AcquireFailed", f"cannot acquire {parked_pod.request.what}: {error}; {error.hint}"
             )
             return
@@ -283,76 +302,80 @@ class ParkedRequestManager:
             await self._give_up(parked_pod, error)
             return
         except KonductorError as error:
-            parked_pod.due = self._now() + REFUSED
-            await self._report(parked_pod, "AcquireFailed", f"cannot acquire {parked_pod.request.what}: {error}")
+            parked_pod.due_at = self._now() + REFUSED
+            await self._emit_once(parked_pod, "AcquireFailed", f"cannot acquire {parked_pod.request.what}: {error}")
             return
         if code in {Code.QUEUED, Code.ABSENT}:
-            parked_pod.state, parked_pod.due = Code.QUEUED, 0.0
+            # The heartbeat is due at once, because only its reply shows whether the queue has granted the request.
+            parked_pod.state, parked_pod.due_at = Code.QUEUED, 0.0
         elif code == Code.GRANTED:
-            parked_pod.state, parked_pod.due = Code.GRANTED, self._now() + TOGETHER
+            parked_pod.state, parked_pod.due_at = Code.GRANTED, self._now() + TOGETHER
             self._on_news(parked_pod.pod.key)
-        else:
-            parked_pod.due = self._now() + SAME_HOLDER
+        else:  # another request with the same holder name is first
+            parked_pod.due_at = self._now() + SAME_HOLDER
 
     async def _give_up(self, parked_pod: _ParkedPod, error: KonductorError) -> None:
-        """Stop asking for a pod that has lost to other work."""
-        if not parked_pod.pod.is_bound:  # its own container ends with the exit code for that
+        """Handle a request that has lost to other work: Redis has answered with `Superseded` or `LeaseLost`."""
+        if not parked_pod.pod.is_bound:  # let the pod start: its acquire container will exit with the error's code
             await self._store.run(parked.cancel(parked_pod.request, "abandoned"))
-            parked_pod.state, parked_pod.due = TAKEN, inf
+            parked_pod.state, parked_pod.due_at = TAKEN, inf
         else:
             pod = parked_pod.pod
             await self._recorder.emit(pod.key, pod.uid, SUPERSEDED, error.message, identity="gated", is_normal=True)
             if pod.can_fail:
-                parked_pod.state, parked_pod.due = Code.SUPERSEDED, inf
-            else:  # it asks again, as its restarted container would
-                parked_pod.due = self._now() + REFUSED
+                parked_pod.state, parked_pod.due_at = Code.SUPERSEDED, inf
+            else:  # the pod always restarts, so ask again, as a restarted acquire container would
+                parked_pod.due_at = self._now() + REFUSED
         self._on_news(parked_pod.pod.key)
 
     async def _send_heartbeats(self, namespace: str, parked_pods: list[_ParkedPod]) -> None:
         for parked_pod in parked_pods:
-            parked_pod.due = inf  # a message that arrives during the call makes it due again
+            parked_pod.due_at = inf  # before the call, so that a message during the call makes it due again
         try:
-            standings = await self._store.run(
-                parked.heartbeat(namespace, [each.request.request for each in parked_pods])
+            parked_states = await self._store.run(
+                parked.heartbeat(namespace, [pod.request.request for pod in parked_pods])
             )
         except BaseException:
             for parked_pod in parked_pods:
-                parked_pod.due = 0.0
+                parked_pod.due_at = 0.0
             raise
-        for parked_pod, parked_state in zip(parked_pods, standings, strict=True):
+        for parked_pod, parked_state in zip(parked_pods, parked_states, strict=True):
             if parked_pod.state in {BOUND, Code.SUPERSEDED}:  # only its scheduling gate is left to deal with
-                parked_pod.due = inf
+                parked_pod.due_at = inf
                 continue
-            look = parked_state.look_ms / SECOND if parked_state.look_ms >= 0 else HEARTBEAT
-            parked_pod.due = min(parked_pod.due, self._now() + min(HEARTBEAT, look))
-            await self._follow(parked_pod, parked_state)
+            next_heartbeat_s = parked_state.look_ms / SECOND if parked_state.look_ms >= 0 else HEARTBEAT
+            parked_pod.due_at = min(parked_pod.due_at, self._now() + min(HEARTBEAT, next_heartbeat_s))
+            await self._apply_state(parked_pod, parked_state)
 
-    async def _follow(self, parked_pod: _ParkedPod, parked_state: ParkedState) -> None:
+    async def _apply_state(self, parked_pod: _ParkedPod, parked_state: ParkedState) -> None:
         """React to the state of a request."""
         is_gated, before = SCHEDULING_GATE in parked_pod.pod.gates, parked_pod.state
         parked_pod.state = parked_state.state
         if parked_state.state == Code.GRANTED:
             if before != Code.GRANTED:
                 self._on_news(parked_pod.pod.key)
-            if parked_pod.pod.node or not is_gated or parked_pod.is_refused:
-                await self._limit_start(parked_pod, parked_state.age_ms)
+            if parked_pod.pod.node or not is_gated or parked_pod.is_gate_removal_refused:
+                await self._enforce_start_timeouts(parked_pod, parked_state.age_ms)
         elif parked_state.state == Code.LOST:
-            parked_pod.state, parked_pod.is_ready, parked_pod.due = Code.ABSENT, True, 0.0
+            parked_pod.state, parked_pod.is_ready, parked_pod.due_at = Code.ABSENT, True, 0.0
         elif parked_state.state == Code.ABSENT and not is_gated:
-            parked_pod.state, parked_pod.due = TAKEN, inf
+            parked_pod.state, parked_pod.due_at = TAKEN, inf
         elif parked_state.state == Code.ABSENT and parked_pod.is_ready:
-            parked_pod.due = 0.0
+            parked_pod.due_at = 0.0
         elif parked_state.state == Code.ABSENT:
-            parked_pod.due = inf
+            parked_pod.due_at = inf
             self._on_news(parked_pod.pod.key)
         elif (
             timeout_ms := parked_pod.pod.requested.acquire_timeout_ms
         ) is not None and parked_state.age_ms >= timeout_ms:
             message = f"has waited {about(timeout_ms)} for {parked_pod.request.what}, and waits on"
-            await self._report(parked_pod, "AcquireTimedOut", message)
+            await self._emit_once(parked_pod, "AcquireTimedOut", message)
 
-    async def _limit_start(self, parked_pod: _ParkedPod, age_ms: int) -> None:
-        """Give the permits of a pod back if it gets no node in time, or its node does not start it."""
+    async def _enforce_start_timeouts(self, parked_pod: _ParkedPod, age_ms: int) -> None:
+        """Give a pod's permits back if it gets no node in time, or if its node does not start it in time.
+
+        `age_ms` is the time since the grant.
+        """
         pod, what, waited = parked_pod.pod, parked_pod.request.what, age_ms / SECOND
         if pod.node:
             parked_pod.scheduled_at = parked_pod.scheduled_at or self._now()
@@ -364,22 +387,22 @@ class ParkedRequestManager:
         parked_pod.has_pulled = start.has_pulled
         if verdict.action == "give back":
             await self._store.run(parked.cancel(parked_pod.request, "unscheduled"))
-            parked_pod.state, parked_pod.due = TAKEN, inf
+            parked_pod.state, parked_pod.due_at = TAKEN, inf
             message = f"{verdict.cause}: {what} went to others; it queues when it starts"
-            await self._report(parked_pod, "PermitsReturned", message)
+            await self._emit_once(parked_pod, "PermitsReturned", message)
             return
-        parked_pod.due = min(parked_pod.due, self._now() + (verdict.left or inf))
+        parked_pod.due_at = min(parked_pod.due_at, self._now() + (verdict.left or inf))
         if not pod.node and age_ms < UNSCHEDULED:
-            parked_pod.due = min(parked_pod.due, self._now() + (UNSCHEDULED - age_ms) / SECOND)
+            parked_pod.due_at = min(parked_pod.due_at, self._now() + (UNSCHEDULED - age_ms) / SECOND)
         elif not pod.node:
             timeout = about(pod.requested.schedule_timeout_ms)
             message = f"holds {what} and is not scheduled: after {timeout} the permits go to others"
-            await self._report(parked_pod, "NotScheduled", message)
+            await self._emit_once(parked_pod, "NotScheduled", message)
 
-    async def _report(self, parked_pod: _ParkedPod, reason: str, message: str) -> None:
-        if message not in parked_pod.reported:
+    async def _emit_once(self, parked_pod: _ParkedPod, reason: str, message: str) -> None:
+        if message not in parked_pod.reported_messages:
             await self._recorder.emit(parked_pod.pod.key, parked_pod.pod.uid, reason, message)
-            parked_pod.reported.add(message)
+            parked_pod.reported_messages.add(message)
 
     @staticmethod
     def _now() -> float:
@@ -387,33 +410,33 @@ class ParkedRequestManager:
 
 
 def _parked_pod_for(pod: Pod, installation: str) -> _ParkedPod | None:
-    """Return the asker for a pod, or None if the pod acquires nothing before it is scheduled, or has run already."""
-    is_asking = SCHEDULING_GATE in pod.gates if pod.is_bound else pod.plan.custody is Custody.PARKED
-    if not is_asking or pod.phase not in {"", "Pending"} or not pod.is_active:
+    """Return a pod with its request; None if it acquires nothing before it is scheduled, or has run already."""
+    needs_request = SCHEDULING_GATE in pod.gates if pod.is_bound else pod.plan.custody is Custody.PARKED
+    if not needs_request or pod.phase not in {"", "Pending"} or not pod.is_active:
         return None
     requested, home = pod.requested, pod.key.namespace
     try:
-        hold = requested.hold_holder(pod.job, pod.job_uid)
+        hold_holder = requested.hold_holder(pod.job, pod.job_uid)
         request = parked.request_for(
-            tuple(keys_of(each.ref(home)) for each in requested.acquires),
-            tuple(each.permits for each in requested.acquires),
-            holder_in(pod.lock_namespace, home, hold or requested.holder_of(pod.key.name, pod.uid)),
+            tuple(keys_of(acquire.ref(home)) for acquire in requested.acquires),
+            tuple(acquire.permits for acquire in requested.acquires),
+            holder_in(pod.lock_namespace, home, hold_holder or requested.holder_of(pod.key.name, pod.uid)),
             pod=pod.key.name,
             uid=pod.uid,
             ttl_ms=UNBOUND_TTL if pod.is_bound else requested.ttl_ms,
             priority=requested.priority,
             job=pod.stamp.for_annotations(pod.uid, is_final=pod.can_fail or not pod.is_bound),
-            is_hold=bool(hold),
+            is_hold=bool(hold_holder),
             role=pod.role,
             installation=installation,
         )
     except InvalidInput as error:
         log.warning("%s: cannot be scheduled: %s", pod.key, error)
         return None
-    order = pod.created_ms, len(pod.version), pod.version
-    return _ParkedPod(pod, request, order, is_ready=not (requested.conditions or requested.waits))
+    creation_order = pod.created_ms, len(pod.version), pod.version
+    return _ParkedPod(pod, request, creation_order, is_ready=not (requested.conditions or requested.waits))
 
 
-def _asks(parked_pod: _ParkedPod) -> bool:
-    """Tell if Redis has no request of the pod."""
+def _lacks_request(parked_pod: _ParkedPod) -> bool:
+    """Return whether Redis is known to have no request for the pod."""
     return parked_pod.state == Code.ABSENT

@@ -1,10 +1,16 @@
-"""Removes a pod's scheduling gate after the steps in its plan: conditions, latches, permits.
+"""Removes Konductor's scheduling gate from a pod once the pod has nothing left to wait for.
 
-Until then the pod uses no resources. No kubelet can fail such a pod, so the controller does when a wait fails, unless
-the pod always restarts. After a timeout it fails only the pod of a CronJob, which would hold up all later runs.
+A gated pod is not scheduled, and so uses no resources while it waits. It waits for these steps, in this order:
+
+1. The conditions of its `wait-for`, such as `job/migrate`.
+2. Its *latches*: the barriers, wait groups, Gates and Once resources that must open first.
+3. Its permits, which `ParkedRequestManager` requests in the pod's name.
+
+No kubelet can fail an unscheduled pod. So when a wait fails, the controller fails the pod, unless its `restartPolicy`
+is `Always`. After a timeout it fails only the pod of a CronJob, which would hold up all later runs.
 
 Only the active replica checks the pods whose steps need Redis. Every replica checks the other pods, so that those start
-without Redis and without a leader. Each write is safe to repeat: it names the version of the pod.
+without Redis and without a leader. Each write to a pod is safe to repeat, because it names the `resourceVersion`.
 """
 
 from __future__ import annotations
@@ -55,60 +61,69 @@ __all__ = ["SchedulingGateController"]
 log = logging.getLogger(__name__)
 
 CHECK_INTERVAL: Final = 45.0
-"""Maximum seconds between checks of a waiting pod: fewer than for which it counts as a waiter after each."""
+"""Maximum seconds between two checks of a pod that waits for a latch. Each check makes the latch count the pod as a
+waiter for `WAITER_TTL`, so this must be shorter.
+"""
 RESYNC_INTERVAL: Final = 600.0
-"""The same for a pod that waits only for conditions. The watches report their changes."""
+"""Maximum seconds between two checks of a pod that waits only for conditions. The watches report their changes."""
 STANDBY_DELAY: Final = 1.0
 """Seconds by which a standby follows the active replica, which has usually removed the scheduling gate by then."""
 
 
 @dataclass(slots=True)
 class _WaitingPod:
-    """A pod with Konductor's scheduling gate. Its annotations count as they were when it was `first_seen`."""
+    """A pod that has Konductor's scheduling gate."""
 
     uid: str
     first_seen: Pod
+    """The pod as this replica first saw it, so that later edits of its annotations have no effect."""
     scheduling_gate: SchedulingGateSteps
+    """The conditions, latches and permits that the pod waits for."""
     is_inherited: bool = False
     """True for a pod without a sidecar whose leases an earlier leader may have bound."""
     cycles: dict[ObjectRef, int] = field(default_factory=dict)
-    """The last opened cycle of each barrier at the first check."""
-    reported: set[str] = field(default_factory=set)
+    """For each latch, the last cycle that had opened at the pod's first check. A later cycle lets the pod go."""
+    reported_messages: set[str] = field(default_factory=set)
+    """The messages of the Events that were written about the pod."""
     counted_at: set[ObjectRef] = field(default_factory=set)
     """The latches that may count the pod as a waiter."""
 
 
-class _Pending(NamedTuple):
-    """A latch, or all unmet conditions. The `text` continues "has waited 5m for"."""
+class _PendingWait(NamedTuple):
+    """A wait that has not ended: for one latch, or for all unmet conditions together."""
 
     target: ObjectRef
+    """The latch, or the object of the first unmet condition. The pod itself while its Jobs are being listed."""
     text: str
+    """The end of the sentence "has waited 5m for …"."""
     timeout_ms: int | None
+    """Counts from the creation of the pod. None if the wait has no timeout."""
 
 
-class _Phase(NamedTuple):
-    """The part of a snapshot that changes when waits may end."""
+class _LatchState(NamedTuple):
+    """The part of a latch's snapshot that changes when waits for the latch may end."""
 
     epoch: str
-    name: str
+    phase: str
     cycle: int | None = None
+    """The last opened cycle of a barrier, or the round of a wait group."""
 
 
-def _phase_of(status: Status | None) -> _Phase | None:
+def _latch_state_of(status: Status | None) -> _LatchState | None:
     match status:
         case BarrierStatus():
-            return _Phase(status.epoch, status.phase, status.last_opened_cycle)
+            return _LatchState(status.epoch, status.phase, status.last_opened_cycle)
         case WaitGroupStatus():
-            return _Phase(status.epoch, status.phase, status.round)
+            return _LatchState(status.epoch, status.phase, status.round)
         case OnceStatus() | GateStatus():
-            return _Phase(status.epoch, status.phase)
+            return _LatchState(status.epoch, status.phase)
     return None
 
 
 class SchedulingGateController:
-    """Removes the scheduling gates. `note` must be called with every snapshot of an object, `note_keys` with its keys.
+    """Checks each gated pod whenever its wait may have ended, and removes its scheduling gate.
 
-    Each function in `binding` is called with a pod and its bound leases, before the pod's gate is removed.
+    The caller must pass every snapshot of an object to `note`, and the snapshot of its keys to `note_keys`.
     """
 
     def __init__(
@@ -126,23 +141,28 @@ class SchedulingGateController:
         self._api = api
         self._store = store
         self._recorder = recorder
-        self._waited = waited
+        self._wait_histogram = waited
         # With one queue, the checks that wait for a frozen Redis would use up the workers.
         self._queue = object_queue(self._check_with_redis, workers=8, spacing=0.02)
         self._queue_without_redis = object_queue(self._check_without_redis, workers=8, spacing=0.02)
         self._leads = False
+        """True while this replica is the active one."""
         self._conditions = conditions
-        conditions.event_handlers.append(self._add)
+        conditions.event_handlers.append(self._enqueue)
         self.permits = ParkedRequestManager(cache, api, store, recorder, self._queue.add, nodes=nodes)
         self.binding: list[Callable[[Pod, Sequence[BoundLease]], None]] = []
+        """Handlers that get a pod without a sidecar and its bound leases, before its scheduling gate is removed."""
         self._waiting: dict[ObjectRef, _WaitingPod] = {}
-        self._left: dict[ObjectRef, list[_WaitingPod]] = {}
-        """Pods that have stopped waiting since the last check of their name."""
-        self._phases: dict[ObjectRef, _Phase] = {}
-        self._key_phases: dict[ObjectRef, dict[str, _Phase | None]] = {}
+        self._former_waiters: dict[ObjectRef, list[_WaitingPod]] = {}
+        """Pods that have stopped waiting, and that latches may still count as waiters. By the pod's name."""
+        self._latch_states: dict[ObjectRef, _LatchState] = {}
+        """The last known state of each latch without keys."""
+        self._key_states: dict[ObjectRef, dict[str, _LatchState | None]] = {}
+        """The last known state of each key, by its keyed latch."""
         self._unchanged_keys: dict[ObjectRef, set[str]] = {}
-        for key, pod in cache.pods.items.items():
-            self._pod_changed(key, None, pod)
+        """The keys that `note_keys` has found unchanged, until the next `note` of their latch."""
+        for ref, pod in cache.pods.items.items():
+            self._pod_changed(ref, None, pod)
         cache.pods.event_handlers.append(self._pod_changed)
 
     @property
@@ -151,10 +171,10 @@ class SchedulingGateController:
         return len(self._waiting)
 
     async def run(self) -> None:
-        """Remove the gates of pods that need Redis, until cancelled. Only the active replica does."""
-        for key, pod in self._waiting.items():
+        """Remove the scheduling gates of pods that need Redis, until cancelled. For the active replica only."""
+        for ref, pod in self._waiting.items():
             pod.is_inherited = pod.first_seen.is_bound
-            self._queue.add(key)
+            self._queue.add(ref)
         self._leads = True
         try:
             async with asyncio.TaskGroup() as tasks:
@@ -165,262 +185,290 @@ class SchedulingGateController:
             self._leads = False
 
     async def run_without_redis(self) -> None:
-        """Remove the gates of all other pods, until cancelled."""
+        """Remove the scheduling gates of pods that do not need Redis, until cancelled. For every replica."""
         await self._queue_without_redis.run()
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
-        """Queue the pods that wait for an object if it may have opened or failed."""
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
+        """Queue the pods that wait for an object, if its snapshot shows that it may have opened or failed."""
         if status and status.spec.keyed and status.kind.opens:
             # Any key may have changed, except those that were just seen unchanged.
-            self._queue_waiters(key, self._unchanged_keys.pop(key, ()))
+            self._queue_waiters(ref, self._unchanged_keys.pop(ref, ()))
             return
-        self._key_phases.pop(key, None)
-        phase = _phase_of(status)
-        if phase is None:
-            self._phases.pop(key, None)
-        elif self._phases.get(key) != phase:
-            self._phases[key] = phase
-            self._queue_waiters(key)
+        self._key_states.pop(ref, None)
+        state = _latch_state_of(status)
+        if state is None:
+            self._latch_states.pop(ref, None)
+        elif self._latch_states.get(ref) != state:
+            self._latch_states[ref] = state
+            self._queue_waiters(ref)
 
-    def note_keys(self, key: ObjectRef, keys: KeysStatus) -> None:
-        """Record which keys of an object have kept their phase, for the `note` of the object that follows."""
-        if not Kind(key.kind).opens:
+    def note_keys(self, ref: ObjectRef, keys: KeysStatus) -> None:
+        """Record which keys of a latch are unchanged, so that the next `note` of the latch skips their waiters."""
+        if not Kind(ref.kind).opens:
             return
-        before = self._key_phases.get(key, {})
-        phases = self._key_phases[key] = {status.key: _phase_of(status) for status in keys.statuses}
-        self._unchanged_keys[key] = {name for name, phase in phases.items() if before.get(name) == phase}
+        old_states = self._key_states.get(ref, {})
+        new_states = self._key_states[ref] = {status.key: _latch_state_of(status) for status in keys.statuses}
+        self._unchanged_keys[ref] = {name for name, state in new_states.items() if old_states.get(name) == state}
 
-    def _queue_waiters(self, parent: ObjectRef, unchanged: Container[str] = ()) -> None:
-        for pod, waiting in self._waiting.items():
-            for wait in waiting.scheduling_gate.waits:
-                target = wait.ref(pod.namespace)
-                if target.parent == parent and (target.key or waiting.first_seen.requested.run) not in unchanged:
-                    self._queue.add(pod)
+    def _queue_waiters(self, parent: ObjectRef, unchanged_keys: Container[str] = ()) -> None:
+        for pod_ref, pod in self._waiting.items():
+            for wait in pod.scheduling_gate.waits:
+                target = wait.ref(pod_ref.namespace)
+                if target.parent == parent and (target.key or pod.first_seen.requested.run) not in unchanged_keys:
+                    self._queue.add(pod_ref)
 
-    def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, ref: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
         if after is None or SCHEDULING_GATE not in after.gates or not after.is_active:
-            self._end_wait(key)
-        elif key not in self._waiting or self._waiting[key].uid != after.uid:
-            self._end_wait(key)
+            self._end_wait(ref)
+        elif ref not in self._waiting or self._waiting[ref].uid != after.uid:
+            self._end_wait(ref)
             try:
-                gate = Plan.of(after.parsed_annotations, is_gated=True).scheduling_gate
+                steps = Plan.of(after.parsed_annotations, is_gated=True).scheduling_gate
             except InvalidInput as error:
-                log.warning("%s: cannot be scheduled: %s", key, error)
+                log.warning("%s: cannot be scheduled: %s", ref, error)
                 return
-            self._waiting[key] = _WaitingPod(after.uid, after, gate)
-            self._add(key)
-            if gate.in_redis and gate.conditions:
-                self._add_without_redis(key)
-        elif (pod := self._waiting[key]).first_seen.revision != after.revision:  # it was adopted or orphaned
+            self._waiting[ref] = _WaitingPod(after.uid, after, steps)
+            self._enqueue(ref)
+            if steps.in_redis and steps.conditions:
+                self._enqueue_without_redis(ref)
+        elif (pod := self._waiting[ref]).first_seen.revision != after.revision:  # it was adopted or orphaned
             pod.first_seen = replace(pod.first_seen, revision=after.revision)
-            self._add(key)
+            self._enqueue(ref)
 
-    def _add(self, key: ObjectRef, delay: float = 0.0) -> None:
-        pod = self._waiting.get(key)
+    def _enqueue(self, ref: ObjectRef, delay: float = 0.0) -> None:
+        """Queue a check of a waiting pod, in the queue that matches whether the pod needs Redis."""
+        pod = self._waiting.get(ref)
         if pod and pod.scheduling_gate.in_redis:
-            self._queue.add(key, delay)
+            self._queue.add(ref, delay)
         elif pod:
-            self._add_without_redis(key, delay)
+            self._enqueue_without_redis(ref, delay)
 
-    def _add_without_redis(self, key: ObjectRef, delay: float = 0.0) -> None:
-        self._queue_without_redis.add(key, delay if self._leads else delay + STANDBY_DELAY)
+    def _enqueue_without_redis(self, ref: ObjectRef, delay: float = 0.0) -> None:
+        self._queue_without_redis.add(ref, delay if self._leads else delay + STANDBY_DELAY)
 
-    def _end_wait(self, key: ObjectRef) -> None:
-        pod = self._waiting.pop(key, None)
-        self._conditions.forget(key)
-        self._queue_without_redis.forget(key)
+    def _end_wait(self, ref: ObjectRef) -> None:
+        """Forget a waiting pod, and arrange that its latches stop counting it as a waiter."""
+        pod = self._waiting.pop(ref, None)
+        self._conditions.forget(ref)
+        self._queue_without_redis.forget(ref)
         if pod and pod.counted_at:
-            # In the queue this follows a check that is under way, which could count the pod again.
-            self._left.setdefault(key, []).append(pod)
-            self._queue.add(key)
-        elif pod and key not in self._left:
-            self._queue.forget(key)
+            # Go through the queue, to come after a check that is under way and could count the pod again.
+            self._former_waiters.setdefault(ref, []).append(pod)
+            self._queue.add(ref)
+        elif pod and ref not in self._former_waiters:
+            self._queue.forget(ref)
 
-    async def _drop_waiters(self, key: ObjectRef) -> None:
-        """Try once. After an error, the rest drops out at the end of `WAITER_TTL`."""
-        for pod in self._left.pop(key, ()):
+    async def _drop_waiters(self, ref: ObjectRef) -> None:
+        """Remove the former waiters with a pod's name from their latches.
+
+        This is tried only once. After an error, the remaining ones expire at the end of `WAITER_TTL`.
+        """
+        for pod in self._former_waiters.pop(ref, ()):
             for target in pod.counted_at:
                 await self._store.run(gated_waiters.drop_waiter(keys_of(target), pod.uid))
 
-    async def _check_with_redis(self, key: ObjectRef) -> float | None:
-        await self._drop_waiters(key)
-        pod = self._waiting.get(key)
+    async def _check_with_redis(self, ref: ObjectRef) -> float | None:
+        await self._drop_waiters(ref)
+        pod = self._waiting.get(ref)
         if pod is None or not pod.scheduling_gate.in_redis:
-            self._queue.forget(key)
+            self._queue.forget(ref)
             return None
-        return await self._check(key, pod)
+        return await self._check(ref, pod)
 
-    async def _check_without_redis(self, key: ObjectRef) -> float | None:
-        pod = self._waiting.get(key)
+    async def _check_without_redis(self, ref: ObjectRef) -> float | None:
+        """Check a pod that does not need Redis. Of a pod that does, only record the outcomes of its Jobs."""
+        pod = self._waiting.get(ref)
         if pod is None:
-            self._queue_without_redis.forget(key)
+            self._queue_without_redis.forget(ref)
         elif pod.scheduling_gate.in_redis:
-            await self._conditions.record_jobs(pod.first_seen, lambda: self._waiting.get(key) is pod)
+            await self._conditions.record_jobs(pod.first_seen, lambda: self._waiting.get(ref) is pod)
         else:
-            return await self._check(key, pod)
+            return await self._check(ref, pod)
         return None
 
-    async def _check(self, key: ObjectRef, pod: _WaitingPod) -> float | None:
+    async def _check(self, ref: ObjectRef, pod: _WaitingPod) -> float | None:
         """Take one pod through its steps; return the seconds until the next check, or None."""
-        request = self.permits.state(pod.uid)
+        request_state = self.permits.state(pod.uid)
         # Steps 1 and 2 run only while the pod surely has no request and no leases: its barrier may close again later.
-        if not pod.scheduling_gate.acquires or (request == Code.ABSENT and not pod.is_inherited):
+        if not pod.scheduling_gate.acquires or (request_state == Code.ABSENT and not pod.is_inherited):
             # 1. Conditions.
             unmet = await self._unmet_conditions(pod)
             # 2. Latches. They count the pod as a waiter, and may fail it, also while conditions are unmet.
-            closed = await self._closed_latches(key, pod)
+            closed = await self._closed_latches(ref, pod)
             if unmet or closed:
                 delay = CHECK_INTERVAL if closed else RESYNC_INTERVAL
-                return min(delay, await self._enforce_timeouts(key, pod, [*closed, *unmet]))
-        await self._report_other_gates(key, pod)
+                return min(delay, await self._enforce_timeouts(ref, pod, [*closed, *unmet]))
+        await self._report_other_gates(ref, pod)
         # 3. Permits. None means that the pod must wait for them.
-        leases = await self._secure_permits(key, pod, request)
+        leases = await self._secure_permits(ref, pod, request_state)
         # 4. The scheduling gate.
-        if leases is not None and await self._remove_gate(key, pod, leases):
-            self._record_wait(key, pod)
+        if leases is not None and await self._remove_gate(ref, pod, leases):
+            self._record_wait(ref, pod)
         return None
 
-    async def _unmet_conditions(self, pod: _WaitingPod) -> list[_Pending]:
+    async def _unmet_conditions(self, pod: _WaitingPod) -> list[_PendingWait]:
+        """Return one wait that stands for all unmet conditions of a pod, or an empty list if all are met."""
         unmet = await self._conditions.unmet(pod.first_seen) if pod.scheduling_gate.conditions else []
         if unmet is None:
-            return [_Pending(pod.first_seen.key, "the list of its Jobs", timeout_ms=None)]
+            return [_PendingWait(pod.first_seen.key, "the list of its Jobs", timeout_ms=None)]
         if not unmet:
             return []
         names = ", ".join(condition.check.ref.relative_to(pod.first_seen.key.namespace) for condition in unmet)
-        return [_Pending(unmet[0].check.ref, names, pod.first_seen.requested.conditions_timeout_ms)]
+        return [_PendingWait(unmet[0].check.ref, names, pod.first_seen.requested.conditions_timeout_ms)]
 
-    async def _closed_latches(self, key: ObjectRef, pod: _WaitingPod) -> list[_Pending]:
+    async def _closed_latches(self, ref: ObjectRef, pod: _WaitingPod) -> list[_PendingWait]:
         closed = []
         for wait in pod.scheduling_gate.waits:
-            target = await self._store.resolve(wait.ref(key.namespace), pod.first_seen.requested.run)
-            if not await self._is_open(key, pod, target):
-                closed.append(_Pending(target, f"{target.id}, which has not opened", wait.timeout_ms))
+            target = await self._store.resolve(wait.ref(ref.namespace), pod.first_seen.requested.run)
+            if not await self._is_open(ref, pod, target):
+                closed.append(_PendingWait(target, f"{target.id}, which has not opened", wait.timeout_ms))
         return closed
 
-    async def _is_open(self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef) -> bool:
+    async def _is_open(self, ref: ObjectRef, pod: _WaitingPod, target: ObjectRef) -> bool:
         latch = await self._store.run(gated_waiters.latch(keys_of(target)))
         if latch is not None and latch.phase == "Failed":
-            await self._report(key, pod, target, "WaitFailed", f"{target.id} has failed: {latch.reason}", fails=True)
+            await self._report_wait(
+                ref, pod, target, "WaitFailed", f"{target.id} has failed: {latch.reason}", fails=True
+            )
         if latch and latch.is_open(pod.first_seen.created_ms, pod.cycles.setdefault(target, latch.last_cycle)):
             pod.counted_at.discard(target)  # opening has ended all its waits
             return True
-        if self._waiting.get(key) is pod:  # else it has ended during this check
+        if self._waiting.get(ref) is pod:  # else it has ended during this check
             pod.counted_at.add(target)
-            await self._store.run(gated_waiters.count_waiter(keys_of(target), key.name, pod.uid))
+            await self._store.run(gated_waiters.count_waiter(keys_of(target), ref.name, pod.uid))
         return False
 
-    async def _report_other_gates(self, key: ObjectRef, pod: _WaitingPod) -> None:
-        found = self._cache.pod(key)
-        if others := [gate for gate in found.gates if gate != SCHEDULING_GATE] if found else []:
+    async def _report_other_gates(self, ref: ObjectRef, pod: _WaitingPod) -> None:
+        cached_pod = self._cache.pod(ref)
+        if others := [gate for gate in cached_pod.gates if gate != SCHEDULING_GATE] if cached_pod else []:
             message = f"waits for another tool to remove the scheduling gate {', '.join(others)}"
             if pod.scheduling_gate.acquires:
                 message += (
                     f", and only then asks for {', '.join(acquire.id for acquire in pod.scheduling_gate.acquires)}"
                 )
-            await self._tell_once(key, pod, "WaitingForOtherGate", message, is_normal=True)
+            await self._emit_once(ref, pod, "WaitingForOtherGate", message, is_normal=True)
 
-    async def _secure_permits(self, key: ObjectRef, pod: _WaitingPod, request: str) -> Sequence[BoundLease] | None:
-        """Return None while the pod lacks its permits, and else the leases that are bound to it, if any."""
+    async def _secure_permits(
+        self, ref: ObjectRef, pod: _WaitingPod, request_state: str
+    ) -> Sequence[BoundLease] | None:
+        """Take the next step towards a pod's permits. Return None if the pod must still wait for them.
+
+        Otherwise return the pod's bound leases. Only a pod without a sidecar has any.
+        """
         if not pod.scheduling_gate.acquires:
             return ()
-        if request == Code.SUPERSEDED:
-            await self._fail(key, pod, SUPERSEDED, "the onConflict of a mutex has ended its request")
-        elif request == Code.ABSENT and not pod.is_inherited:
+        if request_state == Code.SUPERSEDED:
+            await self._fail(ref, pod, SUPERSEDED, "the onConflict of a mutex has ended its request")
+        elif request_state == Code.ABSENT and not pod.is_inherited:
             self.permits.ask(pod.uid)
         elif not pod.first_seen.is_bound:
-            return () if request in {Code.GRANTED, TAKEN} else None  # its acquire container has the last word
-        elif request in {Code.GRANTED, BOUND, Code.ABSENT}:
-            return await self._bind(key, pod)
+            # The pod's acquire container holds the app back until it has the permits, so nothing is confirmed here.
+            return () if request_state in {Code.GRANTED, TAKEN} else None
+        elif request_state in {Code.GRANTED, BOUND, Code.ABSENT}:
+            return await self._bind(ref, pod)
         return None
 
-    async def _bind(self, key: ObjectRef, pod: _WaitingPod) -> Sequence[BoundLease] | None:
-        """Let Redis confirm the leases of a pod without a sidecar: only its scheduling gate holds that pod back."""
+    async def _bind(self, ref: ObjectRef, pod: _WaitingPod) -> Sequence[BoundLease] | None:
+        """Bind the leases of a pod without a sidecar, and return them. Return None if Redis has none for the pod.
+
+        Redis must confirm the leases now, because nothing but the scheduling gate holds such a pod back.
+        """
         if leases := await self.permits.bind(pod.uid):
-            for listener in self.binding:
-                listener(pod.first_seen, leases)
+            for handler in self.binding:
+                handler(pod.first_seen, leases)
             return leases
-        if pod.is_inherited:  # it had no leases, so it begins with step 1
+        if pod.is_inherited:  # no earlier leader has bound any leases, so the pod begins with step 1
             pod.is_inherited = False
-            self._queue.add(key)
+            self._queue.add(ref)
         return None
 
-    async def _remove_gate(self, key: ObjectRef, pod: _WaitingPod, leases: Sequence[BoundLease]) -> bool:
-        """Remove Konductor's scheduling gate and record the `leases`; return whether that was done. Needs no Redis."""
-        found = self._cache.pod(key)
-        if found is None or found.uid != pod.uid or SCHEDULING_GATE not in found.gates:
+    async def _remove_gate(self, ref: ObjectRef, pod: _WaitingPod, leases: Sequence[BoundLease]) -> bool:
+        """Remove Konductor's scheduling gate, and write `leases` to the pod's annotations in the same patch.
+
+        Return whether this call has removed the scheduling gate. Needs no Redis.
+        """
+        cached_pod = self._cache.pod(ref)
+        if cached_pod is None or cached_pod.uid != pod.uid or SCHEDULING_GATE not in cached_pod.gates:
             return False
-        others = [{"name": gate} for gate in found.gates if gate != SCHEDULING_GATE]
-        patch: dict[str, Any] = {"spec": {"schedulingGates": others}}
+        other_gates = [{"name": gate} for gate in cached_pod.gates if gate != SCHEDULING_GATE]
+        patch: dict[str, Any] = {"spec": {"schedulingGates": other_gates}}
         if leases:
             patch["metadata"] = {"annotations": grant_annotations(leases)}
         try:
-            body = await self._api.patch(key, patch, version=found.version)
+            body = await self._api.patch(ref, patch, version=cached_pod.version)
         except ObjectMissing:
             return False
         except Conflict:  # the pod has changed since the cache saw it
-            present = await self._api.get(key)
-            self._cache.pods.put_reply(key, None if present is None else Pod.of(present), earlier=found)
-            self._add(key)
+            current_body = await self._api.get(ref)
+            self._cache.pods.put_reply(ref, None if current_body is None else Pod.of(current_body), earlier=cached_pod)
+            self._enqueue(ref)
             return False
         except ApiError as error:
             if error.is_refusal:
                 self.permits.note_refusal(pod.uid)
                 message = f"has finished waiting, but the API server refuses to remove its scheduling gate: {error}"
-                await self._tell_once(key, pod, "GateRemovalRefused", message)
+                await self._emit_once(ref, pod, "GateRemovalRefused", message)
             raise
-        self._cache.pods.put_reply(key, Pod.of(body), earlier=found)
+        self._cache.pods.put_reply(ref, Pod.of(body), earlier=cached_pod)
         return True
 
-    def _record_wait(self, key: ObjectRef, pod: _WaitingPod) -> None:
+    def _record_wait(self, ref: ObjectRef, pod: _WaitingPod) -> None:
         waited_ms = wall_clock_ms() - pod.first_seen.created_ms
-        self._waited.observe(max(0, waited_ms) / SECOND)
+        self._wait_histogram.observe(max(0, waited_ms) / SECOND)
         objects = [target.id for target in (*pod.scheduling_gate.waits, *pod.scheduling_gate.acquires)]
         ended = ", ".join([*map(str, pod.scheduling_gate.conditions), *objects])
-        log.info("%s: scheduling gate removed after %s: it has waited for %s", key, about(waited_ms), ended)
+        log.info("%s: scheduling gate removed after %s: it has waited for %s", ref, about(waited_ms), ended)
 
-    async def _enforce_timeouts(self, key: ObjectRef, pod: _WaitingPod, pending: Sequence[_Pending]) -> float:
-        """Report the waits that have passed their timeout; return the seconds until the next timeout."""
-        left = inf
+    async def _enforce_timeouts(self, ref: ObjectRef, pod: _WaitingPod, pending: Sequence[_PendingWait]) -> float:
+        """Report the waits that have timed out, which fails a CronJob's pod. Return the seconds to the next timeout."""
+        next_timeout_s = inf
         for target, text, timeout_ms in pending:
             if timeout_ms is None:
                 continue
             left_ms = pod.first_seen.created_ms + timeout_ms - wall_clock_ms()
             if left_ms > 0:
-                left = min(left, left_ms / SECOND)
+                next_timeout_s = min(next_timeout_s, left_ms / SECOND)
                 continue
             message = f"has waited {about(timeout_ms)} for {text}"
-            await self._report(key, pod, target, "WaitTimedOut", message, fails=await self._is_of_cron_job(key))
-        return left
+            await self._report_wait(ref, pod, target, "WaitTimedOut", message, fails=await self._is_of_cron_job(ref))
+        return next_timeout_s
 
-    async def _is_of_cron_job(self, key: ObjectRef) -> bool:
-        found = self._cache.pod(key)
-        job = await self._api.get(key._replace(kind="Job", name=found.job)) if found and found.job else None
+    async def _is_of_cron_job(self, ref: ObjectRef) -> bool:
+        cached_pod = self._cache.pod(ref)
+        job = (
+            await self._api.get(ref._replace(kind="Job", name=cached_pod.job))
+            if cached_pod and cached_pod.job
+            else None
+        )
         return job is not None and bool(cron_job_of(job["metadata"]))
 
-    async def _fail(self, key: ObjectRef, pod: _WaitingPod, reason: str, message: str) -> None:
-        """Fail a pod that can fail, so that its Job counts that. Raises `Conflict` if it has changed meanwhile."""
-        found = self._cache.pod(key)
-        if found is None or found.uid != pod.uid or found.ended or not found.can_fail:
+    async def _fail(self, ref: ObjectRef, pod: _WaitingPod, reason: str, message: str) -> None:
+        """Set a pod's phase to `Failed`, so that its Job counts the failure. A pod that always restarts is left alone.
+
+        Raises `Conflict` if the pod has changed meanwhile.
+        """
+        cached_pod = self._cache.pod(ref)
+        if cached_pod is None or cached_pod.uid != pod.uid or cached_pod.ended or not cached_pod.can_fail:
             return
         with suppress(ObjectMissing):
-            failed = await fail_gated_pod(self._api, found, reason, message, wall_clock_ms())
-            self._cache.pods.put_reply(key, failed, earlier=found)
+            failed_pod = await fail_gated_pod(self._api, cached_pod, reason, message, wall_clock_ms())
+            self._cache.pods.put_reply(ref, failed_pod, earlier=cached_pod)
 
-    async def _report(
-        self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef, reason: str, message: str, *, fails: bool
+    async def _report_wait(
+        self, ref: ObjectRef, pod: _WaitingPod, target: ObjectRef, reason: str, message: str, *, fails: bool
     ) -> None:
         """Write an Event about a wait, once. If the wait `fails` the pod, do that too."""
         # A pod that stays would wait for ever, so its Event is a warning even after superseded work.
         is_normal = False
-        if message not in pod.reported and fails and pod.first_seen.can_fail and pod.scheduling_gate.in_redis:
-            is_normal = await self._store.run(are_superseded(key.namespace, [target.id]))
-        await self._tell_once(key, pod, reason, message, is_normal=is_normal)
+        if message not in pod.reported_messages and fails and pod.first_seen.can_fail and pod.scheduling_gate.in_redis:
+            is_normal = await self._store.run(are_superseded(ref.namespace, [target.id]))
+        await self._emit_once(ref, pod, reason, message, is_normal=is_normal)
         if fails:
-            await self._fail(key, pod, reason, message)
+            await self._fail(ref, pod, reason, message)
 
-    async def _tell_once(
-        self, key: ObjectRef, pod: _WaitingPod, reason: str, message: str, *, is_normal: bool = False
+    async def _emit_once(
+        self, ref: ObjectRef, pod: _WaitingPod, reason: str, message: str, *, is_normal: bool = False
     ) -> None:
-        if message not in pod.reported:
-            await self._recorder.emit(key, pod.uid, reason, message, is_normal=is_normal)
-            pod.reported.add(message)
+        if message not in pod.reported_messages:
+            await self._recorder.emit(ref, pod.uid, reason, message, is_normal=is_normal)
+            pod.reported_messages.add(message)
