@@ -68,8 +68,9 @@ class PodWatcher:
     async def _find_unlabelled(self) -> None:
         """List all pods without the label, and watch the namespaces of those that concern Konductor."""
         scope = Scope("Pod", labels=f"!{COORDINATED_LABEL}")
-        found, _ = await self._api.snapshot(scope, _namespace_if_coordinated)
-        self._unlabelled.want("Pod", {*filter(None, found), *self._namespaces_with_unlabelled_pods()})
+        pod_namespaces, _ = await self._api.snapshot(scope, _namespace_if_coordinated)
+        namespaces = {namespace for namespace in pod_namespaces if namespace}
+        self._unlabelled.want("Pod", namespaces | self._namespaces_with_unlabelled_pods())
 
     def _namespaces_with_unlabelled_pods(self) -> set[str]:
         """Return the namespaces in which known pods without the label run."""

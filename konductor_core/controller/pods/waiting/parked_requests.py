@@ -154,45 +154,51 @@ class ParkedRequestManager:
 
     def ask(self, uid: str) -> None:
         """Have a pod's request sent, unless Redis has it. Call this when the pod's other waits have ended."""
-        if (parked_pod := self._parked_pod(uid)) and parked_pod.state == Code.ABSENT:
+        parked_pod = self._parked_pod(uid)
+        if parked_pod and parked_pod.state == Code.ABSENT:
             parked_pod.is_ready = True
             self._make_due(parked_pod)
 
     async def bind(self, uid: str) -> list[BoundLease]:
-        """Bind the grant of a pod without a sidecar, and return its leases. Without any, the pod must keep its gate."""
-        if (parked_pod := self._parked_pod(uid)) is None:
+        """Turn the grant of a pod without a sidecar into bound leases, and return them.
+
+        If the list is empty, the pod has no permits, and must keep its scheduling gate.
+        """
+        parked_pod = self._parked_pod(uid)
+        if parked_pod is None:
             return []
-        request, leases = parked_pod.request, []
+        request = parked_pod.request
+        leases = []
         if self._is_invited(parked_pod):
             owner = Owner(parked_pod.pod.key.name, uid, installation=self._cache.installation)
             flow = binding.bind(request.objects, request.holder, owner, parked_pod.pod.grace_ms, request.request)
             leases = await self._store.run(flow)
         if leases:
-            parked_pod.state, parked_pod.due_at = BOUND, inf
-        elif parked_pod.state in {Code.GRANTED, BOUND}:
-            parked_pod.state, parked_pod.is_ready, parked_pod.due_at = Code.ABSENT, True, self._now() + SAME_HOLDER
+            parked_pod.state = BOUND
+            parked_pod.due_at = inf
+        elif parked_pod.state in {Code.GRANTED, BOUND}:  # the grant could not be bound, so the pod asks again
+            parked_pod.state = Code.ABSENT
+            parked_pod.is_ready = True
+            parked_pod.due_at = self._now() + SAME_HOLDER
             self._queue.add(parked_pod.namespace)
         return leases
 
     def note_refusal(self, uid: str) -> None:
         """Apply `schedule-timeout` to the grant of a pod whose scheduling gate cannot be removed."""
-        if (
-            (parked_pod := self._parked_pod(uid))
-            and parked_pod.state == Code.GRANTED
-            and not parked_pod.is_gate_removal_refused
-        ):
+        parked_pod = self._parked_pod(uid)
+        if parked_pod and parked_pod.state == Code.GRANTED and not parked_pod.is_gate_removal_refused:
             parked_pod.is_gate_removal_refused = True
             self._make_due(parked_pod)
 
     def hear(self, namespace: str, uid: str) -> None:
-        """Look at the request of a pod, because a message names it. Any pod of the namespace can send one."""
+        """Check a pod's request now, because a message on the namespace's `nudge` channel names the pod.
+
+        Any pod of the namespace can publish such a message, so it must not make a pod ask before its waits have ended.
+        """
         parked_pod = self._parked_pod(uid)
-        if (
-            parked_pod
-            and parked_pod.namespace == namespace
-            and parked_pod.state != TAKEN
-            and (parked_pod.is_ready or not _lacks_request(parked_pod))
-        ):
+        if parked_pod is None or parked_pod.namespace != namespace or parked_pod.state == TAKEN:
+            return
+        if parked_pod.is_ready or not _lacks_request(parked_pod):
             self._make_due(parked_pod)
 
     def look_at_all(self) -> None:
@@ -209,33 +215,38 @@ class ParkedRequestManager:
         self._queue.add(parked_pod.namespace)
 
     def _pod_changed(self, _ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        if before is not None and (parked_pod := self._parked_pod(before.uid)):
-            if after is None or after.uid != before.uid or not after.is_active:
-                self._forget(
-                    parked_pod,
-                    cancels=self._is_invited(parked_pod) or parked_pod.state in {Code.QUEUED, Code.GRANTED, BOUND},
-                )
-            elif parked_pod.pod.is_bound and SCHEDULING_GATE not in after.gates:
-                self._forget(parked_pod, cancels=not after.bound_leases)  # without grants, a user has removed the gate
-            elif after.phase == "Running":
-                self._forget(parked_pod, cancels=False)
-            else:
-                parked_pod.pod = replace(
-                    after, annotations=parked_pod.pod.annotations
-                )  # a later edit changes no request
-                if (before.gates, before.node) != (after.gates, after.node):  # it may ask, or has a new time limit
-                    self.hear(parked_pod.namespace, after.uid)
-                    if parked_pod.is_ready:
-                        self.ask(after.uid)
-        if (
-            after is not None
-            and after.uid not in self._asks_in
-            and (parked_pod := _parked_pod_for(after, self._cache.installation))
-        ):
-            self._parked_pods[parked_pod.namespace][after.uid], self._asks_in[after.uid] = (
-                parked_pod,
-                parked_pod.namespace,
-            )
+        if before is not None:
+            self._update_or_forget(before, after)
+        if after is not None and after.uid not in self._asks_in:
+            self._add(after)
+
+    def _update_or_forget(self, before: Pod, after: Pod | None) -> None:
+        """Apply the change of a pod, if that pod is parked."""
+        parked_pod = self._parked_pod(before.uid)
+        if parked_pod is None:
+            return
+        if after is None or after.uid != before.uid or not after.is_active:
+            is_known_to_redis = parked_pod.state in {Code.QUEUED, Code.GRANTED, BOUND}
+            self._forget(parked_pod, cancels=self._is_invited(parked_pod) or is_known_to_redis)
+        elif parked_pod.pod.is_bound and SCHEDULING_GATE not in after.gates:
+            # If the pod records no leases, a user has removed the scheduling gate by hand.
+            self._forget(parked_pod, cancels=not after.bound_leases)
+        elif after.phase == "Running":
+            self._forget(parked_pod, cancels=False)
+        else:
+            # Keep the first annotations, because a later edit does not change the request.
+            parked_pod.pod = replace(after, annotations=parked_pod.pod.annotations)
+            # Without another tool's scheduling gate the pod may ask, and with a node it has a new time limit.
+            if (before.gates, before.node) != (after.gates, after.node):
+                self.hear(parked_pod.namespace, after.uid)
+                if parked_pod.is_ready:
+                    self.ask(after.uid)
+
+    def _add(self, pod: Pod) -> None:
+        """Start to look after a pod, if it needs a parked request."""
+        if parked_pod := _parked_pod_for(pod, self._cache.installation):
+            self._parked_pods[parked_pod.namespace][pod.uid] = parked_pod
+            self._asks_in[pod.uid] = parked_pod.namespace
             self._queue.add(parked_pod.namespace)
 
     def _node_changed(self, name: str, *_: object) -> None:
@@ -245,7 +256,8 @@ class ParkedRequestManager:
                     self._make_due(parked_pod)
 
     def _forget(self, parked_pod: _ParkedPod, *, cancels: bool) -> None:
-        del self._parked_pods[parked_pod.namespace][parked_pod.pod.uid], self._asks_in[parked_pod.pod.uid]
+        del self._parked_pods[parked_pod.namespace][parked_pod.pod.uid]
+        del self._asks_in[parked_pod.pod.uid]
         if cancels:
             self._left[parked_pod.namespace].append(parked_pod.request)
             self._queue.add(parked_pod.namespace)
@@ -258,27 +270,33 @@ class ParkedRequestManager:
         return self._cache.invites(parked_pod.namespace, parked_pod.pod.key.namespace)
 
     async def _serve_namespace(self, namespace: str) -> float | None:
-        """Cancel, ask and send heartbeats for the pods of a namespace; return the seconds until the next of them."""
-        left, parked_pods = self._left[namespace], self._parked_pods[namespace]
-        for request in left[:CALLS_AT_ONCE]:
+        """Make the calls that are due in a namespace. Return the seconds until the next is due, or None."""
+        to_cancel = self._left[namespace]
+        parked_pods = self._parked_pods[namespace]
+
+        # 1. Cancel the requests that are no longer needed.
+        for request in to_cancel[:CALLS_AT_ONCE]:
             await self._store.run(parked.cancel(request, "abandoned"))
-            left.remove(request)
+            to_cancel.remove(request)
+
+        # 2. Send new requests, oldest pod first.
         now = self._now()
-        asking = [
-            parked_pod for parked_pod in parked_pods.values() if _lacks_request(parked_pod) and parked_pod.due_at <= now
-        ]
-        for parked_pod in sorted(asking, key=lambda parked_pod: parked_pod.creation_order)[:CALLS_AT_ONCE]:
+        to_ask = [pod for pod in parked_pods.values() if _lacks_request(pod) and pod.due_at <= now]
+        for parked_pod in sorted(to_ask, key=lambda pod: pod.creation_order)[:CALLS_AT_ONCE]:
             await self._ask(parked_pod)
-        beating = [each for each in parked_pods.values() if not _lacks_request(each)]
-        if any(each.due_at <= now for each in beating):
-            due_pods = [each for each in beating if each.due_at <= now + TOGETHER]
-            for at in range(0, len(due_pods), HEARTBEATS_AT_ONCE):
-                await self._send_heartbeats(namespace, due_pods[at : at + HEARTBEATS_AT_ONCE])
-        if not parked_pods and not left:
+
+        # 3. If any heartbeat is due, send it together with those that are due soon.
+        pods_with_request = [pod for pod in parked_pods.values() if not _lacks_request(pod)]
+        if any(pod.due_at <= now for pod in pods_with_request):
+            due_pods = [pod for pod in pods_with_request if pod.due_at <= now + TOGETHER]
+            for start in range(0, len(due_pods), HEARTBEATS_AT_ONCE):
+                await self._send_heartbeats(namespace, due_pods[start : start + HEARTBEATS_AT_ONCE])
+
+        if not parked_pods and not to_cancel:
             self._queue.forget(namespace)
             del self._left[namespace], self._parked_pods[namespace]
             return None
-        due_at = 0.0 if left else min(each.due_at for each in parked_pods.values())
+        due_at = 0.0 if to_cancel else min(pod.due_at for pod in parked_pods.values())
         return None if due_at == inf else max(0.0, due_at - self._now())
 
     async def _ask(self, parked_pod: _ParkedPod) -> None:
@@ -348,42 +366,50 @@ class ParkedRequestManager:
             await self._apply_state(parked_pod, parked_state)
 
     async def _apply_state(self, parked_pod: _ParkedPod, parked_state: ParkedState) -> None:
-        """React to the state of a request."""
-        is_gated, before = SCHEDULING_GATE in parked_pod.pod.gates, parked_pod.state
+        """React to the state that a heartbeat has returned for a pod's request."""
+        is_gated = SCHEDULING_GATE in parked_pod.pod.gates
+        was_granted = parked_pod.state == Code.GRANTED
         parked_pod.state = parked_state.state
         if parked_state.state == Code.GRANTED:
-            if before != Code.GRANTED:
+            if not was_granted:
                 self._on_news(parked_pod.pod.key)
             if parked_pod.pod.node or not is_gated or parked_pod.is_gate_removal_refused:
                 await self._enforce_start_timeouts(parked_pod, parked_state.age_ms)
         elif parked_state.state == Code.LOST:
-            parked_pod.state, parked_pod.is_ready, parked_pod.due_at = Code.ABSENT, True, 0.0
+            # The request must be sent again to return to its place in the queue.
+            parked_pod.state = Code.ABSENT
+            parked_pod.is_ready = True
+            parked_pod.due_at = 0.0
         elif parked_state.state == Code.ABSENT and not is_gated:
+            # The pod's acquire container has taken over the lease, or will queue by itself.
             parked_pod.state, parked_pod.due_at = TAKEN, inf
         elif parked_state.state == Code.ABSENT and parked_pod.is_ready:
             parked_pod.due_at = 0.0
         elif parked_state.state == Code.ABSENT:
+            # The pod's conditions and latches come first. `ask` is called when those waits have ended.
             parked_pod.due_at = inf
             self._on_news(parked_pod.pod.key)
-        elif (
-            timeout_ms := parked_pod.pod.requested.acquire_timeout_ms
-        ) is not None and parked_state.age_ms >= timeout_ms:
-            message = f"has waited {about(timeout_ms)} for {parked_pod.request.what}, and waits on"
-            await self._emit_once(parked_pod, "AcquireTimedOut", message)
+        else:  # the request is queued
+            timeout_ms = parked_pod.pod.requested.acquire_timeout_ms
+            if timeout_ms is not None and parked_state.age_ms >= timeout_ms:
+                message = f"has waited {about(timeout_ms)} for {parked_pod.request.what}, and waits on"
+                await self._emit_once(parked_pod, "AcquireTimedOut", message)
 
     async def _enforce_start_timeouts(self, parked_pod: _ParkedPod, age_ms: int) -> None:
         """Give a pod's permits back if it gets no node in time, or if its node does not start it in time.
 
         `age_ms` is the time since the grant.
         """
-        pod, what, waited = parked_pod.pod, parked_pod.request.what, age_ms / SECOND
+        pod = parked_pod.pod
+        what = parked_pod.request.what
+        # `schedule-timeout` counts from the grant, and `start-timeout` from when the pod also has a node.
+        waited_s = age_ms / SECOND
         if pod.node:
             parked_pod.scheduled_at = parked_pod.scheduled_at or self._now()
-            waited = self._now() - parked_pod.scheduled_at
-        start = FailedStart(pod, "", 0.0, has_pulled=parked_pod.has_pulled)
-        start, verdict = await judge_with_events(
-            self._api, start, (), waited, is_node_ready=pod.node not in self._nodes
-        )
+            waited_s = self._now() - parked_pod.scheduled_at
+        start = FailedStart(pod, container="", since=0.0, has_pulled=parked_pod.has_pulled)
+        is_node_ready = pod.node not in self._nodes
+        start, verdict = await judge_with_events(self._api, start, held=(), now=waited_s, is_node_ready=is_node_ready)
         parked_pod.has_pulled = start.has_pulled
         if verdict.action == "give back":
             await self._store.run(parked.cancel(parked_pod.request, "unscheduled"))

@@ -207,33 +207,42 @@ class SchedulingGateController:
         if not Kind(ref.kind).opens:
             return
         old_states = self._key_states.get(ref, {})
-        new_states = self._key_states[ref] = {status.key: _latch_state_of(status) for status in keys.statuses}
-        self._unchanged_keys[ref] = {name for name, state in new_states.items() if old_states.get(name) == state}
+        new_states = {status.key: _latch_state_of(status) for status in keys.statuses}
+        self._key_states[ref] = new_states
+        self._unchanged_keys[ref] = {key for key, state in new_states.items() if old_states.get(key) == state}
 
     def _queue_waiters(self, parent: ObjectRef, unchanged_keys: Container[str] = ()) -> None:
+        """Queue the pods that wait for the latch `parent`, or for one of its keys that may have changed."""
         for pod_ref, pod in self._waiting.items():
             for wait in pod.scheduling_gate.waits:
                 target = wait.ref(pod_ref.namespace)
-                if target.parent == parent and (target.key or pod.first_seen.requested.run) not in unchanged_keys:
+                if target.parent != parent:
+                    continue
+                key = target.key or pod.first_seen.requested.run
+                if key not in unchanged_keys:
                     self._queue.add(pod_ref)
 
     def _pod_changed(self, ref: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
+        pod = self._waiting.get(ref)
         if after is None or SCHEDULING_GATE not in after.gates or not after.is_active:
             self._end_wait(ref)
-        elif ref not in self._waiting or self._waiting[ref].uid != after.uid:
-            self._end_wait(ref)
-            try:
-                steps = Plan.of(after.parsed_annotations, is_gated=True).scheduling_gate
-            except InvalidInput as error:
-                log.warning("%s: cannot be scheduled: %s", ref, error)
-                return
-            self._waiting[ref] = _WaitingPod(after.uid, after, steps)
-            self._enqueue(ref)
-            if steps.in_redis and steps.conditions:
-                self._enqueue_without_redis(ref)
-        elif (pod := self._waiting[ref]).first_seen.revision != after.revision:  # it was adopted or orphaned
+        elif pod is None or pod.uid != after.uid:
+            self._end_wait(ref)  # of an earlier pod with this name
+            self._begin_wait(ref, after)
+        elif pod.first_seen.revision != after.revision:  # the pod was adopted or orphaned
             pod.first_seen = replace(pod.first_seen, revision=after.revision)
             self._enqueue(ref)
+
+    def _begin_wait(self, ref: ObjectRef, pod: Pod) -> None:
+        try:
+            steps = Plan.of(pod.parsed_annotations, is_gated=True).scheduling_gate
+        except InvalidInput as error:
+            log.warning("%s: cannot be scheduled: %s", ref, error)
+            return
+        self._waiting[ref] = _WaitingPod(pod.uid, pod, steps)
+        self._enqueue(ref)
+        if steps.in_redis and steps.conditions:
+            self._enqueue_without_redis(ref)  # to record the outcomes of its Jobs, even while Redis is away
 
     def _enqueue(self, ref: ObjectRef, delay: float = 0.0) -> None:
         """Queue a check of a waiting pod, in the queue that matches whether the pod needs Redis."""
@@ -289,8 +298,10 @@ class SchedulingGateController:
     async def _check(self, ref: ObjectRef, pod: _WaitingPod) -> float | None:
         """Take one pod through its steps; return the seconds until the next check, or None."""
         request_state = self.permits.state(pod.uid)
-        # Steps 1 and 2 run only while the pod surely has no request and no leases: its barrier may close again later.
-        if not pod.scheduling_gate.acquires or (request_state == Code.ABSENT and not pod.is_inherited):
+        # A pod that has a request or leases has passed steps 1 and 2. It must not repeat them, because its barrier may
+        # have closed again since.
+        surely_has_not_asked = request_state == Code.ABSENT and not pod.is_inherited
+        if not pod.scheduling_gate.acquires or surely_has_not_asked:
             # 1. Conditions.
             unmet = await self._unmet_conditions(pod)
             # 2. Latches. They count the pod as a waiter, and may fail it, also while conditions are unmet.
@@ -325,28 +336,36 @@ class SchedulingGateController:
         return closed
 
     async def _is_open(self, ref: ObjectRef, pod: _WaitingPod, target: ObjectRef) -> bool:
+        """Return whether a latch is open for a pod. If it is not, count the pod as its waiter.
+
+        A latch that has failed also fails the pod.
+        """
         latch = await self._store.run(gated_waiters.latch(keys_of(target)))
-        if latch is not None and latch.phase == "Failed":
-            await self._report_wait(
-                ref, pod, target, "WaitFailed", f"{target.id} has failed: {latch.reason}", fails=True
-            )
-        if latch and latch.is_open(pod.first_seen.created_ms, pod.cycles.setdefault(target, latch.last_cycle)):
-            pod.counted_at.discard(target)  # opening has ended all its waits
-            return True
-        if self._waiting.get(ref) is pod:  # else it has ended during this check
+        if latch is not None:
+            if latch.phase == "Failed":
+                message = f"{target.id} has failed: {latch.reason}"
+                await self._report_wait(ref, pod, target, "WaitFailed", message, fails=True)
+            cycle_at_first_check = pod.cycles.setdefault(target, latch.last_cycle)
+            if latch.is_open(pod.first_seen.created_ms, cycle_at_first_check):
+                pod.counted_at.discard(target)  # an opening removes all waiters of the latch
+                return True
+        if self._waiting.get(ref) is pod:  # else the pod has stopped waiting during this check
             pod.counted_at.add(target)
             await self._store.run(gated_waiters.count_waiter(keys_of(target), ref.name, pod.uid))
         return False
 
     async def _report_other_gates(self, ref: ObjectRef, pod: _WaitingPod) -> None:
+        """Write an Event if the pod also has the scheduling gate of another tool, such as Kueue."""
         cached_pod = self._cache.pod(ref)
-        if others := [gate for gate in cached_pod.gates if gate != SCHEDULING_GATE] if cached_pod else []:
-            message = f"waits for another tool to remove the scheduling gate {', '.join(others)}"
-            if pod.scheduling_gate.acquires:
-                message += (
-                    f", and only then asks for {', '.join(acquire.id for acquire in pod.scheduling_gate.acquires)}"
-                )
-            await self._emit_once(ref, pod, "WaitingForOtherGate", message, is_normal=True)
+        if cached_pod is None:
+            return
+        other_gates = [gate for gate in cached_pod.gates if gate != SCHEDULING_GATE]
+        if not other_gates:
+            return
+        message = f"waits for another tool to remove the scheduling gate {', '.join(other_gates)}"
+        if acquires := pod.scheduling_gate.acquires:
+            message += f", and only then asks for {', '.join(acquire.id for acquire in acquires)}"
+        await self._emit_once(ref, pod, "WaitingForOtherGate", message, is_normal=True)
 
     async def _secure_permits(
         self, ref: ObjectRef, pod: _WaitingPod, request_state: str
@@ -413,11 +432,14 @@ class SchedulingGateController:
         return True
 
     def _record_wait(self, ref: ObjectRef, pod: _WaitingPod) -> None:
+        """Record in the metric and in the log for how long a pod has waited."""
         waited_ms = wall_clock_ms() - pod.first_seen.created_ms
         self._wait_histogram.observe(max(0, waited_ms) / SECOND)
-        objects = [target.id for target in (*pod.scheduling_gate.waits, *pod.scheduling_gate.acquires)]
-        ended = ", ".join([*map(str, pod.scheduling_gate.conditions), *objects])
-        log.info("%s: scheduling gate removed after %s: it has waited for %s", ref, about(waited_ms), ended)
+        steps = pod.scheduling_gate
+        conditions = [str(condition) for condition in steps.conditions]
+        objects = [target.id for target in (*steps.waits, *steps.acquires)]
+        awaited = ", ".join(conditions + objects)
+        log.info("%s: scheduling gate removed after %s: it has waited for %s", ref, about(waited_ms), awaited)
 
     async def _enforce_timeouts(self, ref: ObjectRef, pod: _WaitingPod, pending: Sequence[_PendingWait]) -> float:
         """Report the waits that have timed out, which fails a CronJob's pod. Return the seconds to the next timeout."""
@@ -457,10 +479,12 @@ class SchedulingGateController:
     async def _report_wait(
         self, ref: ObjectRef, pod: _WaitingPod, target: ObjectRef, reason: str, message: str, *, fails: bool
     ) -> None:
-        """Write an Event about a wait, once. If the wait `fails` the pod, do that too."""
-        # A pod that stays would wait for ever, so its Event is a warning even after superseded work.
+        """Write an Event about the wait for `target`, once. With `fails`, also fail the pod."""
+        # A failure that only follows from superseded work needs no action, so its Event is no warning. But a pod that
+        # is not failed here would wait for ever, and always gets a warning.
         is_normal = False
-        if message not in pod.reported_messages and fails and pod.first_seen.can_fail and pod.scheduling_gate.in_redis:
+        will_fail = fails and pod.first_seen.can_fail
+        if message not in pod.reported_messages and will_fail and pod.scheduling_gate.in_redis:
             is_normal = await self._store.run(are_superseded(ref.namespace, [target.id]))
         await self._emit_once(ref, pod, reason, message, is_normal=is_normal)
         if fails:
