@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.pods.holding.lease_audit import STATUS_DELAY
+from konductor_core.controller.pods.holding.lease_audit import STATUS_DELAY_S
 from konductor_core.pods.annotations import ACQUIRER, KEEPER, RELEASER
 from tests.controller.rules.replica import M, Replica, _without_sockets  # noqa: F401 - a fixture
 from tests.controller.rules.world import RUNS
@@ -58,7 +58,7 @@ async def test_a_new_leader_misses_the_lease_only_before_the_release(world, stag
     world.handle(M).define()
     add_replica(world, stage)
     await Replica(world).lead()
-    await world.wait(STATUS_DELAY)
+    await world.wait(STATUS_DELAY_S)
     assert world.deleted() == deleted
 
 

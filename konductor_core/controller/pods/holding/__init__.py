@@ -1,1 +1,1 @@
-"""Pods that have leases: what keeps a lease alive, restores it, and notices its loss."""
+"""Looks after pods that hold leases: keeps the leases alive, restores them after data loss, and notices their loss."""

@@ -1,7 +1,8 @@
-"""The leases of pods without a sidecar, as the pods themselves record them.
+"""Restores the leases of pods without a sidecar from those pods' annotations.
 
-Nothing in such a pod renews a lease or notices its loss. So whenever the controller creates an object, after data loss
-or for a new resource, the object begins with these leases. A status would not do: it lags, and its lists are limited.
+Such a pod has *bound* leases: they have no TTL, and nothing in the pod renews them or notices their loss. So whenever
+the controller creates an object in Redis, after data loss or for a new resource, the object must begin with these
+leases. The resource's status would not do as their source, because it lags, and its list of holders is limited.
 """
 
 from __future__ import annotations
@@ -24,37 +25,45 @@ __all__ = ["BoundLeaseRestorer"]
 
 
 class BoundLeaseRestorer:
-    """Follows the pods of a cache. `has_lost` tells by its uid if a pod has lost its lease of an object."""
+    """Tracks the pods with bound leases, and lists those leases for an object that is being created.
+
+    `has_lost(uid, ref)` returns whether a pod is known to have lost its lease of an object. Such a lease is not
+    restored.
+    """
 
     def __init__(self, cache: ClusterCache, has_lost: Callable[[str, ObjectRef], bool]) -> None:
         self._cache = cache
         self._has_lost = has_lost
         self._holders: dict[ObjectRef, Pod] = {}
+        """Each pod as it was first seen with bound leases, until it ends or records their release."""
         cache.pods.event_handlers.append(self._pod_changed)
 
     def note(self, pod: Pod, grants: Sequence[BoundLease]) -> None:
-        """Record leases that the pod does not show yet. Redis may lose them while the pod's gate is being removed."""
-        present = self._cache.pod(pod.key)
-        if present and present.uid == pod.uid and _may_hold(present):
+        """Record leases that are not in the pod's annotations yet.
+
+        Redis may lose its data while the patch is under way that writes them there and removes the scheduling gate.
+        """
+        cached_pod = self._cache.pod(pod.key)
+        if cached_pod and cached_pod.uid == pod.uid and _may_hold(cached_pod):
             self._holders[pod.key] = replace(pod, bound_leases=tuple(grants))
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if after is None or not _may_hold(after) or (before and before.uid != after.uid):
-            self._holders.pop(key, None)
+            self._holders.pop(ref, None)
         if after and after.bound_leases and _may_hold(after):
-            self._holders.setdefault(key, after)  # a user's later edit changes no lease
+            self._holders.setdefault(ref, after)  # a later edit of the annotations must not change the leases
 
-    def records(self, key: ObjectRef) -> list[Record]:
-        """Return the leases of an object and its keys, as `lua/lib/lost_leases.lua` takes them."""
+    def records(self, ref: ObjectRef) -> list[Record]:
+        """Return the bound leases of an object and its keys, in the form that `lua/lib/lost_leases.lua` takes."""
         records: list[Record] = []
         for pod in self._holders.values():
             # Users can write these annotations, and the controller's own rights reach every namespace.
-            if not self._cache.invites(key.namespace, pod.key.namespace):
+            if not self._cache.invites(ref.namespace, pod.key.namespace):
                 continue
             for acquire, grant in zip(pod.requested.acquires, pod.bound_leases, strict=True):
-                ref = acquire.ref(pod.key.namespace)
-                if ref.parent == key and not self._has_lost(pod.uid, ref):
-                    records.append(self._record(pod, ref, acquire.permits, grant))
+                lock_ref = acquire.ref(pod.key.namespace)
+                if lock_ref.parent == ref and not self._has_lost(pod.uid, lock_ref):
+                    records.append(self._record(pod, lock_ref, acquire.permits, grant))
         return records
 
     def _record(self, pod: Pod, ref: ObjectRef, permits: int, grant: BoundLease) -> Record:

@@ -1,6 +1,9 @@
-"""Renews the leases of `konductor.io/hold-until` between pods, and ends them with their Job or barrier.
+"""Keeps the locks of `konductor.io/hold-until` between pods, and ends them with their Job or barrier.
 
-Redis lists the holds of each namespace, so that another replica continues them.
+A *hold* is a lock that belongs to a whole Job or pipeline run, rather than to one pod. Between two of its pods, no
+sidecar renews its leases, so the controller does. The hold's holder name says which Job or barrier ends it.
+
+Redis lists the holds of each namespace, so that another replica can continue them.
 """
 
 from __future__ import annotations
@@ -33,14 +36,17 @@ if TYPE_CHECKING:
 
 __all__ = ["HoldManager"]
 
-RETRY: Final = 1.0
-"""Seconds until the next look at a namespace that is not restored yet, or at a Job that the API did not show."""
-API_TIMEOUT: Final = 2.0
+RETRY_DELAY_S: Final = 1.0
+"""Seconds until the next attempt, if a namespace is not restored yet or the API did not answer about a Job."""
+API_TIMEOUT_S: Final = 2.0
 """Seconds for which the renewals of a namespace wait for the API."""
 
 
 class HoldManager:
-    """`note` must be called with every snapshot. `attempt_cache` watches the Jobs."""
+    """Renews each hold, and ends it when its Job or barrier has finished or is gone.
+
+    The caller must pass every snapshot to `note`. The Jobs come from the watches of `attempt_cache`.
+    """
 
     def __init__(
         self,
@@ -56,111 +62,116 @@ class HoldManager:
         self._attempt_cache = attempt_cache
         self._error_reporter = error_reporter
         self._queue: WorkQueue[str] = WorkQueue(
-            self._work, workers=4, spacing=0.05, longest_spacing=0.2, group=str, outages=(Unavailable,)
+            self._serve_namespace, workers=4, spacing=0.05, longest_spacing=0.2, group=str, outages=(Unavailable,)
         )
-        self._known: defaultdict[str, dict[str, TendedHold]] = defaultdict(dict)
-        self._due: dict[tuple[str, str], float] = {}
-        """The next renewal by namespace and holder. A hold that is not here is due."""
+        self._holds: defaultdict[str, dict[str, TendedHold]] = defaultdict(dict)
+        """The known holds by namespace, and then by holder name."""
+        self._renew_at: dict[tuple[str, str], float] = {}
+        """The loop time of each hold's next renewal, by namespace and holder name. A hold that is missing is due."""
         self._ended_by: defaultdict[ObjectRef, set[tuple[str, str]]] = defaultdict(set)
+        """For each Job or barrier, the namespace and holder name of the holds that it ends."""
         cache.pods.event_handlers.append(self._pod_changed)
-        attempt_cache.living.event_handlers.append(lambda key, *_: self._look_at(key))
+        attempt_cache.living.event_handlers.append(lambda ref, *_: self._queue_holds_ended_by(ref))
 
     async def run(self) -> None:
         """Renew and end holds until cancelled, first those of the replica that was active before."""
-        self._due.clear()
+        self._renew_at.clear()
         for namespace in self._cache.namespaces_in_use(ENABLED_LABEL):
             self._queue.add(namespace)
         await self._queue.run()
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
-        """Look at the holds that an object has, or may end."""
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
+        """Queue the holds that a snapshot concerns: new ones at a lock, or those that a barrier may end."""
         if not isinstance(status, PermitStatus):
-            self._look_at(key.parent)
-        elif any(each.hold and not self._is_tended(key, each.holder) for each in status.holders):
-            self._queue.add(key.namespace)
+            self._queue_holds_ended_by(ref.parent)
+        elif any(lease.hold and not self._is_tended(ref, lease.holder) for lease in status.holders):
+            self._queue.add(ref.namespace)
 
-    def _is_tended(self, key: ObjectRef, holder: str) -> bool:
-        hold = self._known.get(key.namespace, {}).get(holder)
-        if hold and hold.is_held and any(each.id == key.id for each in hold.seen):
+    def _is_tended(self, ref: ObjectRef, holder: str) -> bool:
+        """Return whether this replica already renews a hold's lease of an object. If not, make the hold due."""
+        hold = self._holds.get(ref.namespace, {}).get(holder)
+        if hold and hold.is_held and any(keys.id == ref.id for keys in hold.seen):
             return True
-        self._due.pop((key.namespace, holder), None)
+        self._renew_at.pop((ref.namespace, holder), None)
         return False
 
-    def _look_at(self, end: ObjectRef) -> None:
+    def _queue_holds_ended_by(self, end: ObjectRef) -> None:
         for namespace, holder in self._ended_by.get(end, ()):
-            self._due.pop((namespace, holder), None)
+            self._renew_at.pop((namespace, holder), None)
             self._queue.add(namespace)
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         """Look for holds that no snapshot shows: those of a busy object, and those of superseded pods."""
         pod = after or before
         if pod and Annotation.HOLD_UNTIL in pod.annotations and (before and before.phase) != (after and after.phase):
-            host = pod.annotations.get(Annotation.ACQUIRE_NAMESPACE, "").strip() or key.namespace
-            if self._cache.invites(host, key.namespace):
+            host = pod.annotations.get(Annotation.ACQUIRE_NAMESPACE, "").strip() or ref.namespace
+            if self._cache.invites(host, ref.namespace):
                 self._queue.add(host)
 
-    async def _work(self, namespace: str) -> float | None:
+    async def _serve_namespace(self, namespace: str) -> float | None:
         """Renew the holds of a namespace that are due, then judge them; return the seconds until the next."""
-        known = self._known[namespace]
+        known = self._holds[namespace]
         if not self._cache.is_in_use(namespace, ENABLED_LABEL):
             for hold in known.values():
                 hold.seen.clear()
         elif not await self._store.run(namespace_markers.is_marked(namespace)):
-            return RETRY  # a lease that is about to be restored is not lost
+            return RETRY_DELAY_S  # a lease that is about to be restored is not lost
         else:
             for holder in await self._store.run(holds.list_holds(namespace, known)):
-                self._due.pop((namespace, holder), None)
-            await self._tend(namespace, [each for each in known.values() if self._left(each) <= 0])
+                self._renew_at.pop((namespace, holder), None)
+            await self._renew_and_judge(
+                namespace, [each for each in known.values() if self._seconds_until_renewal(each) <= 0]
+            )
         for hold in [each for each in known.values() if not each.seen]:
             self._forget(hold)
         if not known:
-            del self._known[namespace]
+            del self._holds[namespace]
             self._queue.forget(namespace)
-        return min(map(self._left, known.values()), default=None)
+        return min(map(self._seconds_until_renewal, known.values()), default=None)
 
-    def _left(self, hold: TendedHold) -> float:
-        return max(0.0, self._due.get((hold.namespace, hold.holder), 0.0) - asyncio.get_running_loop().time())
+    def _seconds_until_renewal(self, hold: TendedHold) -> float:
+        return max(0.0, self._renew_at.get((hold.namespace, hold.holder), 0.0) - asyncio.get_running_loop().time())
 
-    async def _tend(self, namespace: str, due: list[TendedHold]) -> None:
-        now, has_api = asyncio.get_running_loop().time(), True
-        for hold in due:
+    async def _renew_and_judge(self, namespace: str, due_holds: list[TendedHold]) -> None:
+        now, is_api_up = asyncio.get_running_loop().time(), True
+        for hold in due_holds:
             async with self._error_reporter.contained(namespace, f"cannot renew the leases of {hold.holder}"):
                 await self._store.run(holds.renew(hold))
-            self._due[namespace, hold.holder] = now + hold.pause
-        for hold in due:
+            self._renew_at[namespace, hold.holder] = now + hold.pause
+        for hold in due_holds:
             try:
-                await self._store.run(holds.conclude(hold, await self._judge(hold, has_api=has_api)))
+                await self._store.run(holds.conclude(hold, await self._judge(hold, is_api_up=is_api_up)))
             except (ApiError, ApiUnavailable, TimeoutError):
-                has_api, hold.pause = False, min(hold.pause, RETRY)
+                is_api_up, hold.pause = False, min(hold.pause, RETRY_DELAY_S)
             except Unavailable:
                 raise
             except KonductorError:
                 await self._store.run(holds.conclude(hold, "give-up"))
-            if (namespace, hold.holder) in self._due:  # else its Job or barrier has changed meanwhile
-                self._due[namespace, hold.holder] = now + hold.pause
+            if (namespace, hold.holder) in self._renew_at:  # else its Job or barrier has changed meanwhile
+                self._renew_at[namespace, hold.holder] = now + hold.pause
 
-    async def _judge(self, hold: TendedHold, *, has_api: bool) -> Verdict:
+    async def _judge(self, hold: TendedHold, *, is_api_up: bool) -> Verdict:
         """Return whether a hold goes on. Users of a namespace can list any hold there, so others' names are checked."""
         end = HoldEnd.of(hold.holder, hold.namespace)
         if end is None or not self._cache.invites(hold.namespace, end.ref.namespace):
             return "Unknown" if end is None else "give-up"
         self._ended_by[end.ref.parent].add((hold.namespace, hold.holder))
         if not end.uid:
-            is_whole = await self._store.run(namespace_markers.is_marked(end.ref.namespace))
-            is_restoring = not is_whole and self._cache.is_in_use(end.ref.namespace, ENABLED_LABEL)
+            has_data = await self._store.run(namespace_markers.is_marked(end.ref.namespace))
+            is_restoring = not has_data and self._cache.is_in_use(end.ref.namespace, ENABLED_LABEL)
             return "keep" if is_restoring else await self._store.run(judge_hold(hold, end.ref))
         self._attempt_cache.watch(end.ref.namespace)
         if keeps_hold(self._attempt_cache.living.items.get(end.ref), end):
             return "keep"
-        if not has_api:
+        if not is_api_up:
             raise TimeoutError
-        async with asyncio.timeout(API_TIMEOUT):  # the watch may be behind
+        async with asyncio.timeout(API_TIMEOUT_S):  # the watch may be behind
             body = await self._api.get(end.ref)
         return "keep" if keeps_hold(None if body is None else Job.of(body), end) else "JobEnded"
 
     def _forget(self, hold: TendedHold) -> None:
-        del self._known[hold.namespace][hold.holder]
-        self._due.pop((hold.namespace, hold.holder), None)
+        del self._holds[hold.namespace][hold.holder]
+        self._renew_at.pop((hold.namespace, hold.holder), None)
         if end := HoldEnd.of(hold.holder, hold.namespace):
             self._ended_by[end.ref.parent].discard((hold.namespace, hold.holder))
             if not self._ended_by[end.ref.parent]:

@@ -1,7 +1,8 @@
-"""Pods that have lost a lease: each gets an Event, and is deleted if nothing else would stop it as `on-lost` asks.
+"""Handles pods that have lost a lease: writes an Event, and deletes the pod if nothing else would stop it.
 
-The keeper reports a loss, but it may be down or cut off. So the end of a lease that a pod's annotations ask for also
-counts without a report: an expiry, a release by force, a new epoch of the object.
+The pod's `on-lost` annotation says whether it should stop. Normally its sidecar (the *keeper*) reports the loss, but
+the keeper may be down or cut off. So a lease that the pod's annotations acquire also counts as lost without a report:
+if it expires, if it is released by force, or if its object begins a new epoch.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ log = logging.getLogger(__name__)
 
 
 class _Lease(NamedTuple):
-    """The first lease that a pod had of an object, or the latest of that holder."""
+    """A pod's lease of one object. If the pod has had several, it is the latest under the first holder name seen."""
 
     holder: str
     token: int
@@ -45,19 +46,22 @@ class _Lease(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Object:
-    """An object of which pods have had leases: their uids by holder, and when its epoch began."""
+class _LeasedObject:
+    """An object of which pods have had leases."""
 
     uids: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """The UIDs of those pods, by holder name."""
     created_ms: int = 0
+    """When the object's epoch began."""
 
 
 class LostLeaseHandler:
-    """`note` must be called with every snapshot and `hear` with every history event. Repeated calls do no harm.
+    """Tracks which pods have had which leases, and acts when such a lease is lost.
 
-    A pod of the namespace can write a report about another pod, so a report counts only if a snapshot has shown that
-    lease. Each function in `doubted` is called with a pod that is reported to have lost a lease of its annotations
-    that none has shown.
+    The caller must pass every snapshot to `note`, and every history event to `hear`. Repeated calls do no harm.
+
+    Any pod of a namespace can write a report of a loss about another pod. So a report counts only if a snapshot has
+    shown that the pod had the lease.
     """
 
     def __init__(
@@ -67,35 +71,39 @@ class LostLeaseHandler:
         self._nodes = nodes
         self._api = api
         self._recorder = recorder
-        self._queue = object_queue(self._work, workers=4)
+        self._queue = object_queue(self._report_and_stop, workers=4)
         self._held: defaultdict[str, dict[ObjectRef, _Lease]] = defaultdict(dict)
-        """The leases of each pod by its uid."""
-        self._objects: defaultdict[ObjectRef, _Object] = defaultdict(_Object)
+        """The leases that each pod has had, by the pod's UID and then by object."""
+        self._objects: defaultdict[ObjectRef, _LeasedObject] = defaultdict(_LeasedObject)
         self._lost: dict[str, dict[ObjectRef, str]] = {}
-        """How each lost lease has ended, by the uid of its pod."""
-        self._pods = {pod.uid: key for key, pod in cache.pods.items.items()}
+        """The cause of each loss, by the pod's UID and then by object."""
+        self._pod_refs = {pod.uid: ref for ref, pod in cache.pods.items.items()}
+        """The namespace and name of each pod, by its UID."""
         self.doubted: list[Callable[[ObjectRef], None]] = []
+        """Handlers that get a pod whose leases must be compared with Redis. For example, the pod is reported to have
+        lost a lease that its annotations acquire, but that no snapshot has shown.
+        """
         cache.pods.event_handlers.append(self._pod_changed)
         nodes.event_handlers.append(self._node_changed)
 
     async def run(self) -> None:
         """Report until cancelled."""
-        for key, resource in self._cache.resources.items.items():  # seen by the replica that was active before
+        for ref, resource in self._cache.resources.items.items():  # seen by the replica that was active before
             for each in resource.status.get("holders") or []:
                 for uid in (member.get("uid", "") for member in each.get("members") or [each]):
-                    if key not in self._held.get(uid, ()):
-                        self.hold(uid, key, each.get("holder", ""), each.get("token", 0))
+                    if ref not in self._held.get(uid, ()):
+                        self.hold(uid, ref, each.get("holder", ""), each.get("token", 0))
         await self._queue.run()
 
     def still_running(self) -> Counter[str]:
         """Return by namespace the number of pods that run on after the loss of a lease of their annotations."""
-        pods = [(pod, lost) for uid, lost in self._lost.items() if (pod := self._pod(uid))]
+        pods = [(pod, lost) for uid, lost in self._lost.items() if (pod := self._live_pod(uid))]
         pods = [(pod, lost) for pod, lost in pods if not pod.lease_use.has_released]
-        return Counter(pod.key.namespace for pod, lost in pods if any(key in pod.acquires for key in lost))
+        return Counter(pod.key.namespace for pod, lost in pods if any(ref in pod.acquires for ref in lost))
 
-    def has_lost(self, uid: str, key: ObjectRef) -> bool:
-        """Tell if a pod is known to have lost its lease of an object."""
-        return key in self._lost.get(uid, ())
+    def has_lost(self, uid: str, ref: ObjectRef) -> bool:
+        """Return whether a pod is known to have lost its lease of an object."""
+        return ref in self._lost.get(uid, ())
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Record which pods hold leases of an object. A keeper that runs notices a new epoch by itself."""
@@ -108,87 +116,87 @@ class LostLeaseHandler:
         if known and known.created_ms != status.created_ms and len(status.holders) == status.holders_total:
             known.created_ms = status.created_ms
             for holder in known.uids.keys() - {each.holder for each in status.holders}:
-                for pod, lease in self._relying(key, holder):
+                for pod, lease in self._pods_relying_on(key, holder):
                     if 0 < lease.since_ms <= status.created_ms and not pod.containers.keeper_runs:
                         self.lose(pod, key, "the object was reset or made anew")
 
-    def hold(self, uid: str, key: ObjectRef, holder: str, token: int, since_ms: int = 0) -> None:
-        """Record a lease of a pod."""
+    def hold(self, uid: str, ref: ObjectRef, holder: str, token: int, since_ms: int = 0) -> None:
+        """Record a pod's lease of an object, unless the pod is known there under another holder name."""
         lease = _Lease(holder, token, since_ms)
-        if uid and self._held[uid].get(key, lease).holder == lease.holder:
-            self._held[uid][key] = lease
-            self._objects[key].uids[lease.holder].add(uid)
+        if uid and self._held[uid].get(ref, lease).holder == lease.holder:
+            self._held[uid][ref] = lease
+            self._objects[ref].uids[lease.holder].add(uid)
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if before is not None and (after is None or after.uid != before.uid):
             self._forget(before.uid)
         if after is not None:
-            self._pods[after.uid] = key
+            self._pod_refs[after.uid] = ref
             if after.uid in self._lost and stop_after_loss(after):
-                self._queue.add(key)
+                self._queue.add(ref)
 
     def _node_changed(self, name: str, *_: object) -> None:
         for uid in self._lost:
-            if (pod := self._pod(uid)) and pod.node == name:
+            if (pod := self._live_pod(uid)) and pod.node == name:
                 self._queue.add(pod.key)
 
     def _forget(self, uid: str) -> None:
         self._lost.pop(uid, None)
-        self._pods.pop(uid, None)
-        for key, lease in self._held.pop(uid, {}).items():
-            uids = self._objects[key].uids
+        self._pod_refs.pop(uid, None)
+        for ref, lease in self._held.pop(uid, {}).items():
+            uids = self._objects[ref].uids
             uids[lease.holder].discard(uid)
             if not uids[lease.holder]:
                 del uids[lease.holder]
             if not uids:
-                del self._objects[key]
+                del self._objects[ref]
 
-    def _pod(self, uid: str) -> Pod | None:
-        """Return a pod unless it has ended."""
-        pod = self._cache.pod(self._pods[uid]) if uid in self._pods else None
+    def _live_pod(self, uid: str) -> Pod | None:
+        """Return the pod with this UID, or None if it is gone or has ended."""
+        pod = self._cache.pod(self._pod_refs[uid]) if uid in self._pod_refs else None
         return pod if pod and pod.uid == uid and not pod.ended else None
 
     def hear(self, key: ObjectRef, event: Event) -> None:
         """Note the losses that an event of an object's history means."""
         key = key._replace(key=event.key or "")
-        if event.type == "lost" and (pod := self._pod(pod_of_loss(event.detail or "") or "")):
+        if event.type == "lost" and (pod := self._live_pod(pod_of_loss(event.detail or "") or "")):
             # All guests of a shared namespace know the pod's uid, so a report counts only in the pod's namespaces.
             if key in self._held.get(pod.uid, ()) and key.namespace in pod.names:
                 self.lose(pod, key, cause_of(event))
             elif key in pod.acquires:
-                self._doubt(pod)
+                self._request_audit(pod)
             else:
                 log.warning("%s: ignored a report that it lost %s, which it never held", pod.key, key.id)
         elif event.type in {"expired", "force-released"}:
-            for pod, lease in self._relying(key, event.holder or ""):
+            for pod, lease in self._pods_relying_on(key, event.holder or ""):
                 is_later = (event.until_ms or event.at_ms) > lease.since_ms  # an expiry has no token
                 if pod.is_bound and event.type == "expired":  # a recreated resource may have its lease again
-                    self._doubt(pod)
+                    self._request_audit(pod)
                 elif event.token == lease.token or (not event.token and is_later):
                     self.lose(pod, key, cause_of(event))
 
-    def _doubt(self, pod: Pod) -> None:
-        for listener in self.doubted:
-            listener(pod.key)
+    def _request_audit(self, pod: Pod) -> None:
+        for handler in self.doubted:
+            handler(pod.key)
 
-    def _relying(self, key: ObjectRef, holder: str) -> Iterator[tuple[Pod, _Lease]]:
+    def _pods_relying_on(self, ref: ObjectRef, holder: str) -> Iterator[tuple[Pod, _Lease]]:
         """Yield the pods whose apps rely on a holder's lease. Before its app may start, a pod acquires it again."""
-        for uid in self._objects[key].uids.get(holder, ()) if key in self._objects else ():
-            if (pod := self._pod(uid)) and pod.relies_on_leases and key in pod.acquires:
-                yield pod, self._held[uid][key]
+        for uid in self._objects[ref].uids.get(holder, ()) if ref in self._objects else ():
+            if (pod := self._live_pod(uid)) and pod.relies_on_leases and ref in pod.acquires:
+                yield pod, self._held[uid][ref]
 
-    def lose(self, pod: Pod, key: ObjectRef, cause: str) -> None:
+    def lose(self, pod: Pod, ref: ObjectRef, cause: str) -> None:
         """Act on the loss of a pod's lease, once."""
-        present = self._pod(pod.uid)
-        if present and present.lease_use.is_release_recorded:  # it has released while Redis was read
+        cached_pod = self._live_pod(pod.uid)
+        if cached_pod and cached_pod.lease_use.is_release_recorded:  # it has released while the caller read Redis
             return
-        if key not in self._lost.setdefault(pod.uid, {}):
-            self._lost[pod.uid][key] = printable(cause)
+        if ref not in self._lost.setdefault(pod.uid, {}):
+            self._lost[pod.uid][ref] = printable(cause)
             self._queue.add(pod.key)
 
-    async def _work(self, key: ObjectRef) -> None:
-        self._queue.forget(key)
-        pod = self._cache.pod(key)
+    async def _report_and_stop(self, ref: ObjectRef) -> None:
+        self._queue.forget(ref)
+        pod = self._cache.pod(ref)
         if pod is None or pod.ended or pod.uid not in self._lost:
             return
         stop, is_stranded = stop_after_loss(pod), pod.node in self._nodes
@@ -214,7 +222,7 @@ class LostLeaseHandler:
 
 
 def cause_of(event: Event) -> str:
-    """Return how an event has made a holder lose its lease; nothing for an event that is no loss."""
+    """Return in words how a history event has cost a holder its lease; empty for an event that is no loss."""
     causes = {
         "lost": f"its keeper reports that {reason_of_loss(event.detail or '')}",
         "force-released": f"it was released by force, {event.detail}",

@@ -1,6 +1,8 @@
 """Keeps the keys that pods name from expiring, until those pods have ended.
 
-A pod that has passed its wait does not use the key again. But the pod that replaces it a week later needs the same key.
+A *key* is one copy of a keyed resource, such as `v2` in `gate/migrated/v2`. Redis deletes a key that nothing has used
+for its `keyTTL`. A pod that has passed its wait does not use the key again. But the pod that replaces it a week later
+needs the same key.
 """
 
 from __future__ import annotations
@@ -23,12 +25,16 @@ if TYPE_CHECKING:
 
 __all__ = ["KeyRenewer", "keys_named_by"]
 
-RENEWALS: Final = 4
-"""Renewals within one keyTTL. So a key of a minute outlasts 45 s without a leader."""
+RENEWALS_PER_KEY_TTL: Final = 4
+"""With four renewals, a key with a `keyTTL` of a minute outlasts 45 s without a leader."""
 
 
 def keys_named_by(pod: Pod | None) -> set[ObjectRef]:
-    """Return the keys that a pod names, of the kinds that open. A run stands for a key, also of an unkeyed object."""
+    """Return the keys of barriers and other kinds that open, as a pod's annotations name them.
+
+    Where an annotation names no key, the pod's run stands for one. The pod does not say whether an object is keyed, so
+    the result may have keys of objects that are not.
+    """
     if pod is None or pod.ended:
         return set()
     requested, namespace = pod.requested, pod.key.namespace
@@ -41,14 +47,17 @@ def keys_named_by(pod: Pod | None) -> set[ObjectRef]:
 
 
 class KeyRenewer:
-    """Renews each key at the same rate, however many pods name it. `note` needs every snapshot of an object."""
+    """Renews each key at the same rate, however many pods name it.
+
+    The caller must pass every snapshot of an object to `note`.
+    """
 
     def __init__(self, cache: ClusterCache, store: RedisStore) -> None:
         self._cache = cache
         self._store = store
         self._pods: dict[ObjectRef, Counter[str]] = {}
         """For each key, the number of pods that name it, by their namespace."""
-        self._ttls: dict[ObjectRef, int] = {}
+        self._key_ttls_ms: dict[ObjectRef, int] = {}
         """The last known keyTTL of each keyed object, in ms."""
         self._queue = object_queue(self._renew, workers=2)
 
@@ -59,26 +68,26 @@ class KeyRenewer:
             await self._queue.run()
 
     def note(self, ref: ObjectRef, status: Status | None) -> None:
-        """Renew the keys of an object that is new or has another keyTTL: their next renewal may be too late."""
+        """Renew an object's keys now if it is new or its `keyTTL` has changed: the planned renewal may be too late."""
         ttl_ms = status.spec.key_ttl_ms if status else None
         if ttl_ms is None:
-            self._ttls.pop(ref, None)
-        elif self._ttls.get(ref) != ttl_ms:
-            self._ttls[ref] = ttl_ms
+            self._key_ttls_ms.pop(ref, None)
+        elif self._key_ttls_ms.get(ref) != ttl_ms:
+            self._key_ttls_ms[ref] = ttl_ms
             for key in self._pods:
                 if key.name == ref.name and key.parent == ref:
                     self._queue.add(key)
 
-    def _pod_changed(self, pod: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        former, present = keys_named_by(before), keys_named_by(after)
-        for key in present - former:
+    def _pod_changed(self, pod_ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        old_keys, new_keys = keys_named_by(before), keys_named_by(after)
+        for key in new_keys - old_keys:
             counts = self._pods.setdefault(key, Counter())
-            counts[pod.namespace] += 1
-            if counts[pod.namespace] == 1:
+            counts[pod_ref.namespace] += 1
+            if counts[pod_ref.namespace] == 1:
                 self._queue.add(key)
-        for key in former - present:
-            self._pods[key][pod.namespace] -= 1
-            if not self._pods[key][pod.namespace]:
+        for key in old_keys - new_keys:
+            self._pods[key][pod_ref.namespace] -= 1
+            if not self._pods[key][pod_ref.namespace]:
                 self._queue.add(key)  # the keyTTL counts from the end of the last pod
 
     async def _renew(self, key: ObjectRef) -> float | None:
@@ -86,16 +95,21 @@ class KeyRenewer:
         parent = await self._store.run(object_metadata.epoch_of(keys_of(key.parent)))
         ttl_ms = parent.key_ttl_ms if parent else 0
         if not ttl_ms:
-            self._ttls.pop(key.parent, None)  # so that `note` resumes after a restore
-        elif any(self._may_name(key, home) for home in self._pods.get(key, ())):
+            self._key_ttls_ms.pop(key.parent, None)  # so that `note` resumes after a restore
+        elif any(self._may_keep(key, home) for home in self._pods.get(key, ())):
             await self._store.run(object_metadata.keep_key(keys_of(key)))
         if remaining := +self._pods.pop(key, Counter()):
             self._pods[key] = remaining
-            return ttl_ms / 1000 / RENEWALS if ttl_ms else None
+            return ttl_ms / 1000 / RENEWALS_PER_KEY_TTL if ttl_ms else None
         self._queue.forget(key)
         return None
 
-    def _may_name(self, key: ObjectRef, home: str) -> bool:
-        """Tell if pods of the namespace `home` may keep a key. Uninvited ones must not fill another team's quota."""
+    def _may_keep(self, key: ObjectRef, pod_namespace: str) -> bool:
+        """Return whether the pods of a namespace may keep a key alive.
+
+        Pods of a namespace that is not allowed to read the key must not fill another team's quota.
+        """
         namespace = self._cache.namespaces.items.get(key.namespace)
-        return key.namespace == home or (namespace is not None and may_look(namespace.gates_from, home))
+        return key.namespace == pod_namespace or (
+            namespace is not None and may_look(namespace.gates_from, pod_namespace)
+        )

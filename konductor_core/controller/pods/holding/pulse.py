@@ -1,7 +1,10 @@
-"""Tells Redis every few seconds that it can be reached, in each namespace where pods acquire permits.
+"""Sends the *pulse*: a regular note to Redis that the controller can reach it.
 
-After a gap in this pulse, the functions give those pods time to renew before their permits go to others. Every replica
-sends it, so that a change of the leader is no gap.
+While Redis is unreachable, no sidecar can renew its pod's leases, and those could all expire although the pods still
+work. The Redis Functions take a gap in the pulse for such an outage, and give the pods time to renew before their
+permits go to others.
+
+Each namespace in which sidecars renew permits has a pulse. Every replica sends it, so a change of the leader is no gap.
 """
 
 from __future__ import annotations
@@ -26,73 +29,81 @@ __all__ = ["ControllerHeartbeat"]
 
 log = logging.getLogger(__name__)
 
-INTERVAL: Final = 1.5
+PULSE_INTERVAL_S: Final = 1.5
 """Seconds between two pulses. The functions take 5 s without one for an outage."""
-AT_ONCE: Final = 16
-"""Namespaces whose calls are under way together."""
-SECRET_DELAY: Final = 3 * MINUTE
+MAX_CONCURRENT_PULSES: Final = 16
+"""The most namespaces whose calls are under way together."""
+SECRET_DELAY_MS: Final = 3 * MINUTE
 """Time in ms within which a pod reads a changed Secret. Kubelets usually take up to two minutes."""
 
 
 class ControllerHeartbeat:
-    """Follows the pods of a cache."""
+    """Sends the pulse in each namespace where sidecars renew permits, and ends it when the last such pod has ended."""
 
     def __init__(self, cache: ClusterCache, store: RedisStore) -> None:
         self._cache = cache
         self._store = store
         self._pod_counts: Counter[str] = Counter()
-        self._started: set[str] = set()
-        self._wanted = asyncio.Event()
+        """For each namespace, the number of pods whose sidecars renew permits there."""
+        self._namespaces_with_pulse: set[str] = set()
+        """The namespaces in which Redis may have a pulse. It must be ended once they have no such pods."""
+        self._has_new_namespace = asyncio.Event()
+        """Set to send the first pulse of a namespace without waiting for the interval."""
         cache.pods.event_handlers.append(self._pod_changed)
 
     async def run(self) -> None:
-        """Send the pulse until cancelled. It is left in Redis then, for the next replica."""
-        self._started |= self._cache.namespaces_in_use(ENABLED_LABEL)  # an earlier replica may have left one
+        """Send the pulse until cancelled. The pulse then stays in Redis, for the next replica to continue."""
+        # An earlier replica may have left a pulse in any namespace.
+        self._namespaces_with_pulse |= self._cache.namespaces_in_use(ENABLED_LABEL)
         while True:
-            self._wanted.clear()
-            namespaces = sorted({*self._pod_counts, *self._started})
+            self._has_new_namespace.clear()
+            namespaces = sorted({*self._pod_counts, *self._namespaces_with_pulse})
             try:
-                for first in range(0, len(namespaces), AT_ONCE):
-                    await asyncio.gather(*map(self._send, namespaces[first : first + AT_ONCE]))
+                for first in range(0, len(namespaces), MAX_CONCURRENT_PULSES):
+                    await asyncio.gather(*map(self._send, namespaces[first : first + MAX_CONCURRENT_PULSES]))
             except Unavailable as error:
                 log.debug("cannot send the pulse: %s", error)
             with suppress(TimeoutError):
-                async with asyncio.timeout(INTERVAL):
-                    await self._wanted.wait()
+                async with asyncio.timeout(PULSE_INTERVAL_S):
+                    await self._has_new_namespace.wait()
 
     async def await_move(self, namespace: str) -> None:
-        """Keep the leases of a namespace until its pods have read another address of Redis. Raises `Unavailable`."""
+        """Have Redis keep a namespace's leases while its pods read a new address of Redis from their Secret.
+
+        This does not wait for the pods. Raises `Unavailable`.
+        """
         if namespace in self._pod_counts:
-            self._started.add(namespace)
-            await self._store.run(pulse.note(namespace, SECRET_DELAY))
+            self._namespaces_with_pulse.add(namespace)
+            await self._store.run(pulse.note(namespace, SECRET_DELAY_MS))
 
     async def _send(self, namespace: str) -> None:
+        """Send the pulse of a namespace, or end the pulse if no pod renews permits there any more."""
         try:
             if namespace in self._pod_counts:
-                self._started.add(namespace)
+                self._namespaces_with_pulse.add(namespace)
                 await self._store.run(pulse.note(namespace))
             else:
                 await self._store.run(pulse.stop(namespace))
-                self._started.discard(namespace)
+                self._namespaces_with_pulse.discard(namespace)
         except Unavailable:
             raise
         except KonductorError as error:
             log.debug("%s: cannot send the pulse: %s", namespace, error)
 
-    def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        former, present = _acquires_in(before), _acquires_in(after)
-        if former == present:
+    def _pod_changed(self, _ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        old_namespace, new_namespace = _renewing_namespace(before), _renewing_namespace(after)
+        if old_namespace == new_namespace:
             return
-        if former:
-            self._pod_counts -= Counter([former])
-        if present:
-            if present not in self._pod_counts:
-                self._wanted.set()
-            self._pod_counts[present] += 1
+        if old_namespace:
+            self._pod_counts -= Counter([old_namespace])
+        if new_namespace:
+            if new_namespace not in self._pod_counts:
+                self._has_new_namespace.set()
+            self._pod_counts[new_namespace] += 1
 
 
-def _acquires_in(pod: Pod | None) -> str:
-    """Return the namespace in which a pod's sidecar renews permits; empty for none, and once it has ended."""
+def _renewing_namespace(pod: Pod | None) -> str:
+    """Return the namespace in which a pod's sidecar renews permits; empty if it renews none or the pod has ended."""
     if pod is None or pod.ended or not pod.requested.acquires or pod.is_bound:
         return ""
     return pod.lock_namespace

@@ -31,7 +31,7 @@ def test_a_pod_names_keys_until_it_ends(annotations, keys):
 
 
 async def test_a_key_is_renewed_while_one_of_its_pods_runs_but_not_for_strangers(any_server, monkeypatch):
-    monkeypatch.setattr(named_keys, "RENEWALS", 600)
+    monkeypatch.setattr(named_keys, "RENEWALS_PER_KEY_TTL", 600)
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         for name in ("a", "b"):
             await pods.new(stage, name, metadata=annotated({"wait-gate": "g", "run": "v1"}))

@@ -137,7 +137,7 @@ async def test_the_event_of_a_guest_names_the_team_that_has_released_its_lease(s
 
 
 async def test_there_is_a_pulse_while_pods_acquire_in_a_namespace(server, monkeypatch):
-    monkeypatch.setattr(pulse, "INTERVAL", 0.05)
+    monkeypatch.setattr(pulse, "PULSE_INTERVAL_S", 0.05)
     key = "konductor:{etl}:pulse"
     async with Stage(server.url) as stage:
         await stage.api.apply(Kind.SEMAPHORE, "s", {"permits": 1})

@@ -5,7 +5,7 @@ import pytest
 from konductor_core import LeaseLost
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.arrivals.attempt_cache import AttemptCache
-from konductor_core.controller.pods.holding.holds import API_TIMEOUT, RETRY, HoldManager
+from konductor_core.controller.pods.holding.holds import API_TIMEOUT_S, RETRY_DELAY_S, HoldManager
 from konductor_core.flows import holds
 from konductor_core.flows.acquisition import permits
 from konductor_core.flows.maintenance import namespace_markers
@@ -114,12 +114,12 @@ async def test_holds_are_renewed_while_the_api_fails_and_judged_soon_after(world
     pod_runs(world, job_holder("other", UID), "mutex/n")
     world.api.is_down, world.api.delay = fault == "is away", 3600.0 * (fault == "hangs")
     await started(world, attempt_cache)
-    await world.wait(RETRY / 2)
+    await world.wait(RETRY_DELAY_S / 2)
     assert world.api.calls == ["get Job"], "one failure is enough for a round"
     await world.wait(2 * TTL)
     assert len(world.holders(M) + world.holders("mutex/n")) == 2
     world.api.is_down, world.api.delay = False, 0.0
-    await world.wait(API_TIMEOUT + RETRY)
+    await world.wait(API_TIMEOUT_S + RETRY_DELAY_S)
     assert (world.holders(M) + world.holders("mutex/n"), world.retries()) == ([], [])
 
 
@@ -254,7 +254,7 @@ async def test_nothing_is_judged_in_a_namespace_until_it_is_restored(world, atte
     await world.wait(5.5)
     assert world.holders(M) == [OF_JOB]
     world.k.driver.run(namespace_markers.mark(world.store.system, "etl"))
-    await world.wait(RETRY)
+    await world.wait(RETRY_DELAY_S)
     assert world.holders(M) == []
 
 
@@ -279,8 +279,8 @@ async def test_nothing_is_remembered_of_a_hold_after_the_end_of(world, attempt_c
     else:
         world.cache.namespaces.put("etl", None)
     await world.wait(TTL)
-    assert not (part._known)
-    assert not (part._due)
+    assert not (part._holds)
+    assert not (part._renew_at)
     assert not (part._ended_by)
     assert "etl" not in part._queue
 

@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.pods.holding.lease_audit import RESTORING, STATUS_DELAY, LeaseAuditor
+from konductor_core.controller.pods.holding.lease_audit import RESTORE_RETRY_S, STATUS_DELAY_S, LeaseAuditor
 from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
 from konductor_core.flows.acquisition.leases import lost_detail
 from konductor_core.flows.maintenance import namespace_markers
@@ -12,7 +12,7 @@ from tests.controller.rules.world import DELETING, containers, ref
 pytestmark = pytest.mark.skipping_loop
 
 M, KEY = "mutex/m", "mutex/keyed/a"
-LATER = STATUS_DELAY + 1
+LATER = STATUS_DELAY_S + 1
 NOT_STARTED = {"waiting": {"reason": "PodInitializing"}}
 
 
@@ -147,7 +147,7 @@ async def test_nothing_is_judged_before_the_namespace_is_restored(world):
     await world.wait(LATER)
     assert world.recorder == []
     world.k.driver.run(namespace_markers.mark(world.store.system, "etl"))
-    await world.wait(2 * RESTORING)
+    await world.wait(2 * RESTORE_RETRY_S)
     assert world.deleted() == ["uid-p"]
 
 

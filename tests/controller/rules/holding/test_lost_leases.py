@@ -197,7 +197,7 @@ async def test_nothing_is_remembered_of_a_pod_that_has_gone(world):
     assert not (part._held)
     assert not (part._objects)
     assert not (part._lost)
-    assert not (part._pods)
+    assert not (part._pod_refs)
 
 
 async def test_the_expiry_of_a_key_concerns_its_own_pod(world):

@@ -2,7 +2,12 @@
 
 import pytest
 
-from konductor_core.controller.pods.holding.pulse import AT_ONCE, INTERVAL, SECRET_DELAY, ControllerHeartbeat
+from konductor_core.controller.pods.holding.pulse import (
+    MAX_CONCURRENT_PULSES,
+    PULSE_INTERVAL_S,
+    SECRET_DELAY_MS,
+    ControllerHeartbeat,
+)
 from konductor_core.errors import KonductorError
 from konductor_core.flows.maintenance import pulse
 from konductor_core.storage import keys
@@ -46,9 +51,9 @@ async def test_the_pulse_goes_on_until_the_last_pod_has_ended(world):
     world.change_pod("a", {"spec": {"nodeName": "node-1"}})
     world.end_pod("a")
     await world.wait(20)
-    assert age(world) <= INTERVAL
+    assert age(world) <= PULSE_INTERVAL_S
     world.remove_pod("b")
-    await world.wait(INTERVAL)
+    await world.wait(PULSE_INTERVAL_S)
     assert pulsing(world) == []
     flows = world.store.flows
     await world.wait(20)
@@ -61,7 +66,7 @@ async def test_further_pods_cause_no_further_pulses(world):
     await world.wait()
     flows = world.store.flows
     world.add_pod("b", acquire_mutex="m")
-    await world.wait(INTERVAL / 2)
+    await world.wait(PULSE_INTERVAL_S / 2)
     assert world.store.flows == flows
 
 
@@ -75,7 +80,7 @@ async def test_the_pulse_of_an_earlier_replica_is_ended_where_no_pod_is_left(wor
 async def test_each_of_many_namespaces_gets_one_pulse_although_one_refuses_it(world):
     part, names = (
         ControllerHeartbeat(world.cache, world.store),
-        [f"team-{number:02}" for number in range(2 * AT_ONCE + 1)],
+        [f"team-{number:02}" for number in range(2 * MAX_CONCURRENT_PULSES + 1)],
     )
     world.cache.namespaces.items.clear()
     for name in names:
@@ -97,8 +102,8 @@ async def test_the_pulse_returns_after_an_outage(world):
     world.store.is_down = True
     await world.wait(10)
     world.store.is_down = False
-    await world.wait(INTERVAL)
-    assert age(world) <= INTERVAL
+    await world.wait(PULSE_INTERVAL_S)
+    assert age(world) <= PULSE_INTERVAL_S
 
 
 async def test_leases_await_a_move_only_where_pods_hold_some(world):
@@ -107,7 +112,7 @@ async def test_leases_await_a_move_only_where_pods_hold_some(world):
     for namespace in ("etl", "warehouse"):
         await part.await_move(namespace)
     assert pulsing(world) == ["etl"]
-    assert world.redis.get(keys.pulse("etl")).endswith(f" {START * 1000 + SECRET_DELAY}")
+    assert world.redis.get(keys.pulse("etl")).endswith(f" {START * 1000 + SECRET_DELAY_MS}")
 
 
 async def test_a_pulse_that_an_earlier_replica_has_left_in_a_labelled_namespace_is_stopped(world):

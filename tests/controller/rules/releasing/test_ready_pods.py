@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.pods.holding.lease_audit import BOUND_INTERVAL
+from konductor_core.controller.pods.holding.lease_audit import BOUND_INTERVAL_S
 from konductor_core.controller.pods.releasing.reclaim import SWEEP_INTERVAL
 from konductor_core.explain.past.lease_history import read_lease_history
 from konductor_core.kube_client import Forbidden
@@ -95,7 +95,7 @@ async def test_a_pod_that_has_been_ready_never_holds_again_and_is_never_stopped(
         await lose_data(world)
     assert world.holders(M) == ["b"]
     await replica.reconnect()
-    await world.wait(BOUND_INTERVAL)
+    await world.wait(BOUND_INTERVAL_S)
     assert (world.holders(M), is_gated(world, "c")) == (["b"], True)
     assert_left_alone(world)
 
@@ -238,7 +238,7 @@ async def test_a_program_that_has_joined_the_lease_of_its_pod_keeps_it(world):
     await add_replicas(world, "a", "b")
     world.hold(M, "a", client="program")
     await change(world, replica, "a", READY)
-    await world.wait(BOUND_INTERVAL + SWEEP_INTERVAL)
+    await world.wait(BOUND_INTERVAL_S + SWEEP_INTERVAL)
     (lease,) = world.handle(M).status().holders
     assert (lease.holder, is_recorded(world, "a"), is_gated(world, "b")) == ("a", True, True)
     assert_left_alone(world)
