@@ -103,46 +103,58 @@ class HoldManager:
     def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         """Look for holds that no snapshot shows: those of a busy object, and those of superseded pods."""
         pod = after or before
-        if pod and Annotation.HOLD_UNTIL in pod.annotations and (before and before.phase) != (after and after.phase):
-            host = pod.annotations.get(Annotation.ACQUIRE_NAMESPACE, "").strip() or ref.namespace
-            if self._cache.invites(host, ref.namespace):
-                self._queue.add(host)
+        if pod is None or Annotation.HOLD_UNTIL not in pod.annotations:
+            return
+        old_phase = before.phase if before else None
+        new_phase = after.phase if after else None
+        if old_phase == new_phase:
+            return
+        host = pod.annotations.get(Annotation.ACQUIRE_NAMESPACE, "").strip() or ref.namespace
+        if self._cache.invites(host, ref.namespace):
+            self._queue.add(host)
 
     async def _serve_namespace(self, namespace: str) -> float | None:
-        """Renew the holds of a namespace that are due, then judge them; return the seconds until the next."""
-        known = self._holds[namespace]
+        """Renew and judge the due holds of a namespace. Return the seconds until the next is due, or None."""
+        known_holds = self._holds[namespace]
         if not self._cache.is_in_use(namespace, ENABLED_LABEL):
-            for hold in known.values():
+            for hold in known_holds.values():
                 hold.seen.clear()
         elif not await self._store.run(namespace_markers.is_marked(namespace)):
-            return RETRY_DELAY_S  # a lease that is about to be restored is not lost
+            return RETRY_DELAY_S  # Redis has lost its data, and a lease that is about to be restored is not lost
         else:
-            for holder in await self._store.run(holds.list_holds(namespace, known)):
+            changed_holders = await self._store.run(holds.list_holds(namespace, known_holds))
+            for holder in changed_holders:
                 self._renew_at.pop((namespace, holder), None)
-            await self._renew_and_judge(
-                namespace, [each for each in known.values() if self._seconds_until_renewal(each) <= 0]
-            )
-        for hold in [each for each in known.values() if not each.seen]:
+            due_holds = [hold for hold in known_holds.values() if self._seconds_until_renewal(hold) <= 0]
+            await self._renew_and_judge(namespace, due_holds)
+
+        holds_without_objects = [hold for hold in known_holds.values() if not hold.seen]
+        for hold in holds_without_objects:
             self._forget(hold)
-        if not known:
+        if not known_holds:
             del self._holds[namespace]
             self._queue.forget(namespace)
-        return min(map(self._seconds_until_renewal, known.values()), default=None)
+        return min((self._seconds_until_renewal(hold) for hold in known_holds.values()), default=None)
 
     def _seconds_until_renewal(self, hold: TendedHold) -> float:
         return max(0.0, self._renew_at.get((hold.namespace, hold.holder), 0.0) - asyncio.get_running_loop().time())
 
     async def _renew_and_judge(self, namespace: str, due_holds: list[TendedHold]) -> None:
-        now, is_api_up = asyncio.get_running_loop().time(), True
+        """Renew all of these holds first, and then end those whose Job or barrier is over."""
+        now = asyncio.get_running_loop().time()
         for hold in due_holds:
             async with self._error_reporter.contained(namespace, f"cannot renew the leases of {hold.holder}"):
                 await self._store.run(holds.renew(hold))
             self._renew_at[namespace, hold.holder] = now + hold.pause
+
+        is_api_up = True
         for hold in due_holds:
             try:
-                await self._store.run(holds.conclude(hold, await self._judge(hold, is_api_up=is_api_up)))
+                verdict = await self._judge(hold, is_api_up=is_api_up)
+                await self._store.run(holds.conclude(hold, verdict))
             except (ApiError, ApiUnavailable, TimeoutError):
-                is_api_up, hold.pause = False, min(hold.pause, RETRY_DELAY_S)
+                is_api_up = False  # a timeout for each further hold would delay the next renewals
+                hold.pause = min(hold.pause, RETRY_DELAY_S)
             except Unavailable:
                 raise
             except KonductorError:
@@ -151,23 +163,34 @@ class HoldManager:
                 self._renew_at[namespace, hold.holder] = now + hold.pause
 
     async def _judge(self, hold: TendedHold, *, is_api_up: bool) -> Verdict:
-        """Return whether a hold goes on. Users of a namespace can list any hold there, so others' names are checked."""
+        """Return whether a hold goes on, or how it ends.
+
+        Raises `TimeoutError` if the verdict needs the API, and the API is slow or has just failed.
+        """
         end = HoldEnd.of(hold.holder, hold.namespace)
-        if end is None or not self._cache.invites(hold.namespace, end.ref.namespace):
-            return "Unknown" if end is None else "give-up"
+        if end is None:
+            return "Unknown"
+        # Users of a namespace can list any hold there, also one that names a Job or barrier of another team.
+        if not self._cache.invites(hold.namespace, end.ref.namespace):
+            return "give-up"
         self._ended_by[end.ref.parent].add((hold.namespace, hold.holder))
+
+        # A barrier ends the hold. While Redis is being restored, a missing barrier is not a deleted one.
         if not end.uid:
             has_data = await self._store.run(namespace_markers.is_marked(end.ref.namespace))
             is_restoring = not has_data and self._cache.is_in_use(end.ref.namespace, ENABLED_LABEL)
             return "keep" if is_restoring else await self._store.run(judge_hold(hold, end.ref))
+
+        # A Job ends the hold. The watch may be behind, so the API must confirm that the Job is over.
         self._attempt_cache.watch(end.ref.namespace)
         if keeps_hold(self._attempt_cache.living.items.get(end.ref), end):
             return "keep"
         if not is_api_up:
             raise TimeoutError
-        async with asyncio.timeout(API_TIMEOUT_S):  # the watch may be behind
+        async with asyncio.timeout(API_TIMEOUT_S):
             body = await self._api.get(end.ref)
-        return "keep" if keeps_hold(None if body is None else Job.of(body), end) else "JobEnded"
+        job = None if body is None else Job.of(body)
+        return "keep" if keeps_hold(job, end) else "JobEnded"
 
     def _forget(self, hold: TendedHold) -> None:
         del self._holds[hold.namespace][hold.holder]

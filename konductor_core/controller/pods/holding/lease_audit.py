@@ -79,62 +79,84 @@ class LeaseAuditor:
             self._queue.forget(pod_ref)
             self._suspects.pop(pod_ref, None)
             return
-        has_changed = before is not None and (before.containers, before.lease_use) != (
-            after.containers,
-            after.lease_use,
+        # After a reboot, the app may have started without its acquire container.
+        has_changed = before is not None and (
+            before.containers != after.containers or before.lease_use != after.lease_use
         )
         if has_changed and after.containers.keeper_has_restarted and _runs_under_leases(after):
             self._queue.add(pod_ref)
+        # A pod without a sidecar may have just lost its scheduling gate.
         has_new_gates = before is None or (before.uid, before.gates) != (after.uid, after.gates)
         if has_new_gates and after.is_bound and _relies_on_leases(after):
             self._queue.add(pod_ref)
 
     async def _audit(self, pod_ref: ObjectRef) -> float | None:
-        pod, untraced_uid = self._cache.pod(pod_ref), self._suspects.pop(pod_ref, None)
+        """Compare one pod with Redis. Return the seconds until its next audit, or None."""
+        pod = self._cache.pod(pod_ref)
+        suspect_uid = self._suspects.pop(pod_ref, None)
         if pod is None or not _relies_on_leases(pod):
             self._queue.forget(pod_ref)
             return None
-        requested, untraced = pod.requested, []
+
+        # Find the leases that are missing without an explanation in the history.
+        missing_leases = []
         for ref in pod.acquires:
-            if not await self._store.run(namespace_markers.is_marked(ref.namespace)):
+            has_data = await self._store.run(namespace_markers.is_marked(ref.namespace))
+            if not has_data:
                 return RESTORE_RETRY_S if self._cache.is_in_use(ref.namespace, ENABLED_LABEL) else None
             if not await self._account_for(pod, ref):
-                untraced.append(ref)
+                missing_leases.append(ref)
+
+        # A pod with a sidecar may lack its leases for a good reason.
         if not pod.is_bound:
-            # An app that may release its leases itself, or that has just ended, lacks them for a good reason.
-            if not untraced or requested.api or requested.early_release or not _runs_under_leases(pod):
+            may_release_itself = pod.requested.api or pod.requested.early_release
+            if not missing_leases or may_release_itself or not _runs_under_leases(pod):
                 return None
-            if untraced_uid != pod.uid:
+            if suspect_uid != pod.uid:  # the app may have just ended, so give the kubelet time to report that
                 self._suspects[pod_ref] = pod.uid
                 return STATUS_DELAY_S
+
         cause = "Redis no longer has it"
         if pod.is_bound and not pod.bound_leases:
             cause = "neither Redis nor the pod records a grant, as when a scheduling gate is removed by hand"
-        for ref in untraced:
+        for ref in missing_leases:
             self._lost_leases.lose(pod, ref, cause)
         return BOUND_INTERVAL_S if pod.is_bound else None
 
     async def _account_for(self, pod: Pod, ref: ObjectRef) -> bool:
-        """Pass on a pod's lease or its loss. Return False if the lease is missing, and the history does not say why."""
-        holders = _holder_names(pod, ref.namespace)
-        for holder in holders:
+        """Report a pod's lease of one object, or its loss, to the `LostLeaseHandler`.
+
+        Return False if the lease is missing, and the object's history does not say why.
+        """
+        # The usual case: a live lease under one of the pod's holder names.
+        holder_names = _holder_names(pod, ref.namespace)
+        for holder in holder_names:
             if lease := await self._store.run(reclaiming.lease_of(keys_of(ref), holder)):
-                self._lost_leases.hold(pod.uid, ref, holder, *lease)
+                token, since_ms = lease
+                self._lost_leases.hold(pod.uid, ref, holder, token, since_ms)
                 return True
-        status = await self._store.read(ref, holders=ALL_HOLDERS)  # this ends an expired lease, or gives it its grace
+
+        # Read all holders. This read also ends an expired lease, or gives it the grace period after an outage.
+        status = await self._store.read(ref, holders=ALL_HOLDERS)
         object_status = status or await self._store.read_summary(ref.parent)
-        if object_status is None or (isinstance(object_status.spec, SemaphoreSpec) and object_status.spec.window_ms):
-            return True  # a deleted object has no next holder, and a start no lease
-        for holder_status in status.holders if isinstance(status, PermitStatus) else ():
-            if holder_status.holder in holders or any(user.uid == pod.uid for user in holder_status.users):
-                self._lost_leases.hold(pod.uid, ref, holder_status.holder, holder_status.token, holder_status.since_ms)
+        if object_status is None:
+            return True  # a deleted object has no next holder that could run beside the pod
+        if isinstance(object_status.spec, SemaphoreSpec) and object_status.spec.window_ms:
+            return True  # a rate limit only counts starts, so there is no lease to lose
+        listed_leases = status.holders if isinstance(status, PermitStatus) else ()
+        for listed in listed_leases:
+            if listed.holder in holder_names or any(user.uid == pod.uid for user in listed.users):
+                self._lost_leases.hold(pod.uid, ref, listed.holder, listed.token, listed.since_ms)
                 return True
-        end_event = _last_end(
-            await self._store.run(objects.events(keys_of(ref), MAX_HISTORY_EVENTS, None)), holders, pod.uid
-        )
-        if end_event is not None and (cause := cause_of(end_event)):
+
+        # The lease is gone. The history may say how it ended.
+        history = await self._store.run(objects.events(keys_of(ref), MAX_HISTORY_EVENTS, None))
+        end_event = _last_end(history, holder_names, pod.uid)
+        if end_event is None:
+            return False
+        if cause := cause_of(end_event):
             self._lost_leases.lose(pod, ref, cause)
-        return end_event is not None
+        return True
 
 
 def _relies_on_leases(pod: Pod) -> bool:

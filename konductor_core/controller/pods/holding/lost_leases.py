@@ -87,38 +87,52 @@ class LostLeaseHandler:
         nodes.event_handlers.append(self._node_changed)
 
     async def run(self) -> None:
-        """Report until cancelled."""
-        for ref, resource in self._cache.resources.items.items():  # seen by the replica that was active before
-            for each in resource.status.get("holders") or []:
-                for uid in (member.get("uid", "") for member in each.get("members") or [each]):
+        """Report losses until cancelled."""
+        # The statuses of the resources list the leases that the previous leader has seen.
+        for ref, resource in self._cache.resources.items.items():
+            for lease in resource.status.get("holders") or []:
+                for member in lease.get("members") or [lease]:
+                    uid = member.get("uid", "")
                     if ref not in self._held.get(uid, ()):
-                        self.hold(uid, ref, each.get("holder", ""), each.get("token", 0))
+                        self.hold(uid, ref, lease.get("holder", ""), lease.get("token", 0))
         await self._queue.run()
 
     def still_running(self) -> Counter[str]:
-        """Return by namespace the number of pods that run on after the loss of a lease of their annotations."""
-        pods = [(pod, lost) for uid, lost in self._lost.items() if (pod := self._live_pod(uid))]
-        pods = [(pod, lost) for pod, lost in pods if not pod.lease_use.has_released]
-        return Counter(pod.key.namespace for pod, lost in pods if any(ref in pod.acquires for ref in lost))
+        """Return by namespace the number of pods that run on after losing a lease that their annotations acquire."""
+        counts: Counter[str] = Counter()
+        for uid, losses in self._lost.items():
+            pod = self._live_pod(uid)
+            if pod and not pod.lease_use.has_released and any(ref in pod.acquires for ref in losses):
+                counts[pod.key.namespace] += 1
+        return counts
 
     def has_lost(self, uid: str, ref: ObjectRef) -> bool:
         """Return whether a pod is known to have lost its lease of an object."""
         return ref in self._lost.get(uid, ())
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
-        """Record which pods hold leases of an object. A keeper that runs notices a new epoch by itself."""
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
+        """Record which pods hold leases of an object, and find the leases that a new epoch has ended."""
         if not isinstance(status, PermitStatus):
             return
-        for each in sorted(status.holders, key=attrgetter("token")):
-            for user in each.users:
-                self.hold(user.uid, key, each.holder, each.token, each.since_ms)
-        known = self._objects.get(key)
-        if known and known.created_ms != status.created_ms and len(status.holders) == status.holders_total:
-            known.created_ms = status.created_ms
-            for holder in known.uids.keys() - {each.holder for each in status.holders}:
-                for pod, lease in self._pods_relying_on(key, holder):
-                    if 0 < lease.since_ms <= status.created_ms and not pod.containers.keeper_runs:
-                        self.lose(pod, key, "the object was reset or made anew")
+        for lease in sorted(status.holders, key=attrgetter("token")):
+            for user in lease.users:
+                self.hold(user.uid, ref, lease.holder, lease.token, lease.since_ms)
+        self._check_epoch(ref, status)
+
+    def _check_epoch(self, ref: ObjectRef, status: PermitStatus) -> None:
+        """If an object has a new epoch, treat the leases from before that it no longer lists as lost."""
+        leased_object = self._objects.get(ref)
+        lists_all_holders = len(status.holders) == status.holders_total
+        if leased_object is None or leased_object.created_ms == status.created_ms or not lists_all_holders:
+            return
+        leased_object.created_ms = status.created_ms
+        former_holders = leased_object.uids.keys() - {lease.holder for lease in status.holders}
+        for holder in former_holders:
+            for pod, lease in self._pods_relying_on(ref, holder):
+                is_of_earlier_epoch = 0 < lease.since_ms <= status.created_ms
+                # A keeper that runs notices the new epoch by itself.
+                if is_of_earlier_epoch and not pod.containers.keeper_runs:
+                    self.lose(pod, ref, "the object was reset or made anew")
 
     def hold(self, uid: str, ref: ObjectRef, holder: str, token: int, since_ms: int = 0) -> None:
         """Record a pod's lease of an object, unless the pod is known there under another holder name."""
@@ -137,7 +151,8 @@ class LostLeaseHandler:
 
     def _node_changed(self, name: str, *_: object) -> None:
         for uid in self._lost:
-            if (pod := self._live_pod(uid)) and pod.node == name:
+            pod = self._live_pod(uid)
+            if pod and pod.node == name:
                 self._queue.add(pod.key)
 
     def _forget(self, uid: str) -> None:
@@ -156,33 +171,51 @@ class LostLeaseHandler:
         pod = self._cache.pod(self._pod_refs[uid]) if uid in self._pod_refs else None
         return pod if pod and pod.uid == uid and not pod.ended else None
 
-    def hear(self, key: ObjectRef, event: Event) -> None:
-        """Note the losses that an event of an object's history means."""
-        key = key._replace(key=event.key or "")
-        if event.type == "lost" and (pod := self._live_pod(pod_of_loss(event.detail or "") or "")):
-            # All guests of a shared namespace know the pod's uid, so a report counts only in the pod's namespaces.
-            if key in self._held.get(pod.uid, ()) and key.namespace in pod.names:
-                self.lose(pod, key, cause_of(event))
-            elif key in pod.acquires:
-                self._request_audit(pod)
-            else:
-                log.warning("%s: ignored a report that it lost %s, which it never held", pod.key, key.id)
+    def hear(self, ref: ObjectRef, event: Event) -> None:
+        """Act on an event of an object's history, if it means that a pod has lost a lease."""
+        ref = ref._replace(key=event.key or "")
+        if event.type == "lost":
+            self._hear_keeper_report(ref, event)
         elif event.type in {"expired", "force-released"}:
-            for pod, lease in self._pods_relying_on(key, event.holder or ""):
-                is_later = (event.until_ms or event.at_ms) > lease.since_ms  # an expiry has no token
-                if pod.is_bound and event.type == "expired":  # a recreated resource may have its lease again
-                    self._request_audit(pod)
-                elif event.token == lease.token or (not event.token and is_later):
-                    self.lose(pod, key, cause_of(event))
+            self._hear_lease_end(ref, event)
+
+    def _hear_keeper_report(self, ref: ObjectRef, event: Event) -> None:
+        uid = pod_of_loss(event.detail or "")
+        pod = self._live_pod(uid or "")
+        if pod is None:
+            return
+        # All guests of a shared namespace can see the pod's UID, so a report counts only in the pod's own namespace
+        # and in that of its locks.
+        if ref in self._held.get(pod.uid, ()) and ref.namespace in pod.names:
+            self.lose(pod, ref, cause_of(event))
+        elif ref in pod.acquires:
+            self._request_audit(pod)
+        else:
+            log.warning("%s: ignored a report that it lost %s, which it never held", pod.key, ref.id)
+
+    def _hear_lease_end(self, ref: ObjectRef, event: Event) -> None:
+        for pod, lease in self._pods_relying_on(ref, event.holder or ""):
+            # The event of an expiry has no token, so only its time shows whether it concerns this lease.
+            is_after_grant = (event.until_ms or event.at_ms) > lease.since_ms
+            if pod.is_bound and event.type == "expired":  # a recreated resource may have the pod's lease again
+                self._request_audit(pod)
+            elif event.token == lease.token or (not event.token and is_after_grant):
+                self.lose(pod, ref, cause_of(event))
 
     def _request_audit(self, pod: Pod) -> None:
         for handler in self.doubted:
             handler(pod.key)
 
     def _pods_relying_on(self, ref: ObjectRef, holder: str) -> Iterator[tuple[Pod, _Lease]]:
-        """Yield the pods whose apps rely on a holder's lease. Before its app may start, a pod acquires it again."""
-        for uid in self._objects[ref].uids.get(holder, ()) if ref in self._objects else ():
-            if (pod := self._live_pod(uid)) and pod.relies_on_leases and ref in pod.acquires:
+        """Yield the pods whose apps rely on a holder's lease of an object, each with its lease.
+
+        A pod whose app may not start yet is left out, because it would acquire the lease again first.
+        """
+        if ref not in self._objects:
+            return
+        for uid in self._objects[ref].uids.get(holder, ()):
+            pod = self._live_pod(uid)
+            if pod and pod.relies_on_leases and ref in pod.acquires:
                 yield pod, self._held[uid][ref]
 
     def lose(self, pod: Pod, ref: ObjectRef, cause: str) -> None:
@@ -195,30 +228,38 @@ class LostLeaseHandler:
             self._queue.add(pod.key)
 
     async def _report_and_stop(self, ref: ObjectRef) -> None:
+        """Write an Event for each lease that a pod has lost, and delete the pod if it must stop."""
         self._queue.forget(ref)
         pod = self._cache.pod(ref)
         if pod is None or pod.ended or pod.uid not in self._lost:
             return
-        stop, is_stranded = stop_after_loss(pod), pod.node in self._nodes
-        if not pod.is_active and not is_stranded:
-            return
-        if stop and pod.requested.on_lost == "continue":
-            outcome = "; the pod is being deleted, because it has not started yet"
-        elif stop:
-            outcome = f"; the pod is being deleted, as {Annotation.ON_LOST} asks"
-        elif pod.requested.on_lost == "continue":
-            outcome = f"; it works on, maybe beside the next holder: stop it, or set {Annotation.ON_LOST}"
-        else:
-            outcome = ""
-        if is_stranded:
-            stops = "only its keeper's signal" if pod.requested.on_lost == "signal" else "no deletion"
-            outcome += f"; its node {pod.node} is not ready, so {stops} stops the app: check that the node is off"
-        for lost, cause in tuple(self._lost[pod.uid].items()):
-            message = f"lost its lease of {lost.relative_to(pod.key.namespace)}: {cause}{outcome}"
-            identity = f"{lost} {bool(stop)} {is_stranded}"
+        stop = stop_after_loss(pod)
+        is_node_unready = pod.node in self._nodes
+        if not pod.is_active and not is_node_unready:
+            return  # the kubelet is stopping the pod already
+        consequence = _describe_consequence(pod, is_stopped=bool(stop), is_node_unready=is_node_unready)
+        for lock_ref, cause in tuple(self._lost[pod.uid].items()):
+            message = f"lost its lease of {lock_ref.relative_to(pod.key.namespace)}: {cause}{consequence}"
+            identity = f"{lock_ref} {bool(stop)} {is_node_unready}"
             await self._recorder.emit(pod.key, pod.uid, LEASE_LOST, message, identity=identity)
         if stop and pod.is_active:
             await stop_pod(self._api, pod, stop)
+
+
+def _describe_consequence(pod: Pod, *, is_stopped: bool, is_node_unready: bool) -> str:
+    """Return the end of the Event's message, which says what becomes of a pod that has lost a lease."""
+    if is_stopped and pod.requested.on_lost == "continue":
+        text = "; the pod is being deleted, because it has not started yet"
+    elif is_stopped:
+        text = f"; the pod is being deleted, as {Annotation.ON_LOST} asks"
+    elif pod.requested.on_lost == "continue":
+        text = f"; it works on, maybe beside the next holder: stop it, or set {Annotation.ON_LOST}"
+    else:
+        text = ""
+    if is_node_unready:
+        means = "only its keeper's signal" if pod.requested.on_lost == "signal" else "no deletion"
+        text += f"; its node {pod.node} is not ready, so {means} stops the app: check that the node is off"
+    return text
 
 
 def cause_of(event: Event) -> str:

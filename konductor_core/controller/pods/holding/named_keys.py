@@ -94,15 +94,17 @@ class KeyRenewer:
         """Renew a key; return the seconds until its next renewal, or None."""
         parent = await self._store.run(object_metadata.epoch_of(keys_of(key.parent)))
         ttl_ms = parent.key_ttl_ms if parent else 0
-        if not ttl_ms:
-            self._key_ttls_ms.pop(key.parent, None)  # so that `note` resumes after a restore
-        elif any(self._may_keep(key, home) for home in self._pods.get(key, ())):
+        if not ttl_ms:  # the object is missing, or not keyed
+            self._key_ttls_ms.pop(key.parent, None)  # so that `note` resumes the renewals after a restore
+        elif any(self._may_keep(key, pod_namespace) for pod_namespace in self._pods.get(key, ())):
             await self._store.run(object_metadata.keep_key(keys_of(key)))
-        if remaining := +self._pods.pop(key, Counter()):
-            self._pods[key] = remaining
-            return ttl_ms / 1000 / RENEWALS_PER_KEY_TTL if ttl_ms else None
-        self._queue.forget(key)
-        return None
+        # A namespace whose last pod has ended has had its final renewal now. Unary `+` drops the counts of zero.
+        pod_counts = +self._pods.pop(key, Counter())
+        if not pod_counts:
+            self._queue.forget(key)
+            return None
+        self._pods[key] = pod_counts
+        return ttl_ms / 1000 / RENEWALS_PER_KEY_TTL if ttl_ms else None
 
     def _may_keep(self, key: ObjectRef, pod_namespace: str) -> bool:
         """Return whether the pods of a namespace may keep a key alive.

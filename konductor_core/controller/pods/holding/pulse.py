@@ -60,7 +60,8 @@ class ControllerHeartbeat:
             namespaces = sorted({*self._pod_counts, *self._namespaces_with_pulse})
             try:
                 for first in range(0, len(namespaces), MAX_CONCURRENT_PULSES):
-                    await asyncio.gather(*map(self._send, namespaces[first : first + MAX_CONCURRENT_PULSES]))
+                    batch = namespaces[first : first + MAX_CONCURRENT_PULSES]
+                    await asyncio.gather(*(self._send(namespace) for namespace in batch))
             except Unavailable as error:
                 log.debug("cannot send the pulse: %s", error)
             with suppress(TimeoutError):
