@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.pods.stopping.start_timeout import INTERVAL
+from konductor_core.controller.pods.stopping.start_timeout import RECHECK_INTERVAL_S
 from konductor_core.controller.pods.waiting.parked_requests import SAME_HOLDER
 from konductor_core.flows.maintenance import reclaiming
 from konductor_core.rules.arrivals.attempts import Attempt
@@ -151,10 +151,10 @@ async def test_a_pod_that_does_not_start_is_deleted_only_if_others_wait(world, p
     await leading(world)
     await add(world, **{timeout: "3s"})
     world.change_pod("p", patch)
-    await world.wait(2 * INTERVAL)
+    await world.wait(2 * RECHECK_INTERVAL_S)
     assert world.deleted() == []
     await add(world, "next")
-    await world.wait(INTERVAL)
+    await world.wait(RECHECK_INTERVAL_S)
     assert (world.deleted(), world.holders(M)) == (["uid-p"], ["p"])
     assert timeout.replace("_", "-") in events(world)["StartTimedOut"]
 
@@ -166,7 +166,7 @@ async def test_a_slow_pull_is_progress(world):
     pulling = {"metadata": {"namespace": "etl", "name": "e"}, "involvedObject": {"uid": "uid-p"}, "reason": "Pulling"}
     world.api.put(ObjectRef("Event", "etl", "e"), pulling)
     await add(world, "next")
-    await world.wait(2 * INTERVAL)
+    await world.wait(2 * RECHECK_INTERVAL_S)
     assert world.deleted() == []
 
 

@@ -1,1 +1,1 @@
-"""When the controller stops a pod: `stopping` acts, and the other modules gather the facts."""
+"""Stops pods. `stopping` makes the API calls, and the other modules find the pods that must stop."""

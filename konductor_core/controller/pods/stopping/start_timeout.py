@@ -1,4 +1,11 @@
-"""`start-timeout` and `schedule-timeout`: gathers the facts for `judge_start`, and deletes the pods that it names."""
+"""Enforces `start-timeout` and `schedule-timeout`: deletes pods that hold permits, do not start, and block others.
+
+For example, a pod has acquired `mutex/db`, but its image cannot be pulled, and other pods wait for that mutex. The pure
+function `judge_start` decides about such a pod. This module gathers its inputs, and deletes the pod if it says so:
+
+- `UnstartedHolderChecker` covers pods without a sidecar that get no node or no sandbox.
+- `StuckPodChecker` covers pods with a container that fails to start.
+"""
 
 import asyncio
 import logging
@@ -27,12 +34,12 @@ __all__ = ["StuckPodChecker", "UnstartedHolderChecker", "judge_with_events"]
 
 log = logging.getLogger(__name__)
 
-INTERVAL: Final = 5.0
-"""Seconds between two looks for waiters, once a pod is past its timeout."""
+RECHECK_INTERVAL_S: Final = 5.0
+"""Seconds between two checks whether others need the permits of a pod that is past its timeout."""
 
 
 class UnstartedHolderChecker:
-    """Follows the pods with bound leases that have no node or no sandbox yet."""
+    """Deletes a pod without a sidecar that gets no node or no sandbox in time, if others need its permits."""
 
     def __init__(self, cache: ClusterCache, api: KubernetesClient, store: RedisStore, recorder: EventRecorder) -> None:
         self._cache = cache
@@ -40,42 +47,49 @@ class UnstartedHolderChecker:
         self._store = store
         self._recorder = recorder
         self._starts: dict[ObjectRef, FailedStart] = {}
-        self._queue = object_queue(self._work, workers=2)
+        """Each such pod, with the time since which it has waited for a node, or for a sandbox on its node."""
+        self._queue = object_queue(self._check, workers=2)
         self.run = self._queue.run
         cache.pods.event_handlers.append(self._pod_changed)
 
     def note(self, pod: Pod, _leases: Sequence[BoundLease]) -> None:
-        """Start the `schedule-timeout` of a pod that has its leases. The API server may refuse to remove its gate."""
-        present = self._cache.pod(pod.key)
-        if present and present.uid == pod.uid and present.is_active and pod.key not in self._starts:
+        """Start the `schedule-timeout` of a pod whose leases have just been bound.
+
+        This cannot wait until the pod records the leases, because the API server may refuse the patch that writes them
+        and removes the scheduling gate.
+        """
+        cached_pod = self._cache.pod(pod.key)
+        if cached_pod and cached_pod.uid == pod.uid and cached_pod.is_active and pod.key not in self._starts:
             self._starts[pod.key] = FailedStart(pod, "", _now())
             self._queue.add(pod.key)
 
-    def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
-        known = self._starts.get(key)
-        if known and after and after.uid == known.pod.uid and after.is_active and SCHEDULING_GATE in after.gates:
-            return
+    def _pod_changed(self, pod_ref: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
+        start = self._starts.get(pod_ref)
+        if start and after and after.uid == start.pod.uid and after.is_active and SCHEDULING_GATE in after.gates:
+            return  # `note` has started the timeout, and the pod does not record its leases yet
         if after is None or not _holds_without_sandbox(after):
-            if self._starts.pop(key, None):
-                self._queue.forget(key)
-        elif known is None or (known.pod.uid, known.pod.node) != (after.uid, after.node):
-            self._starts[key] = FailedStart(after, "", _now())
-            self._queue.add(key)
+            if self._starts.pop(pod_ref, None):
+                self._queue.forget(pod_ref)
+        elif start is None or (start.pod.uid, start.pod.node) != (after.uid, after.node):
+            # The time starts anew when the pod gets a node: `start-timeout` follows `schedule-timeout`.
+            self._starts[pod_ref] = FailedStart(after, "", _now())
+            self._queue.add(pod_ref)
 
-    async def _work(self, key: ObjectRef) -> float | None:
-        if (start := self._starts.get(key)) is None:
-            self._queue.forget(key)
+    async def _check(self, pod_ref: ObjectRef) -> float | None:
+        """Judge one pod, and delete it if that is the verdict. Return the seconds until its next check, or None."""
+        if (start := self._starts.get(pod_ref)) is None:
+            self._queue.forget(pod_ref)
             return None
         _, verdict = judge_start(start, (), _now())
         if verdict.left != 0:  # Redis is not read before the timeout
             return verdict.left
-        held = await self._held_by(start.pod)
-        judged, verdict = await judge_with_events(self._api, start, held, _now())
-        if self._starts.get(key) is start:  # else it has made progress meanwhile
-            self._starts[key] = judged
+        held_objects = await self._held_by(start.pod)
+        next_start, verdict = await judge_with_events(self._api, start, held_objects, _now())
+        if self._starts.get(pod_ref) is start:  # else it has made progress meanwhile
+            self._starts[pod_ref] = next_start
             if verdict.action == "delete":
-                await _delete(self._api, self._recorder, start.pod, _message(held, verdict))
-        return None if verdict.left is None else INTERVAL
+                await _emit_and_delete(self._api, self._recorder, start.pod, _timeout_message(held_objects, verdict))
+        return None if verdict.left is None else RECHECK_INTERVAL_S
 
     async def _held_by(self, pod: Pod) -> list[PermitStatus]:
         """Return the objects that the end of a pod would free. A start in a window ends by itself."""
@@ -95,7 +109,10 @@ def _holds_without_sandbox(pod: Pod) -> bool:
 
 
 class StuckPodChecker:
-    """Follows the pods with a container that fails to start. `on_news` is called with the namespace of each."""
+    """Tracks the pods with a container that fails to start, and deletes those that block others for too long.
+
+    It has no loop of its own. It calls `on_news` with the namespace of such a pod, and the caller then calls `check`.
+    """
 
     def __init__(
         self,
@@ -111,23 +128,36 @@ class StuckPodChecker:
         self._recorder = recorder
         self._on_news = on_news
         self._stuck: defaultdict[str, dict[str, FailedStart]] = defaultdict(dict)
+        """The pods that have failed to start and have not started since, by namespace and then by UID."""
         self._unstarted: defaultdict[str, deque[Pod]] = defaultdict(lambda: deque(maxlen=MEMBERS_LIMIT))
-        """Pods of holds that have ended without a start, until Redis knows that."""
+        """By namespace, the pods of `hold-until` locks that were deleted before their app ran. Each stays here until
+        Redis has recorded that, because a hold that has had only such pods gives way to others.
+        """
         cache.pods.event_handlers.append(self._pod_changed)
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        known = self._stuck[key.namespace].pop(before.uid, None) if before and key.namespace in self._stuck else None
-        if after and (start := decisions.follow_start(known, after, _now())):
-            self._stuck[key.namespace][after.uid] = start
+    def _pod_changed(self, pod_ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        known_start = (
+            self._stuck[pod_ref.namespace].pop(before.uid, None)
+            if before and pod_ref.namespace in self._stuck
+            else None
+        )
+        if after and (start := decisions.follow_start(known_start, after, _now())):
+            self._stuck[pod_ref.namespace][after.uid] = start
             if after.containers.stuck:
-                self._on_news(key.namespace)
-        elif known and after and after.uid == known.pod.uid and after.deleting and decisions.has_never_run(after):
-            self._unstarted[key.namespace].append(after)
-            self._on_news(key.namespace)
+                self._on_news(pod_ref.namespace)
+        elif (
+            known_start
+            and after
+            and after.uid == known_start.pod.uid
+            and after.deleting
+            and decisions.has_never_run(after)
+        ):
+            self._unstarted[pod_ref.namespace].append(after)
+            self._on_news(pod_ref.namespace)
 
     @property
     def namespaces(self) -> list[str]:
-        """The namespaces with such pods."""
+        """The namespaces that need a `check`."""
         return [namespace for namespace, pods in self._stuck.items() if pods or namespace in self._unstarted]
 
     async def check(self, namespace: str) -> list[Obstacle]:
@@ -144,11 +174,14 @@ class StuckPodChecker:
             held = await self._held_by(pod, statuses)
             if not pod.containers.runs_again:  # else `explain` would say that a migrating pod cannot start
                 obstacles.append((not held, Obstacle(pod.key.name, pod.containers.reason)))
-            await self._limit_start(pod, held)
+            await self._enforce_timeout(pod, held)
         return [obstacle for _, obstacle in sorted(obstacles)]
 
     async def _held_by(self, pod: Pod, statuses: dict[ObjectRef, PermitStatus | None]) -> list[PermitStatus]:
-        """Return the objects of its annotations that a pod holds. `statuses` has those that were read already."""
+        """Return the objects that a pod's annotations acquire, and of which the pod has a lease.
+
+        `statuses` caches the reads of one check, and this call adds to it.
+        """
         try:
             for ref in set(pod.acquires) - statuses.keys():
                 status = await self._store.read(ref)
@@ -157,24 +190,25 @@ class StuckPodChecker:
             return []
         return held_by(pod, filter(None, map(statuses.get, pod.acquires)))
 
-    async def _limit_start(self, pod: Pod, held: list[PermitStatus]) -> None:
+    async def _enforce_timeout(self, pod: Pod, held: list[PermitStatus]) -> None:
         """Delete a pod that has been stuck for too long, if others wait for its permits or were refused them."""
         starts = self._stuck[pod.key.namespace]
         if pod.uid not in starts:  # it has started or ended while Redis was read
             return
         starts[pod.uid], verdict = judge_start(starts[pod.uid], held, _now())
         if verdict.action == "delete":
-            message = f"{_message(held, verdict)}: {pod.containers.reason}"
-            for doomed in [start.pod for start in starts.values() if decisions.goes_with(pod, start.pod)]:
-                await self._delete_stuck_pod(doomed, message)
+            message = f"{_timeout_message(held, verdict)}: {pod.containers.reason}"
+            for pod_to_delete in [start.pod for start in starts.values() if decisions.goes_with(pod, start.pod)]:
+                await self._delete_stuck_pod(pod_to_delete, message)
 
     async def _delete_stuck_pod(self, pod: Pod, message: str) -> None:
         if not pod.lease_use.awaits_readiness:
-            await _delete(self._api, self._recorder, pod, message)
+            await _emit_and_delete(self._api, self._recorder, pod, message)
             return
-        # The watch may lag behind the next run of a crashed container. If so, its event brings a new verdict.
+        # With `early-release: ready`, a crashed container may already run again while the watch lags. So the pod is
+        # deleted only if it is unchanged. Otherwise the watch's next event brings a new verdict.
         if await delete_unchanged_pod(self._api, pod):
-            await _tell(self._recorder, pod, message)
+            await _emit_timeout(self._recorder, pod, message)
 
 
 async def judge_with_events(
@@ -189,7 +223,10 @@ async def judge_with_events(
 
 
 async def _has_pulled(api: KubernetesClient, pod: Pod) -> bool:
-    """Tell if the kubelet has begun to pull an image. During the first pull, it does not update the status."""
+    """Return whether an Event shows that the kubelet has begun to pull one of the pod's images.
+
+    The pod's status cannot show that, because the kubelet does not update it during the first pull.
+    """
     scope = Scope("Event", pod.key.namespace, fields=f"involvedObject.uid={pod.uid},reason=Pulling")
     try:
         reasons, _ = await api.snapshot(scope, lambda event: event.get("reason"))
@@ -199,17 +236,17 @@ async def _has_pulled(api: KubernetesClient, pod: Pod) -> bool:
     return "Pulling" in reasons
 
 
-def _message(held: Sequence[PermitStatus], verdict: StartVerdict) -> str:
+def _timeout_message(held: Sequence[PermitStatus], verdict: StartVerdict) -> str:
     names = ", ".join(status.ref.id for status in held)
     return f"holds {names}, which others need, and {verdict.cause}, so it is being deleted"
 
 
-async def _delete(api: KubernetesClient, recorder: EventRecorder, pod: Pod, message: str) -> None:
-    await _tell(recorder, pod, message)
+async def _emit_and_delete(api: KubernetesClient, recorder: EventRecorder, pod: Pod, message: str) -> None:
+    await _emit_timeout(recorder, pod, message)
     await stop_pod(api, pod, START_TIMED_OUT)
 
 
-async def _tell(recorder: EventRecorder, pod: Pod, message: str) -> None:
+async def _emit_timeout(recorder: EventRecorder, pod: Pod, message: str) -> None:
     await recorder.emit(pod.key, pod.uid, START_TIMED_OUT.reason, message, identity="once")
 
 

@@ -1,7 +1,8 @@
-"""Stops the pods that `onConflict: Replace` or `maxHold` has asked to stop.
+"""Stops the pods that hold a lock whose `onConflict: Replace` or `maxHold` asks them to stop.
 
-They have their grace period, and keep the lease until they have ended. A pod that is stopped by its deadline is
-deleted after all if the API refuses that deadline, or if no kubelet acts on it.
+Such a pod gets its grace period, and keeps its lease until it has ended. Usually it is deleted. A Job's pod that has
+worked past `maxHold` gets an `activeDeadlineSeconds` instead, so that its log stays. That pod is deleted after all if
+the API refuses the deadline, or if no kubelet acts on it.
 """
 
 from __future__ import annotations
@@ -26,68 +27,73 @@ if TYPE_CHECKING:
 
 __all__ = ["StopRequestHandler"]
 
-KUBELET_PATIENCE: Final = 60.0
+KUBELET_TIMEOUT_S: Final = 60.0
 """Seconds beyond a pod's grace period in which its kubelet must report that the deadline has ended the pod."""
 
 
 class _Expiry(NamedTuple):
-    """A pod that has got its deadline, and the time of the event loop at which it is deleted if it still runs."""
+    """A pod that has been given its deadline."""
 
     uid: str
     delete_at: float
+    """When the pod is deleted if it still runs. By the clock of the event loop."""
 
 
 class StopRequestHandler:
-    """`note` must be called with every snapshot."""
+    """Stops the holders that snapshots show as superseded or overdue.
+
+    The caller must pass every snapshot to `note`.
+    """
 
     def __init__(self, cache: ClusterCache, api: KubernetesClient, recorder: EventRecorder) -> None:
         self._cache = cache
         self._api = api
         self._recorder = recorder
-        self._queue = object_queue(self._work, workers=4)
-        self._due: dict[ObjectRef, dict[ObjectRef, PermitStatus]] = {}
-        """The objects that ask each pod to stop."""
+        self._queue = object_queue(self._handle_pod, workers=4)
+        self._stop_requests: dict[ObjectRef, dict[ObjectRef, PermitStatus]] = {}
+        """For each pod, the snapshots of the objects that ask it to stop, by object."""
         self._expiries: dict[ObjectRef, _Expiry] = {}
 
     async def run(self) -> None:
         """Stop pods until cancelled."""
         await self._queue.run()
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
         """Queue the pods that an object asks to stop."""
         if not isinstance(status, PermitStatus):
             return
         for lease in status.holders:
             for member in lease.users if lease.superseded_by or lease.overdue_ms else ():
-                pod = ObjectRef("Pod", lease.namespace or key.namespace, member.pod)
+                pod = ObjectRef("Pod", lease.namespace or ref.namespace, member.pod)
                 if member.pod and member.uid:
-                    self._due[pod] = self._due.get(pod, {}) | {key: status}
+                    self._stop_requests[pod] = self._stop_requests.get(pod, {}) | {ref: status}
                     self._queue.add(pod)
 
-    async def _work(self, key: ObjectRef) -> float | None:
+    async def _handle_pod(self, ref: ObjectRef) -> float | None:
         """Stop one pod; return the seconds until it must have ended, or None."""
-        asking, pod = self._due.get(key, {}), self._cache.pod(key)
+        statuses, pod = self._stop_requests.get(ref, {}), self._cache.pod(ref)
         delay = None
         if pod and not pod.ended and not pod.deleting:
             if pod.is_expiring or self._expiry_of(pod):  # the cache may lag behind the patch
-                delay = await self._await_expiry(pod)
-            elif stop := self._decide(pod, asking):
+                delay = await self._check_expiry(pod)
+            elif stop := self._decide(pod, statuses):
                 delay = await self._stop(pod, stop)
-        if self._due.get(key) is asking:
-            del self._due[key]
+        if self._stop_requests.get(ref) is statuses:
+            del self._stop_requests[ref]
         if delay is None:
-            self._expiries.pop(key, None)
-            self._queue.forget(key)
+            self._expiries.pop(ref, None)
+            self._queue.forget(ref)
         return delay
 
-    def _decide(self, pod: Pod, asking: dict[ObjectRef, PermitStatus]) -> Stop | None:
-        for status in asking.values():
+    def _decide(self, pod: Pod, statuses: dict[ObjectRef, PermitStatus]) -> Stop | None:
+        for status in statuses.values():
             resource = self._cache.resource(status.ref.parent)
             if resource and (stop := stop_if_asked(pod, status, resource.spec)):
                 return stop
         return None
 
     async def _stop(self, pod: Pod, stop: Stop) -> float | None:
+        """Delete a pod or set its deadline. Return the seconds that it has to end by that deadline, or None."""
         if not stop.keeps_pod:
             await self._delete(pod, stop)
             return None
@@ -96,16 +102,16 @@ class StopRequestHandler:
         if refusal := await expire_pod(self._api, pod, stop):
             await self._delete(pod, stop._replace(cause="is refused its activeDeadlineSeconds"), f": {refusal}")
             return None
-        return await self._await_expiry(pod)
+        return await self._check_expiry(pod)
 
     def _expiry_of(self, pod: Pod) -> _Expiry | None:
         expiry = self._expiries.get(pod.key)
         return expiry if expiry and expiry.uid == pod.uid else None
 
-    async def _await_expiry(self, pod: Pod) -> float | None:
-        """Return the seconds that a pod has left to end by its deadline, or delete the pod."""
+    async def _check_expiry(self, pod: Pod) -> float | None:
+        """Return the seconds that a pod has left to end by its deadline. If none are left, delete the pod."""
         now = asyncio.get_running_loop().time()
-        expiry = self._expiry_of(pod) or _Expiry(pod.uid, now + pod.grace_ms / SECOND + KUBELET_PATIENCE)
+        expiry = self._expiry_of(pod) or _Expiry(pod.uid, now + pod.grace_ms / SECOND + KUBELET_TIMEOUT_S)
         self._expiries[pod.key] = expiry
         if now < expiry.delete_at:
             return expiry.delete_at - now

@@ -1,4 +1,4 @@
-"""The one place where the controller stops a pod: by a deletion, a deadline or a failed status."""
+"""The one place where the controller stops a pod: by deleting it, setting its deadline, or setting its phase."""
 
 from contextlib import suppress
 
@@ -12,7 +12,10 @@ from konductor_core.values.durations import rfc3339
 
 
 async def stop_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> None:
-    """Delete a pod with its grace period. A later pod of the same name is left alone."""
+    """Delete a pod with its grace period. A later pod of the same name is left alone.
+
+    If `stop.is_marked`, first write the reason to the pod's `stopped` annotation, because the app may exit with 0.
+    """
     if stop.is_marked:
         with suppress(ObjectMissing, Conflict):
             await api.patch(pod.key, {"metadata": {"uid": pod.uid, "annotations": {STOPPED: stop.reason}}})
@@ -25,9 +28,10 @@ async def delete_unchanged_pod(api: KubernetesClient, pod: Pod) -> bool:
 
 
 async def expire_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> str:
-    """Let the kubelet stop a pod with its grace period, and keep it as failed. Return the API's refusal, if any.
+    """Set a pod's `activeDeadlineSeconds`, so that the kubelet stops it and it remains as a failed pod.
 
-    The kubelet reports the phase `Failed` only when all containers have exited, so the leases last until then.
+    The pod gets its grace period. The kubelet reports the phase `Failed` only when all containers have exited, so the
+    leases last until then. Return the API's error message if it refuses the patch, and otherwise an empty string.
     """
     metadata = {"uid": pod.uid, "annotations": {STOPPED: stop.reason}}
     try:
@@ -42,9 +46,10 @@ async def expire_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> str:
 
 
 async def delete_gated_pod(api: KubernetesClient, pod: Pod) -> str:
-    """Delete a pod that has not changed, and so has not started. Return the API's refusal, if any.
+    """Delete a gated pod, provided that it has not changed, and so has not started.
 
-    Raises `Conflict` if the pod has changed.
+    Return the API's error message if it refuses, and otherwise an empty string. Raises `Conflict` if the pod has
+    changed.
     """
     try:
         is_deleted = await delete_unchanged_pod(api, pod)
@@ -52,8 +57,8 @@ async def delete_gated_pod(api: KubernetesClient, pod: Pod) -> str:
         raise
     except ApiError as error:
         return str(error)
-    present = None if is_deleted else await api.get(pod.key)
-    if present and Pod.of(present).uid == pod.uid:
+    current_body = None if is_deleted else await api.get(pod.key)
+    if current_body and Pod.of(current_body).uid == pod.uid:
         raise Conflict(f"{pod.key} has changed")
     return ""
 
