@@ -92,15 +92,18 @@ class UnstartedHolderChecker:
         return None if verdict.left is None else RECHECK_INTERVAL_S
 
     async def _held_by(self, pod: Pod) -> list[PermitStatus]:
-        """Return the objects that the end of a pod would free. A start in a window ends by itself."""
-        held = []
+        """Return the objects at which the end of a pod would free permits.
+
+        Rate limits are left out, because their permits come back only when their `window` has passed.
+        """
+        statuses = []
         for ref in pod.acquires:
-            status = (
-                await self._store.read_summary(ref) if self._cache.invites(ref.namespace, pod.key.namespace) else None
-            )
+            if not self._cache.invites(ref.namespace, pod.key.namespace):
+                continue
+            status = await self._store.read_summary(ref)
             if isinstance(status, PermitStatus) and not getattr(status.spec, "window_ms", None):
-                held.append(status)
-        return held
+                statuses.append(status)
+        return statuses
 
 
 def _holds_without_sandbox(pod: Pod) -> bool:
@@ -136,24 +139,19 @@ class StuckPodChecker:
         cache.pods.event_handlers.append(self._pod_changed)
 
     def _pod_changed(self, pod_ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        known_start = (
-            self._stuck[pod_ref.namespace].pop(before.uid, None)
-            if before and pod_ref.namespace in self._stuck
-            else None
-        )
-        if after and (start := decisions.follow_start(known_start, after, _now())):
-            self._stuck[pod_ref.namespace][after.uid] = start
+        namespace = pod_ref.namespace
+        old_start = None
+        if before and namespace in self._stuck:
+            old_start = self._stuck[namespace].pop(before.uid, None)
+        if after is None:
+            return
+        if start := decisions.follow_start(old_start, after, _now()):
+            self._stuck[namespace][after.uid] = start
             if after.containers.stuck:
-                self._on_news(pod_ref.namespace)
-        elif (
-            known_start
-            and after
-            and after.uid == known_start.pod.uid
-            and after.deleting
-            and decisions.has_never_run(after)
-        ):
-            self._unstarted[pod_ref.namespace].append(after)
-            self._on_news(pod_ref.namespace)
+                self._on_news(namespace)
+        elif old_start and after.uid == old_start.pod.uid and after.deleting and decisions.has_never_run(after):
+            self._unstarted[namespace].append(after)
+            self._on_news(namespace)
 
     @property
     def namespaces(self) -> list[str]:
@@ -162,20 +160,26 @@ class StuckPodChecker:
 
     async def check(self, namespace: str) -> list[Obstacle]:
         """Return why pods of a namespace cannot start, those with permits first. Delete those whose time is up."""
+        await self._record_unstarted(namespace)
+        statuses: dict[ObjectRef, PermitStatus | None] = {}
+        obstacles = []
+        stuck_pods = [start.pod for start in self._stuck.get(namespace, {}).values() if start.pod.containers.stuck]
+        for pod in stuck_pods:
+            held_objects = await self._held_by(pod, statuses)
+            if not pod.containers.runs_again:  # else `explain` would say that a migrating pod cannot start
+                holds_nothing = not held_objects
+                obstacles.append((holds_nothing, Obstacle(pod.key.name, pod.containers.reason)))
+            await self._enforce_timeout(pod, held_objects)
+        return [obstacle for _, obstacle in sorted(obstacles)]
+
+    async def _record_unstarted(self, namespace: str) -> None:
+        """Write to Redis which pods of holds were deleted before their app ran."""
         for pod in tuple(self._unstarted.get(namespace, ())):
             locks = [ref for ref in pod.acquires if self._cache.invites(ref.namespace, namespace)]
             await self._store.run(holds.note_unstarted(locks, pod.hold, pod.uid))
             self._unstarted[namespace].popleft()
         if not self._unstarted[namespace]:
             del self._unstarted[namespace]
-        statuses: dict[ObjectRef, PermitStatus | None] = {}
-        obstacles = []
-        for pod in [start.pod for start in self._stuck.get(namespace, {}).values() if start.pod.containers.stuck]:
-            held = await self._held_by(pod, statuses)
-            if not pod.containers.runs_again:  # else `explain` would say that a migrating pod cannot start
-                obstacles.append((not held, Obstacle(pod.key.name, pod.containers.reason)))
-            await self._enforce_timeout(pod, held)
-        return [obstacle for _, obstacle in sorted(obstacles)]
 
     async def _held_by(self, pod: Pod, statuses: dict[ObjectRef, PermitStatus | None]) -> list[PermitStatus]:
         """Return the objects that a pod's annotations acquire, and of which the pod has a lease.
@@ -186,9 +190,10 @@ class StuckPodChecker:
             for ref in set(pod.acquires) - statuses.keys():
                 status = await self._store.read(ref)
                 statuses[ref] = status if isinstance(status, PermitStatus) else None
-        except InvalidInput:  # it names a key of an object that has none
+        except InvalidInput:  # the pod names a key of an object that is not keyed
             return []
-        return held_by(pod, filter(None, map(statuses.get, pod.acquires)))
+        pod_statuses = (statuses.get(ref) for ref in pod.acquires)
+        return held_by(pod, (status for status in pod_statuses if status))
 
     async def _enforce_timeout(self, pod: Pod, held: list[PermitStatus]) -> None:
         """Delete a pod that has been stuck for too long, if others wait for its permits or were refused them."""
@@ -198,7 +203,9 @@ class StuckPodChecker:
         starts[pod.uid], verdict = judge_start(starts[pod.uid], held, _now())
         if verdict.action == "delete":
             message = f"{_timeout_message(held, verdict)}: {pod.containers.reason}"
-            for pod_to_delete in [start.pod for start in starts.values() if decisions.goes_with(pod, start.pod)]:
+            # The pods of the same hold that cannot start go too, or each would leave the hold to the next.
+            pods_to_delete = [start.pod for start in starts.values() if decisions.goes_with(pod, start.pod)]
+            for pod_to_delete in pods_to_delete:
                 await self._delete_stuck_pod(pod_to_delete, message)
 
     async def _delete_stuck_pod(self, pod: Pod, message: str) -> None:
@@ -214,12 +221,17 @@ class StuckPodChecker:
 async def judge_with_events(
     api: KubernetesClient, start: FailedStart, held: Sequence[PermitStatus], now: float, *, is_node_ready: bool = True
 ) -> tuple[FailedStart, StartVerdict]:
-    """Judge a pod without a sandbox. Its Events are read only if a pull of its image would change the verdict."""
-    judged, verdict = judge_start(start, held, now, is_node_ready=is_node_ready)
-    if_pulling = judge_start(start._replace(has_pulled=True), held, now, is_node_ready=is_node_ready)
-    if if_pulling[1].action != verdict.action and await _has_pulled(api, start.pod):
-        return if_pulling
-    return judged, verdict
+    """Return `judge_start` for a pod without a sandbox, counting a pull of its image as progress.
+
+    Only the pod's Events show such a pull. They are read only if a pull would change the verdict.
+    """
+    next_start, verdict = judge_start(start, held, now, is_node_ready=is_node_ready)
+    start_if_pulling, verdict_if_pulling = judge_start(
+        start._replace(has_pulled=True), held, now, is_node_ready=is_node_ready
+    )
+    if verdict_if_pulling.action != verdict.action and await _has_pulled(api, start.pod):
+        return start_if_pulling, verdict_if_pulling
+    return next_start, verdict
 
 
 async def _has_pulled(api: KubernetesClient, pod: Pod) -> bool:

@@ -63,15 +63,19 @@ class StopRequestHandler:
         if not isinstance(status, PermitStatus):
             return
         for lease in status.holders:
-            for member in lease.users if lease.superseded_by or lease.overdue_ms else ():
-                pod = ObjectRef("Pod", lease.namespace or ref.namespace, member.pod)
+            if not (lease.superseded_by or lease.overdue_ms):
+                continue
+            for member in lease.users:
+                pod_ref = ObjectRef("Pod", lease.namespace or ref.namespace, member.pod)
                 if member.pod and member.uid:
-                    self._stop_requests[pod] = self._stop_requests.get(pod, {}) | {ref: status}
-                    self._queue.add(pod)
+                    # Make a new dict, so that `_handle_pod` can see whether a request has come while it worked.
+                    self._stop_requests[pod_ref] = self._stop_requests.get(pod_ref, {}) | {ref: status}
+                    self._queue.add(pod_ref)
 
     async def _handle_pod(self, ref: ObjectRef) -> float | None:
         """Stop one pod; return the seconds until it must have ended, or None."""
-        statuses, pod = self._stop_requests.get(ref, {}), self._cache.pod(ref)
+        statuses = self._stop_requests.get(ref, {})
+        pod = self._cache.pod(ref)
         delay = None
         if pod and not pod.ended and not pod.deleting:
             if pod.is_expiring or self._expiry_of(pod):  # the cache may lag behind the patch
@@ -86,9 +90,12 @@ class StopRequestHandler:
         return delay
 
     def _decide(self, pod: Pod, statuses: dict[ObjectRef, PermitStatus]) -> Stop | None:
+        """Return how to stop a pod, or None if no custom resource confirms the request to stop it."""
         for status in statuses.values():
+            # Any pod of the namespace can write to Redis, so the spec must come from the custom resource.
             resource = self._cache.resource(status.ref.parent)
-            if resource and (stop := stop_if_asked(pod, status, resource.spec)):
+            stop = stop_if_asked(pod, status, resource.spec) if resource else None
+            if stop:
                 return stop
         return None
 
@@ -120,6 +127,7 @@ class StopRequestHandler:
         return None
 
     async def _delete(self, pod: Pod, stop: Stop, detail: str = "") -> None:
-        message, is_normal = f"{printable(stop.cause)}, and being deleted{detail}", stop.reason == SUPERSEDED
+        message = f"{printable(stop.cause)}, and being deleted{detail}"
+        is_normal = stop.reason == SUPERSEDED
         await self._recorder.emit(pod.key, pod.uid, stop.reason, message, identity="deleted", is_normal=is_normal)
         await stop_pod(self._api, pod, stop)

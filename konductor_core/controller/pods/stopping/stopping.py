@@ -64,12 +64,17 @@ async def delete_gated_pod(api: KubernetesClient, pod: Pod) -> str:
 
 
 async def fail_gated_pod(api: KubernetesClient, pod: Pod, reason: str, message: str, now_ms: int) -> Pod:
-    """Fail a pod that has no kubelet yet, and return it. Raises `ObjectMissing`, or `Conflict` if it has changed."""
-    why, now = {"reason": reason, "message": message[:1_000]}, rfc3339(now_ms)
-    condition = {"type": "PodScheduled", "status": "False", "lastTransitionTime": now, **why}  # kubectl shows it
-    status: dict[str, object] = {"phase": "Failed", "conditions": [condition], **why}
+    """Set the phase of a pod that has no kubelet yet to `Failed`, and return the changed pod.
+
+    Raises `ObjectMissing`, or `Conflict` if the pod has changed since it was read.
+    """
+    explanation = {"reason": reason, "message": message[:1_000]}
+    now = rfc3339(now_ms)
+    # kubectl shows the reason of this condition.
+    condition = {"type": "PodScheduled", "status": "False", "lastTransitionTime": now, **explanation}
+    status: dict[str, object] = {"phase": "Failed", "conditions": [condition], **explanation}
     if reason == SUPERSEDED:
         # With this exit code, the Job's `podFailurePolicy` treats the pod as it would with a sidecar.
-        end = {"terminated": {"exitCode": Superseded.exit_code, "finishedAt": now, **why}}
-        status["containerStatuses"] = [{"name": pod.first_container, "state": end, "started": False}]
+        state = {"terminated": {"exitCode": Superseded.exit_code, "finishedAt": now, **explanation}}
+        status["containerStatuses"] = [{"name": pod.first_container, "state": state, "started": False}]
     return Pod.of(await api.patch(pod.key, {"status": status}, version=pod.version, part="status"))
