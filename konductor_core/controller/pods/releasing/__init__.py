@@ -1,1 +1,1 @@
-"""The release of what ended pods still hold."""
+"""Releases the leases and cancels the requests of pods that no longer need them."""

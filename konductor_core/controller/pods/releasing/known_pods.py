@@ -1,7 +1,7 @@
-"""The pods that are known to be of this cluster. Only their absence means that they have ended.
+"""Remembers which pods are of this cluster, because only for those does absence mean that they have ended.
 
-A holder may be a pod of any cluster, such as a CI runner. It is of this one if a replica has seen its uid, or if this
-cluster's webhook has marked it. Redis has notes of both, for a replica that starts after the pod has gone.
+A holder may be a pod of any cluster, such as a CI runner. It is of this cluster if a replica has seen its UID, or if
+this cluster's webhook has marked it. Redis has a *note* of either, for a replica that starts after the pod has gone.
 """
 
 from __future__ import annotations
@@ -24,24 +24,28 @@ if TYPE_CHECKING:
 
 __all__ = ["KnownPods"]
 
-MEMORY: Final = 900.0
-"""Seconds for which a pod that is not in the cache is remembered: more than a complete check of all objects takes."""
-REFRESH: Final = 3_600.0
+REMEMBER_FOR_S: Final = 900.0
+"""Seconds for which a pod outside the cluster cache is remembered: longer than a sweep of all objects takes."""
+NOTE_REFRESH_S: Final = 3_600.0
 """Seconds after which the note of a pod that still holds something is written again."""
 
 
 class KnownPods:
-    """`places` has namespace and name of each known pod by its uid. `holds` tells if a pod holds or awaits permits."""
+    """The pods of this cluster that exist or have just gone. Also keeps the notes in Redis about those with permits.
 
-    def __init__(self, cache: ClusterCache, store: RedisStore, holds: Callable[[ObjectRef], bool]) -> None:
+    `has_holdings(ref)` returns whether a pod holds or waits for permits.
+    """
+
+    def __init__(self, cache: ClusterCache, store: RedisStore, has_holdings: Callable[[ObjectRef], bool]) -> None:
         self._cache = cache
         self._store = store
-        self._holds = holds
-        self.places = {pod.uid: key for key, pod in cache.pods.items.items()}
-        self._outside_view: OrderedDict[str, float] = OrderedDict()
-        """When each pod that the cache lacks was last seen, the latest last."""
+        self._has_holdings = has_holdings
+        self.refs_by_uid = {pod.uid: ref for ref, pod in cache.pods.items.items()}
+        """The namespace and name of each known pod."""
+        self._last_seen: OrderedDict[str, float] = OrderedDict()
+        """When each known pod outside the cluster cache was last seen, by UID and oldest first."""
         self.stopped: set[str] = set()
-        """The uids of those pods whose containers were known to have stopped when they left the cache."""
+        """The UIDs of the pods whose containers were known to have stopped when they left the cluster cache."""
         self._notes: WorkQueue[tuple[str, str]] = WorkQueue(
             self._write_note, workers=2, group=itemgetter(0), outages=(Unavailable,)
         )
@@ -51,41 +55,44 @@ class KnownPods:
         """Write notes until cancelled."""
         await self._notes.run()
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if after is not None:
-            self.places[after.uid] = key
-            self._outside_view.pop(after.uid, None)
+            self.refs_by_uid[after.uid] = ref
+            self._last_seen.pop(after.uid, None)
         if before is not None and (after is None or after.uid != before.uid):
-            self.add(before.uid, key)
+            self.add(before.uid, ref)
             if before.has_stopped:
                 self.stopped.add(before.uid)
 
-    def add(self, uid: str, place: ObjectRef) -> None:
+    def add(self, uid: str, ref: ObjectRef) -> None:
         """Remember a pod of this cluster, and forget those that have not been seen for long."""
-        self.places[uid] = place
-        if (watched := self._cache.pod(place)) is not None and watched.uid == uid:
+        self.refs_by_uid[uid] = ref
+        if (cached_pod := self._cache.pod(ref)) is not None and cached_pod.uid == uid:
             return
         now = asyncio.get_running_loop().time()
-        self._outside_view[uid] = now
-        self._outside_view.move_to_end(uid)
-        while next(iter(self._outside_view.values())) < now - MEMORY:
-            forgotten, _ = self._outside_view.popitem(last=False)
-            del self.places[forgotten]
-            self.stopped.discard(forgotten)
+        self._last_seen[uid] = now
+        self._last_seen.move_to_end(uid)
+        while next(iter(self._last_seen.values())) < now - REMEMBER_FOR_S:
+            forgotten_uid, _ = self._last_seen.popitem(last=False)
+            del self.refs_by_uid[forgotten_uid]
+            self.stopped.discard(forgotten_uid)
 
     def keep_noted(self, namespace: str, uid: str, *, again: bool = False) -> None:
-        """Keep a note in a namespace of a known pod that holds permits there. With `again`, Redis has lost it."""
-        if uid in self.places and (again or (namespace, uid) not in self._notes):
+        """Keep a note about a known pod in a namespace where it has permits, for as long as it has any.
+
+        With `again`, write the note now even if a refresh is planned, because Redis has lost it.
+        """
+        if uid in self.refs_by_uid and (again or (namespace, uid) not in self._notes):
             self._notes.add((namespace, uid))
 
     async def is_noted(self, namespace: str, uid: str) -> bool:
-        """Tell if a namespace has a note that a pod is of this cluster. Raises `Unavailable`."""
+        """Return whether a namespace has a note that a pod is of this cluster. Raises `Unavailable`."""
         return await self._store.run(pod_notes.installation_of(namespace, uid)) == self._cache.installation
 
     async def _write_note(self, note: tuple[str, str]) -> float | None:
         namespace, uid = note
-        if uid not in self.places or not self._holds(self.places[uid]):
+        if uid not in self.refs_by_uid or not self._has_holdings(self.refs_by_uid[uid]):
             self._notes.forget(note)
             return None
         await self._store.run(pod_notes.note(namespace, uid, self._cache.installation))
-        return REFRESH
+        return NOTE_REFRESH_S

@@ -1,4 +1,8 @@
-"""Index of the leases and queued requests of all objects, by pod."""
+"""Indexes the leases and queued requests of all objects by pod, so that they can be ended when the pod ends.
+
+A *holding* is one lease or one queued request of one pod. A *guest* is a pod that acquires in another namespace, which
+is shared with its own.
+"""
 
 from __future__ import annotations
 
@@ -21,43 +25,53 @@ __all__ = ["LeaseIndex", "LeaseOrRequest", "is_complete"]
 
 @dataclass(frozen=True, slots=True)
 class LeaseOrRequest:
-    """A lease (with `token`) or a queued request (with `request`), and its pod.
+    """A holding: a lease or a queued request, with its pod.
 
-    `pod` is where to look for the pod, and proves nothing; its name is empty if only the uid is known. The uid of a
-    waiter is only in Redis, unless the controller has asked for the pod. A lease without a uid is no holding, and one
-    that `is_shared` has a holding for each of its pods. A bound lease has `grace_ms` and the `installation` of its pod.
+    A lease that several pods share has one holding for each of them. A lease that records no pod's UID has none.
     """
 
     key: ObjectRef
+    """The object that is held or waited for."""
     holder: str
     pod: ObjectRef
+    """Where to look for the pod. Unless the pod is known, this comes from Redis and proves nothing. The name is empty
+    if only a search by UID can find the pod.
+    """
     uid: str
+    """The pod's UID. Empty for a request, unless the controller has made it: snapshots lack the UIDs of other waiters.
+    """
     token: int = 0
+    """The fencing token of a lease, or 0 for a request."""
     request: str = ""
+    """The ID of a request, or empty for a lease."""
     is_shared: bool = False
+    """True for a lease with members, which several pods can share."""
     grace_ms: int = 0
+    """For a bound lease (one without a TTL), the termination grace period of its pod. Otherwise 0."""
     installation: str = ""
+    """For a bound lease, the ID of its pod's cluster."""
     is_of_program: bool = False
     """True for the share of a lease that a program in the pod has acquired."""
 
     @property
     def is_shared_name(self) -> bool:
-        """Tell if a later pod of the same name would have the same holder name, and so take over the lease."""
+        """True if a later pod of the same name would have the same holder name, and so take over the lease."""
         if self.is_shared or self.grace_ms:
             return False
-        return _base_of(self.holder) == split_guest(self.holder)[1]
+        return _pod_name_in(self.holder) == split_guest(self.holder)[1]
 
 
-def _base_of(holder: str) -> str:
+def _pod_name_in(holder: str) -> str:
     """Return a holder's name without a guest's namespace, and without the suffixes of processes and host names."""
     name = split_guest(holder)[1]
     return name.partition("/")[0] or name
 
 
 class LeaseIndex:
-    """Index of everything that is held or queued, by object and by pod, from the latest snapshots.
+    """All holdings by object and by pod, from the latest snapshots.
 
-    `pods` has the known pods of all namespaces by uid. `is_shared` tells if a namespace has guests.
+    `pods` maps the UID of each known pod to its namespace and name. `is_shared(namespace)` returns whether a namespace
+    has guests.
     """
 
     def __init__(self, pods: Mapping[str, ObjectRef], is_shared: Callable[[str], bool]) -> None:
@@ -67,34 +81,34 @@ class LeaseIndex:
         self._by_pod: dict[ObjectRef, set[LeaseOrRequest]] = {}
 
     def __iter__(self) -> Iterator[LeaseOrRequest]:
-        return (each for held in self._by_key.values() for each in held)
+        return (holding for holdings in self._by_key.values() for holding in holdings)
 
     def of(self, pod: ObjectRef) -> tuple[LeaseOrRequest, ...]:
         """Return what pods of this name hold and wait for."""
         return tuple(self._by_pod.get(pod, ()))
 
     def update(self, key: ObjectRef, status: Status | None) -> frozenset[LeaseOrRequest]:
-        """Apply a snapshot, or None for a deleted object; return the new holdings.
+        """Apply a snapshot, or None for a deleted object. Return the holdings that are new.
 
-        A snapshot that does not list all holders ends nothing.
+        A snapshot that does not list all holders only adds holdings, and removes none.
         """
         before = self._by_key.get(key, frozenset())
-        after = self._found(key, status) if isinstance(status, PermitStatus) else frozenset()
+        after = self._holdings_in(key, status) if isinstance(status, PermitStatus) else frozenset()
         if isinstance(status, PermitStatus) and not is_complete(status):
             after |= before
-        for each in before - after:
-            self._by_pod[each.pod].discard(each)
-            if not self._by_pod[each.pod]:
-                del self._by_pod[each.pod]
-        for each in after - before:
-            self._by_pod.setdefault(each.pod, set()).add(each)
+        for holding in before - after:
+            self._by_pod[holding.pod].discard(holding)
+            if not self._by_pod[holding.pod]:
+                del self._by_pod[holding.pod]
+        for holding in after - before:
+            self._by_pod.setdefault(holding.pod, set()).add(holding)
         if after:
             self._by_key[key] = after
         else:
             self._by_key.pop(key, None)
         return after - before
 
-    def _found(self, key: ObjectRef, status: PermitStatus) -> frozenset[LeaseOrRequest]:
+    def _holdings_in(self, key: ObjectRef, status: PermitStatus) -> frozenset[LeaseOrRequest]:
         leases = {
             LeaseOrRequest(
                 key,
@@ -128,12 +142,12 @@ class LeaseIndex:
         if uid in self._pods:
             return self._pods[uid]
         is_shared = self._is_shared(key.namespace)
-        name = pod or ("" if uid else _base_of(entry.holder))
+        name = pod or ("" if uid else _pod_name_in(entry.holder))
         if bool(entry.namespace) != is_shared and (uid or entry.namespace):
             return ObjectRef("Pod", key.namespace, "")
         return ObjectRef("Pod", entry.namespace or key.namespace, name)
 
 
 def is_complete(status: PermitStatus) -> bool:
-    """Tell if a snapshot lists every holder."""
+    """Return whether a snapshot lists every holder of its object."""
     return len(status.holders) == status.holders_total

@@ -1,7 +1,9 @@
-"""`early-release: ready`: records on a pod that it has been ready. Only then does `LeaseReclaimer` release its leases.
+"""Records in an annotation that a pod with `early-release: ready` has been ready.
 
-Kubernetes does not remember that a pod was ready. Without the record, a pod that is unready again would look like a
-holder that has lost its lease. Every replica records, because that needs no Redis and is safe to repeat.
+`LeaseReclaimer` releases the pod's leases only once the pod has that annotation. Kubernetes does not remember that a
+pod was ready, so without it, a pod that is unready again would look like a holder that has lost its lease.
+
+Every replica writes the annotation, because that needs no Redis and is safe to repeat.
 """
 
 from contextlib import suppress
@@ -18,38 +20,39 @@ __all__ = ["ReadinessRecorder"]
 
 
 class ReadinessRecorder:
-    """Follows the pods of a cache while it runs."""
+    """Annotates each pod with `early-release: ready` as soon as it is seen ready."""
 
     def __init__(self, cache: ClusterCache, api: KubernetesClient, recorder: EventRecorder) -> None:
         self._cache = cache
         self._api = api
         self._recorder = recorder
         self._unrecorded: dict[ObjectRef, str] = {}
-        """The uid of each pod that was seen ready. It may be unready again by the time of the patch."""
-        self._queue = object_queue(self._work, workers=4)
+        """The UID of each pod that was seen ready and lacks the annotation. It may be unready again by the patch."""
+        self._queue = object_queue(self._record_if_needed, workers=4)
 
     async def run(self) -> None:
         """Record until cancelled."""
         with self._cache.pods.followed_by(self._pod_changed):
             await self._queue.run()
 
-    def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, ref: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
         if after and after.is_bound and after.lease_use.has_released and not after.lease_use.is_release_recorded:
-            self._unrecorded[key] = after.uid
-            self._queue.add(key)
+            self._unrecorded[ref] = after.uid
+            self._queue.add(ref)
 
-    async def _work(self, key: ObjectRef) -> None:
-        pod, uid = self._cache.pod(key), self._unrecorded.get(key)
+    async def _record_if_needed(self, ref: ObjectRef) -> None:
+        pod, uid = self._cache.pod(ref), self._unrecorded.get(ref)
         if pod and pod.uid == uid and not pod.lease_use.is_release_recorded:
             await self._record(pod)
-        if self._unrecorded.get(key) == uid:  # else a later pod of that name has become ready during the patch
-            self._unrecorded.pop(key, None)
-            self._queue.forget(key)
+        if self._unrecorded.get(ref) == uid:  # else a later pod of that name has become ready during the patch
+            self._unrecorded.pop(ref, None)
+            self._queue.forget(ref)
 
     async def _record(self, pod: Pod) -> None:
         patch = {"metadata": {"uid": pod.uid, "annotations": {RELEASED: WHEN_READY}}}
         try:
-            # The watch delivers the result. It would take a stored reply back with each older change of the pod.
+            # Leave it to the watch to put the result into the cache. If the reply were stored, each older change of
+            # the pod that the watch still delivers would undo it.
             with suppress(ObjectMissing, Conflict):  # the pod is gone
                 await self._api.patch(pod.key, patch)
         except ApiError as error:

@@ -1,11 +1,13 @@
-"""Releases the leases of ended pods, and of pods that record their own release.
+"""Releases the leases of pods that have ended, and of pods that have recorded their own release.
 
-A lease records the uid of its pod. A pod that has ended, was deleted, or was replaced by another of the same name holds
-nothing, once its keeper has stopped. Only known pods of this cluster count: all other leases last for their TTL.
+Normally a pod's sidecar (its *keeper*) releases its leases. This module steps in when it has not, as after a crash. A
+lease records the UID of its pod. Once that pod has ended, was deleted, or was replaced by another of the same name, and
+its keeper has stopped, the lease is released. That applies only to pods known to be of this cluster: all other leases
+last for their TTL. The queued requests of ended pods are cancelled too. A *holding* is a lease or such a request.
 
-A bound lease has neither a TTL nor a keeper. It ends when the kubelet reports that the containers have stopped, or a
-grace period after the pod has vanished without that report. With `early-release: ready`, it ends as soon as
-`ReadinessRecorder` has recorded the release on the pod.
+A *bound* lease has neither a TTL nor a keeper. It ends when the kubelet reports that the containers have stopped, or
+one termination grace period after the pod has vanished without that report. With `early-release: ready`, it ends as
+soon as `ReadinessRecorder` has recorded the release on the pod.
 """
 
 from __future__ import annotations
@@ -44,19 +46,22 @@ __all__ = ["LeaseReclaimer"]
 log = logging.getLogger(__name__)
 
 SWEEP_INTERVAL: Final = 15.0
-"""Seconds between checks of everything that is held, for changes without an event."""
+"""Seconds between two sweeps, which check all holdings for changes that no watch has reported."""
 SETTLE: Final = 1.0
-"""Seconds for which leases of unknown pods are collected, since checking them lists all pods."""
+"""Seconds by which a requested sweep is delayed to collect more leases of unknown pods, because it lists all pods."""
 ASKED_AGAIN: Final = 20
-"""Pods without a watch of which the API is asked again in one check, in turn. Others have to wait for their TTL."""
+"""The most unwatched pods that one sweep reads again from the API. They take turns, so a lease of another such pod may
+have to wait for its TTL.
+"""
 LONGEST_SPACING: Final = 15.0
-"""Seconds between calls of the API for a name that holders outside the watched pods use again and again."""
+"""The longest backoff in seconds between API calls for one pod name, which unwatched holders may use again and again.
+"""
 ALL_HOLDERS: Final = 20_000
-"""Holders of one object that a check reads. Other snapshots have fewer."""
+"""The most holders of one object that a sweep reads. Ordinary snapshots list fewer."""
 
 
 class LeaseReclaimer:
-    """Ends the leases and queued requests of ended pods. `note` must be called with every snapshot."""
+    """Ends the leases and queued requests of ended pods. The caller must pass every snapshot to `note`."""
 
     def __init__(
         self,
@@ -72,20 +77,21 @@ class LeaseReclaimer:
         self._store = store
         self._error_reporter = error_reporter
         self._sweep_interval = sweep_interval
-        self._known = KnownPods(cache, store, lambda pod: bool(self._lease_index.of(pod)))
-        self._lease_index: LeaseIndex = LeaseIndex(self._known.places, cache.is_shared)
-        self._strangers: set[str] = set()
-        """The uids of holders that are no pods of this cluster. A pod exists before it acquires, so that is final."""
+        self._known_pods = KnownPods(cache, store, lambda pod: bool(self._lease_index.of(pod)))
+        self._lease_index: LeaseIndex = LeaseIndex(self._known_pods.refs_by_uid, cache.is_shared)
+        self._foreign_uids: set[str] = set()
+        """The UIDs of holders that are not pods of this cluster. That is final, as a pod exists before it acquires."""
         self._unwatched: dict[ObjectRef, str] = {}
-        """Pods that are not in the cache: the uid that the API had for each when it was asked, the latest last."""
-        self._vanished: dict[str, float] = {}
-        """When each pod with a bound lease was found to have ended without its kubelet's report, by its uid."""
-        self._recorded: dict[ObjectRef, set[LeaseOrRequest]] = {}
-        """The leases in the annotations of pods that have ended or released, maybe before any snapshot listed them."""
+        """The UID that the API has returned for each live pod outside the cluster cache, oldest answer first."""
+        self._vanished_at: dict[str, float] = {}
+        """When each pod with a bound lease was found to have ended without its kubelet's report, by its UID."""
+        self._annotated_leases: dict[ObjectRef, set[LeaseOrRequest]] = {}
+        """The bound leases in the annotations of pods that have ended or released. Snapshots may have missed them."""
         self._is_running = False
-        self._incomplete: set[ObjectRef] = set()
-        self._wanted = asyncio.Event()
-        self._queue = object_queue(self._work, workers=4, longest_spacing=LONGEST_SPACING)
+        self._partly_listed: set[ObjectRef] = set()
+        """The objects whose last snapshot did not list all holders."""
+        self._sweep_requested = asyncio.Event()
+        self._queue = object_queue(self._check_pod_name, workers=4, longest_spacing=LONGEST_SPACING)
         cache.pods.event_handlers.append(self._pod_changed)
 
     async def run(self) -> None:
@@ -93,13 +99,13 @@ class LeaseReclaimer:
         self._is_running = True
         try:
             await self._run()
-        finally:  # a standby would collect ended pods without end
+        finally:  # else a standby would keep adding to `_annotated_leases`, which only the active replica empties
             self._is_running = False
 
     async def _run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._queue.run())
-            tasks.create_task(self._known.run())
+            tasks.create_task(self._known_pods.run())
             while True:
                 try:
                     await self._sweep()
@@ -107,113 +113,122 @@ class LeaseReclaimer:
                     log.warning(
                         "cannot check the leases of ended pods: %s; retrying in %g s", error, self._sweep_interval
                     )
+                # Wait for the interval, or for a request.
                 with suppress(TimeoutError):
                     async with asyncio.timeout(self._sweep_interval):
-                        await self._wanted.wait()
+                        await self._sweep_requested.wait()
                         await asyncio.sleep(SETTLE)
-                self._wanted.clear()
+                self._sweep_requested.clear()
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
         """Apply a snapshot of an object, or None if it was deleted."""
-        new = self._lease_index.update(key, status)
+        new_holdings = self._lease_index.update(ref, status)
         if isinstance(status, PermitStatus) and not is_complete(status):
-            self._incomplete.add(key)
+            self._partly_listed.add(ref)
         else:
-            self._incomplete.discard(key)
-        for holding in new:
-            self._known.keep_noted(key.namespace, holding.uid)
-            if not holding.pod.name and self._is_unplaced(holding):
-                self._wanted.set()
+            self._partly_listed.discard(ref)
+        for holding in new_holdings:
+            self._known_pods.keep_noted(ref.namespace, holding.uid)
+            if not holding.pod.name and self._needs_locating(holding):
+                self._sweep_requested.set()
             elif (holding.pod.name or holding.uid) and not self._is_alive(holding):
-                self._queue.add(holding.pod)  # it has ended, or is not watched, or there is none
+                self._queue.add(holding.pod)  # the pod has ended, is not watched, or does not exist
 
     def repeat(self, namespace: str) -> None:
-        """Note again which pods are of this cluster, after Redis has lost a namespace."""
+        """Write the notes again that say which pods are of this cluster, after Redis has lost a namespace's data."""
         for holding in self._lease_index:
             if holding.key.namespace == namespace:
-                self._known.keep_noted(namespace, holding.uid, again=True)
+                self._known_pods.keep_noted(namespace, holding.uid, again=True)
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        replaced = before is not None and after is not None and before.uid != after.uid
+    def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        is_replaced = before is not None and after is not None and before.uid != after.uid
         had_released = before is not None and before.lease_use.is_release_recorded
         has_just_released = after is not None and after.lease_use.is_release_recorded and not had_released
-        if after is not None and not (after.ended or replaced or has_just_released):
+        if after is not None and not (after.ended or is_replaced or has_just_released):
             return
+        # The pod has ended, is gone, or has released. If it had bound leases until now, keep them for the check.
         if self._is_running and before and before.bound_leases and not before.ended and not had_released:
-            self._recorded.setdefault(key, set()).update(self._recorded_by(before))
-        if self._lease_index.of(key) or key in self._recorded:
-            self._queue.add(key)
+            self._annotated_leases.setdefault(ref, set()).update(self._leases_in_annotations(before))
+        if self._lease_index.of(ref) or ref in self._annotated_leases:
+            self._queue.add(ref)
 
-    def _recorded_by(self, pod: Pod) -> Iterator[LeaseOrRequest]:
+    def _leases_in_annotations(self, pod: Pod) -> Iterator[LeaseOrRequest]:
         grace_ms = max(pod.grace_ms, SHORTEST_GRACE)
         for ref, grant in zip(pod.acquires, pod.bound_leases, strict=True):
             if self._cache.invites(ref.namespace, pod.key.namespace):
                 yield LeaseOrRequest(ref, pod.names[ref.namespace], pod.key, pod.uid, grant.token, grace_ms=grace_ms)
 
     def _is_alive(self, holding: LeaseOrRequest) -> bool:
-        """Tell if the holding's pod runs and needs it, as far as is known; without a uid, any pod of its name."""
+        """Return whether, as far as is known, the holding's pod runs and still needs it.
+
+        For a holding without a UID, any pod of that name counts.
+        """
         pod = self._cache.pod(holding.pod)
         if pod is not None:
             return not pod.ended and holding.uid in {"", pod.uid} and not _is_released(holding, pod)
         uid = self._unwatched.get(holding.pod)
         return uid is not None and holding.uid in {"", uid}
 
-    def _is_placed(self, holding: LeaseOrRequest) -> bool:
-        """Tell if the holding is of a known pod, and listed under its name. Only then does the API's answer count."""
-        return self._known.places.get(holding.uid) == holding.pod
+    def _is_located(self, holding: LeaseOrRequest) -> bool:
+        """Return whether the holding's UID is that of a known pod, and the holding is indexed under that pod's name.
 
-    def _is_unplaced(self, holding: LeaseOrRequest) -> bool:
-        """Tell if the holding has the uid of a pod that may be anywhere in this cluster."""
-        is_stranger = holding.uid in self._strangers and holding.uid not in self._known.places
-        return bool(holding.uid) and not is_stranger and not self._is_placed(holding)
+        Only then does the API's answer for that name show whether the holding's pod has ended.
+        """
+        return self._known_pods.refs_by_uid.get(holding.uid) == holding.pod
+
+    def _needs_locating(self, holding: LeaseOrRequest) -> bool:
+        """Return whether the holding has the UID of a pod that may be anywhere in this cluster."""
+        is_foreign = holding.uid in self._foreign_uids and holding.uid not in self._known_pods.refs_by_uid
+        return bool(holding.uid) and not is_foreign and not self._is_located(holding)
 
     async def _sweep(self) -> None:
         """Check everything that is held."""
-        for key in tuple(self._incomplete):
-            await self._read_again(key)
-        uids = {holding.uid for holding in chain(self._lease_index, *self._recorded.values())}
-        self._strangers &= uids
-        self._vanished = {uid: moment for uid, moment in self._vanished.items() if uid in uids}
-        if unplaced := list(filter(self._is_unplaced, self._lease_index)):
-            await self._place(unplaced)
-        for holding in filter(self._is_placed, self._lease_index):
-            self._known.keep_noted(holding.key.namespace, holding.uid)
+        for ref in tuple(self._partly_listed):
+            await self._read_again(ref)
+        uids = {holding.uid for holding in chain(self._lease_index, *self._annotated_leases.values())}
+        self._foreign_uids &= uids
+        self._vanished_at = {uid: moment for uid, moment in self._vanished_at.items() if uid in uids}
+        if holdings_to_locate := list(filter(self._needs_locating, self._lease_index)):
+            await self._locate_pods(holdings_to_locate)
+        for holding in filter(self._is_located, self._lease_index):
+            self._known_pods.keep_noted(holding.key.namespace, holding.uid)
             if not self._is_alive(holding):
                 self._queue.add(holding.pod)
         for pod in tuple(islice(self._unwatched, ASKED_AGAIN)):
             self._queue.add(pod)
 
-    async def _read_again(self, key: ObjectRef) -> None:
-        async with self._error_reporter.contained(key.namespace, f"cannot read the holders of {key.id}"):
-            self.note(key, await self._store.read(key, holders=ALL_HOLDERS))
+    async def _read_again(self, ref: ObjectRef) -> None:
+        async with self._error_reporter.contained(ref.namespace, f"cannot read the holders of {ref.id}"):
+            self.note(ref, await self._store.read(ref, holders=ALL_HOLDERS))
 
-    async def _place(self, lease_index: list[LeaseOrRequest]) -> None:
+    async def _locate_pods(self, holdings: list[LeaseOrRequest]) -> None:
         """Find the pods of holdings by their uids. One that no namespace has is gone, or of another cluster."""
-        places = self._known.places
-        if unknown := {holding.uid for holding in lease_index} - places.keys():
+        known_refs = self._known_pods.refs_by_uid
+        if unknown_uids := {holding.uid for holding in holdings} - known_refs.keys():
             for pod in await self._api.list("Pod", Pod.of):
-                if pod.uid in unknown:
-                    self._known.add(pod.uid, pod.key)
-        gone = unknown - places.keys()
-        for holding in lease_index:
+                if pod.uid in unknown_uids:
+                    self._known_pods.add(pod.uid, pod.key)
+        absent_uids = unknown_uids - known_refs.keys()
+        for holding in holdings:
             async with self._error_reporter.contained(
                 holding.key.namespace, f"cannot check a lease of {holding.key.id}"
             ):
-                if holding.uid in gone and await self._is_of_this_cluster(holding):
-                    self._known.add(holding.uid, holding.pod)
-        self._strangers |= gone - places.keys()
-        for key in {holding.key for holding in filter(self._is_unplaced, lease_index)}:
-            await self._read_again(key)  # which lists the holding under the name of its pod
+                if holding.uid in absent_uids and await self._is_of_this_cluster(holding):
+                    self._known_pods.add(holding.uid, holding.pod)
+        self._foreign_uids |= absent_uids - known_refs.keys()
+        for ref in {holding.key for holding in filter(self._needs_locating, holdings)}:
+            await self._read_again(ref)  # which lists the holding under the name of its pod
 
     async def _is_of_this_cluster(self, holding: LeaseOrRequest) -> bool:
-        """A bound lease names its cluster itself. It would last for ever once Redis has lost the note of its pod."""
+        """Return whether the vanished pod of a holding was of this cluster."""
+        # A bound lease names its cluster itself. Otherwise it would last for ever if Redis lost the note of its pod.
         if holding.installation == self._cache.installation:
             return True
-        return await self._known.is_noted(holding.key.namespace, holding.uid)
+        return await self._known_pods.is_noted(holding.key.namespace, holding.uid)
 
-    async def _work(self, name: ObjectRef) -> float | None:
+    async def _check_pod_name(self, name: ObjectRef) -> float | None:
         """End what earlier pods of this name still hold. If one of them still works, return when to look again."""
-        recorded = set(self._recorded.get(name, ()))
+        recorded = set(self._annotated_leases.get(name, ()))
         # A snapshot may be older than the binding of a lease, which would then end without its grace period.
         bound = {(lease.key, lease.token) for lease in recorded}
         held = [*recorded, *(each for each in self._lease_index.of(name) if (each.key, each.token) not in bound)]
@@ -222,35 +237,42 @@ class LeaseReclaimer:
             self._queue.forget(name)
             return None
         pod = self._cache.pod(name)
-        if name.name and not all(_is_settled(holding, pod) for holding in held):
+        if name.name and not all(_is_cache_conclusive(holding, pod) for holding in held):
             body = await self._api.get(name)
             pod = None if body is None else Pod.of(body)
         if pod is not None:
-            self._known.add(pod.uid, name)
+            self._known_pods.add(pod.uid, name)
         if pod is not None and not pod.ended and self._cache.pod(name) is None:
             self._unwatched[name] = pod.uid
         later = [await self._end_if_due(holding, pod) for holding in held]
-        if not any(later) and self._recorded.get(name) == recorded:
-            del self._recorded[name]
+        if not any(later) and self._annotated_leases.get(name) == recorded:
+            del self._annotated_leases[name]
         return min(filter(None, later), default=None)
 
     async def _end_if_due(self, holding: LeaseOrRequest, pod: Pod | None) -> float:
-        """End a lease or a request that its pod no longer needs. Return the seconds until another look, or 0."""
-        if self._is_unplaced(holding):
-            self._wanted.set()
+        """End a holding if its pod no longer needs it. Return the seconds until another check, or 0 for none.
+
+        `pod` is the pod that now has the name of the holding's pod.
+        """
+        if self._needs_locating(holding):
+            self._sweep_requested.set()
         elif holding.request:
-            await self._end_wait(holding, pod)
-        elif self._is_over(holding, pod):
+            await self._end_request(holding, pod)
+        elif self._has_pod_ended(holding, pod):
             return await self._end_lease(holding, pod)
         elif _is_released(holding, pod):
             await self._release(holding)
         else:
-            self._known.keep_noted(holding.key.namespace, holding.uid)
+            self._known_pods.keep_noted(holding.key.namespace, holding.uid)
         return 0.0
 
-    def _is_over(self, holding: LeaseOrRequest, pod: Pod | None) -> bool:
-        """Tell if the pod of a holding is of this cluster and has ended. `pod` is the one that has its name now."""
-        if not self._is_placed(holding):
+    def _has_pod_ended(self, holding: LeaseOrRequest, pod: Pod | None) -> bool:
+        """Return whether the holding's pod is of this cluster and has ended. `pod` is the one that has its name now.
+
+        A pod that was replaced does not count as ended if its successor takes over the lease under the same holder
+        name.
+        """
+        if not self._is_located(holding):
             return False
         if pod is None or pod.ended:
             return True
@@ -265,7 +287,7 @@ class LeaseReclaimer:
         if pod is not None and pod.uid != lease.uid:
             pod = None
         if lease.grace_ms:
-            has_stopped = pod.has_stopped if pod else lease.uid in self._known.stopped
+            has_stopped = pod.has_stopped if pod else lease.uid in self._known_pods.stopped
             if not has_stopped and (left := self._grace_left(lease)):
                 return left
         else:
@@ -280,6 +302,7 @@ class LeaseReclaimer:
         return 0.0
 
     async def _release(self, lease: LeaseOrRequest) -> None:
+        """Release the bound lease of a pod with `early-release: ready` that has been ready."""
         owner = Owner(lease.pod.name, lease.uid)
         if await self._store.run(release_when_ready(keys_of(lease.key), lease.holder, lease.token, owner)):
             log.info("%s: released the lease of %s, because its pod is ready", lease.key, lease.holder)
@@ -287,22 +310,27 @@ class LeaseReclaimer:
     def _grace_left(self, lease: LeaseOrRequest) -> float:
         """Return for how many more seconds the vanished pod of a bound lease may be shutting down."""
         now = asyncio.get_running_loop().time()
-        return max(0.0, self._vanished.setdefault(lease.uid, now) + lease.grace_ms / 1000 - now)
+        return max(0.0, self._vanished_at.setdefault(lease.uid, now) + lease.grace_ms / 1000 - now)
 
-    async def _end_wait(self, wait: LeaseOrRequest, pod: Pod | None) -> None:
+    async def _end_request(self, wait: LeaseOrRequest, pod: Pod | None) -> None:
+        """Cancel a queued request if its pod has ended. The pod's UID comes from the request's record in Redis."""
         uid = await self._store.run(reclaiming.waiter_uid(wait.key.namespace, wait.request))
-        if self._is_over(replace(wait, uid=uid), pod):
+        if self._has_pod_ended(replace(wait, uid=uid), pod):
             await self._store.run(reclaiming.abandon(keys_of(wait.key), wait.holder, wait.request))
 
 
 def _is_released(holding: LeaseOrRequest, pod: Pod | None) -> bool:
+    """Return whether the pod's annotations record the release of this lease. They never cover a program's lease."""
     if pod is None or holding.is_of_program:
         return False
     return pod.records_release(holding.key, holding.uid, holding.token)
 
 
-def _is_settled(holding: LeaseOrRequest, pod: Pod | None) -> bool:
-    """Tell if the API can add nothing about a lease: neither the end of its pod nor a release is ever taken back."""
+def _is_cache_conclusive(holding: LeaseOrRequest, pod: Pod | None) -> bool:
+    """Return whether the cached `pod` decides about a lease, so that the API need not be asked.
+
+    It does if it shows the pod's end or the lease's release, because neither is ever taken back.
+    """
     if pod is None or not holding.token or holding.uid != pod.uid:
         return False
     return pod.ended or _is_released(holding, pod)

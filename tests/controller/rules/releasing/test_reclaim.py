@@ -4,7 +4,7 @@ import pytest
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.releasing import reclaim
-from konductor_core.controller.pods.releasing.known_pods import MEMORY, REFRESH
+from konductor_core.controller.pods.releasing.known_pods import NOTE_REFRESH_S, REMEMBER_FOR_S
 from konductor_core.controller.pods.releasing.reclaim import SETTLE, SWEEP_INTERVAL, LeaseReclaimer
 from konductor_core.flows.acquisition import parked
 from konductor_core.flows.maintenance import pod_notes, presence
@@ -172,14 +172,14 @@ async def test_a_pod_of_another_namespace_keeps_its_lease_until_it_ends(world, i
 @pytest.mark.parametrize("meanwhile", ["nothing", "a day", "a loss of the note"])
 async def test_the_next_leader_knows_the_pods_that_this_one_has_seen(world, watched, meanwhile):
     part = world.start(
-        LeaseReclaimer(world.cache, world.api, world.store, world.error_reporter, sweep_interval=MEMORY / 2)
+        LeaseReclaimer(world.cache, world.api, world.store, world.error_reporter, sweep_interval=REMEMBER_FOR_S / 2)
     )
     world.handle(S).define(1)
     world.add_pod("a", watched=watched)
     world.hold(S, "a", ttl_ms=0)
     await left(world, part)
     if meanwhile == "a day":
-        await world.wait(pod_notes.NOTE_TTL / 1000 + REFRESH)
+        await world.wait(pod_notes.NOTE_TTL / 1000 + NOTE_REFRESH_S)
     elif meanwhile == "a loss of the note":
         world.redis.delete(keys.pod("etl", "uid-a"))
         part.repeat("etl")
@@ -193,7 +193,7 @@ async def test_a_standby_remembers_a_deleted_pod_for_a_while(world):
     part = LeaseReclaimer(world.cache, world.api, world.store, world.error_reporter)
     world.handle(S).define(2)
     for name in ("long-ago", "just-now"):
-        await world.wait(MEMORY + 1)
+        await world.wait(REMEMBER_FOR_S + 1)
         world.add_pod(name)
         world.hold(S, name)
         world.remove_pod(name)
