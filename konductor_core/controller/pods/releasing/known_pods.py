@@ -67,8 +67,9 @@ class KnownPods:
     def add(self, uid: str, ref: ObjectRef) -> None:
         """Remember a pod of this cluster, and forget those that have not been seen for long."""
         self.refs_by_uid[uid] = ref
-        if (cached_pod := self._cache.pod(ref)) is not None and cached_pod.uid == uid:
-            return
+        cached_pod = self._cache.pod(ref)
+        if cached_pod is not None and cached_pod.uid == uid:
+            return  # its time starts when it leaves the cluster cache
         now = asyncio.get_running_loop().time()
         self._last_seen[uid] = now
         self._last_seen.move_to_end(uid)

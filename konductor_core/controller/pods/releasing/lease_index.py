@@ -112,40 +112,40 @@ class LeaseIndex:
         leases = {
             LeaseOrRequest(
                 key,
-                each.holder,
-                pod,
+                lease.holder,
+                self._pod_of(key, lease, user.pod, user.uid),
                 user.uid,
-                token=each.token,
-                is_shared=bool(each.members),
-                grace_ms=each.grace_ms or 0,
-                installation="" if each.members else each.installation,  # other members may be of other clusters
+                token=lease.token,
+                is_shared=bool(lease.members),
+                grace_ms=lease.grace_ms or 0,
+                installation="" if lease.members else lease.installation,  # other members may be of other clusters
                 is_of_program=bool(user.client),
             )
-            for each in status.holders
-            for user in each.users
-            for pod in [self._pod_of(key, each, user.pod, user.uid)]
+            for lease in status.holders
+            for user in lease.users
             if user.uid
         }
-        waits = {
-            LeaseOrRequest(key, each.holder, self._pod_of(key, each, each.pod, uid), uid, request=each.request)
-            for each in status.waiters
-            for uid in [parked.pod_of(each.request)]
-        }
-        return frozenset(leases | waits)
+        requests = set()
+        for waiter in status.waiters:
+            uid = parked.pod_of(waiter.request)
+            pod = self._pod_of(key, waiter, waiter.pod, uid)
+            requests.add(LeaseOrRequest(key, waiter.holder, pod, uid, request=waiter.request))
+        return frozenset(leases | requests)
 
-    def _pod_of(self, key: ObjectRef, entry: Holder | Waiter, pod: str, uid: str) -> ObjectRef:
-        """Return the pod of a lease or a request, without a name if only a search by its uid can find it.
-
-        The namespace in a holder's name counts only where guests are expected. And there, a name without one may still
-        be a guest's, with a client of an earlier release.
-        """
+    def _pod_of(self, key: ObjectRef, entry: Holder | Waiter, pod_name: str, uid: str) -> ObjectRef:
+        """Return the pod of a lease or a request; without a name if only a search by its UID can find it."""
         if uid in self._pods:
             return self._pods[uid]
-        is_shared = self._is_shared(key.namespace)
-        name = pod or ("" if uid else _pod_name_in(entry.holder))
-        if bool(entry.namespace) != is_shared and (uid or entry.namespace):
+        has_guests = self._is_shared(key.namespace)
+        # A holder name that claims another namespace counts only where guests are expected.
+        if entry.namespace and not has_guests:
             return ObjectRef("Pod", key.namespace, "")
-        return ObjectRef("Pod", entry.namespace or key.namespace, name)
+        # There, a name without a namespace may still be that of a guest with a client of an earlier release.
+        if has_guests and uid and not entry.namespace:
+            return ObjectRef("Pod", key.namespace, "")
+        if not pod_name and not uid:
+            pod_name = _pod_name_in(entry.holder)
+        return ObjectRef("Pod", entry.namespace or key.namespace, pod_name)
 
 
 def is_complete(status: PermitStatus) -> bool:

@@ -41,7 +41,8 @@ class ReadinessRecorder:
             self._queue.add(ref)
 
     async def _record_if_needed(self, ref: ObjectRef) -> None:
-        pod, uid = self._cache.pod(ref), self._unrecorded.get(ref)
+        pod = self._cache.pod(ref)
+        uid = self._unrecorded.get(ref)
         if pod and pod.uid == uid and not pod.lease_use.is_release_recorded:
             await self._record(pod)
         if self._unrecorded.get(ref) == uid:  # else a later pod of that name has become ready during the patch

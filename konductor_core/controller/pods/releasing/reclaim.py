@@ -182,42 +182,54 @@ class LeaseReclaimer:
         return bool(holding.uid) and not is_foreign and not self._is_located(holding)
 
     async def _sweep(self) -> None:
-        """Check everything that is held."""
+        """Check all holdings, and queue the pods that may have ended."""
+        # Complete the index.
         for ref in tuple(self._partly_listed):
             await self._read_again(ref)
+
+        # Forget the pods that no longer have holdings.
         uids = {holding.uid for holding in chain(self._lease_index, *self._annotated_leases.values())}
         self._foreign_uids &= uids
         self._vanished_at = {uid: moment for uid, moment in self._vanished_at.items() if uid in uids}
-        if holdings_to_locate := list(filter(self._needs_locating, self._lease_index)):
+
+        # Search the cluster for the pods of which only the UID is certain.
+        holdings_to_locate = [holding for holding in self._lease_index if self._needs_locating(holding)]
+        if holdings_to_locate:
             await self._locate_pods(holdings_to_locate)
+
+        # Queue the pods that are not known to be alive, and some of those whose end no watch would report.
         for holding in filter(self._is_located, self._lease_index):
             self._known_pods.keep_noted(holding.key.namespace, holding.uid)
             if not self._is_alive(holding):
                 self._queue.add(holding.pod)
-        for pod in tuple(islice(self._unwatched, ASKED_AGAIN)):
-            self._queue.add(pod)
+        for pod_ref in tuple(islice(self._unwatched, ASKED_AGAIN)):
+            self._queue.add(pod_ref)
 
     async def _read_again(self, ref: ObjectRef) -> None:
         async with self._error_reporter.contained(ref.namespace, f"cannot read the holders of {ref.id}"):
             self.note(ref, await self._store.read(ref, holders=ALL_HOLDERS))
 
     async def _locate_pods(self, holdings: list[LeaseOrRequest]) -> None:
-        """Find the pods of holdings by their uids. One that no namespace has is gone, or of another cluster."""
+        """Find the pods of holdings by their UIDs, in a list of all pods."""
         known_refs = self._known_pods.refs_by_uid
-        if unknown_uids := {holding.uid for holding in holdings} - known_refs.keys():
+        unknown_uids = {holding.uid for holding in holdings} - known_refs.keys()
+        if unknown_uids:
             for pod in await self._api.list("Pod", Pod.of):
                 if pod.uid in unknown_uids:
                     self._known_pods.add(pod.uid, pod.key)
+
+        # A pod that no namespace has is either gone, or of another cluster.
         absent_uids = unknown_uids - known_refs.keys()
         for holding in holdings:
-            async with self._error_reporter.contained(
-                holding.key.namespace, f"cannot check a lease of {holding.key.id}"
-            ):
+            lock_ref = holding.key
+            async with self._error_reporter.contained(lock_ref.namespace, f"cannot check a lease of {lock_ref.id}"):
                 if holding.uid in absent_uids and await self._is_of_this_cluster(holding):
                     self._known_pods.add(holding.uid, holding.pod)
         self._foreign_uids |= absent_uids - known_refs.keys()
-        for ref in {holding.key for holding in filter(self._needs_locating, holdings)}:
-            await self._read_again(ref)  # which lists the holding under the name of its pod
+
+        # A new snapshot indexes each holding under the name of the pod that was found.
+        for ref in {holding.key for holding in holdings if self._needs_locating(holding)}:
+            await self._read_again(ref)
 
     async def _is_of_this_cluster(self, holding: LeaseOrRequest) -> bool:
         """Return whether the vanished pod of a holding was of this cluster."""
@@ -226,28 +238,36 @@ class LeaseReclaimer:
             return True
         return await self._known_pods.is_noted(holding.key.namespace, holding.uid)
 
-    async def _check_pod_name(self, name: ObjectRef) -> float | None:
-        """End what earlier pods of this name still hold. If one of them still works, return when to look again."""
-        recorded = set(self._annotated_leases.get(name, ()))
-        # A snapshot may be older than the binding of a lease, which would then end without its grace period.
-        bound = {(lease.key, lease.token) for lease in recorded}
-        held = [*recorded, *(each for each in self._lease_index.of(name) if (each.key, each.token) not in bound)]
-        self._unwatched.pop(name, None)
-        if not held:
-            self._queue.forget(name)
+    async def _check_pod_name(self, pod_ref: ObjectRef) -> float | None:
+        """End the holdings that the present and earlier pods of one name no longer need.
+
+        If an ended pod may still be working, return the seconds until the next check.
+        """
+        # Prefer the annotations: a snapshot from before a lease was bound would end it without its grace period.
+        annotated_leases = set(self._annotated_leases.get(pod_ref, ()))
+        annotated_ids = {(lease.key, lease.token) for lease in annotated_leases}
+        indexed_holdings = self._lease_index.of(pod_ref)
+        other_holdings = [holding for holding in indexed_holdings if (holding.key, holding.token) not in annotated_ids]
+        holdings = [*annotated_leases, *other_holdings]
+        self._unwatched.pop(pod_ref, None)
+        if not holdings:
+            self._queue.forget(pod_ref)
             return None
-        pod = self._cache.pod(name)
-        if name.name and not all(_is_cache_conclusive(holding, pod) for holding in held):
-            body = await self._api.get(name)
+
+        # Find the pod that has the name now. The cache may lag, and has only the pods that concern Konductor.
+        pod = self._cache.pod(pod_ref)
+        if pod_ref.name and not all(_is_cache_conclusive(holding, pod) for holding in holdings):
+            body = await self._api.get(pod_ref)
             pod = None if body is None else Pod.of(body)
         if pod is not None:
-            self._known_pods.add(pod.uid, name)
-        if pod is not None and not pod.ended and self._cache.pod(name) is None:
-            self._unwatched[name] = pod.uid
-        later = [await self._end_if_due(holding, pod) for holding in held]
-        if not any(later) and self._annotated_leases.get(name) == recorded:
-            del self._annotated_leases[name]
-        return min(filter(None, later), default=None)
+            self._known_pods.add(pod.uid, pod_ref)
+            if not pod.ended and self._cache.pod(pod_ref) is None:
+                self._unwatched[pod_ref] = pod.uid
+
+        delays = [await self._end_if_due(holding, pod) for holding in holdings]
+        if not any(delays) and self._annotated_leases.get(pod_ref) == annotated_leases:
+            del self._annotated_leases[pod_ref]
+        return min((delay for delay in delays if delay), default=None)
 
     async def _end_if_due(self, holding: LeaseOrRequest, pod: Pod | None) -> float:
         """End a holding if its pod no longer needs it. Return the seconds until another check, or 0 for none.
@@ -279,24 +299,28 @@ class LeaseReclaimer:
         return holding.uid != pod.uid and not holding.is_shared_name
 
     async def _end_lease(self, lease: LeaseOrRequest, pod: Pod | None) -> float:
-        """End a lease, unless its pod may still work. Return the seconds after which to look again then.
+        """End the lease of an ended pod and return 0. If its app may still run, return the seconds to wait instead.
 
-        Only a kubelet knows that containers have stopped. A deletion by force, and the end of the pods of a lost node,
-        are decided without it.
+        Only the kubelet knows whether the containers have stopped. A deletion by force, and the end of the pods of a
+        lost node, happen in the API without it.
         """
         if pod is not None and pod.uid != lease.uid:
-            pod = None
-        if lease.grace_ms:
+            pod = None  # this is a later pod of the same name
+        is_bound = bool(lease.grace_ms)
+        if is_bound:
             has_stopped = pod.has_stopped if pod else lease.uid in self._known_pods.stopped
-            if not has_stopped and (left := self._grace_left(lease)):
-                return left
+            if not has_stopped:
+                grace_left_s = self._grace_left(lease)
+                if grace_left_s:
+                    return grace_left_s
         else:
             has_stopped = pod is not None and not pod.containers.keeper_runs
         if not has_stopped:
-            left = await self._store.run(presence.lives_for(lease.key.namespace, lease.uid))
-            if left:
+            # Wait while the keeper shows signs of life in Redis, and leave it a note that its pod is gone.
+            keeper_alive_s = await self._store.run(presence.lives_for(lease.key.namespace, lease.uid))
+            if keeper_alive_s:
                 await self._store.run(presence.note_gone(lease.key.namespace, lease.uid))
-                return min(left, presence.LINGER / 1000)
+                return min(keeper_alive_s, presence.LINGER / 1000)
         if await self._store.run(reclaiming.reclaim(keys_of(lease.key), lease.holder, lease.token, lease.uid)):
             log.info("%s: released the lease of %s, because its pod has ended", lease.key, lease.holder)
         return 0.0
