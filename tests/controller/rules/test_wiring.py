@@ -264,12 +264,12 @@ async def test_each_key_that_was_reset_learns_again_which_pods_it_waits_for(worl
         world.handle(f"barrier/b/{key}").arrive("test")
         world.add_pod(key, arrive_barrier=f"b/{key}")
     await replica.notice("barrier/b")
-    await world.wait(counting.LIST_SPACING)
+    await world.wait(counting.LIST_SPACING_S)
     for key in "ab":
         world.handle(f"barrier/b/{key}").reset()
     assert missing() == [[], []]
     await replica.notice("barrier/b")
-    await world.wait(counting.LIST_SPACING)
+    await world.wait(counting.LIST_SPACING_S)
     assert missing() == [["uid-a"], ["uid-b"]]
 
 
@@ -326,7 +326,7 @@ async def test_a_failed_run_alarms_again_while_a_pod_waits_for_it(world, wait):
     for is_waiting in (True, False):
         for name in ("gate/g", "gate/g", "gate/g", "barrier/b"):
             await replica.notice(name)
-        await world.wait(counting.RETRY + SOON)
+        await world.wait(counting.RETRY_INTERVAL_S + SOON)
         assert alarms(world, replica) == (is_waiting, is_waiting)
         assert bool(world.k.stuck().past_failures) != is_waiting
         world.end_pod("report")

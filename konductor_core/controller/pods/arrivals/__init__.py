@@ -1,1 +1,4 @@
-"""Arrivals and failures of pods and Jobs: `attempt_cache` remembers them, and `counting` reports them to Redis."""
+"""Counts pods and Jobs at barriers and wait groups.
+
+`attempt_cache` remembers the pods and Jobs, and `counting` reports their arrivals and failures to Redis.
+"""

@@ -1,6 +1,11 @@
-"""The pods that arrive somewhere and their Jobs, also after their deletion. Every replica keeps this, without Redis.
+"""Remembers the pods that arrive at barriers and wait groups, and their Jobs, also after their deletion.
 
-A replica knows a deleted object from its own watches, or from the tombstone that the webhook has written.
+A Job with `ttlSecondsAfterFinished: 0` may be gone before its arrival is in Redis. So every replica keeps this cache,
+which needs no Redis. A replica knows a deleted pod or Job from its own watches, or from a *tombstone*: a ConfigMap with
+the object's last state, which the webhook writes during the deletion.
+
+An `Attempt` is such a pod, or a *template* that stands for the pods that a Job will make. A *place* is where a pod
+arrives: a barrier or wait group, together with a key or the pod's run.
 """
 
 from __future__ import annotations
@@ -31,26 +36,26 @@ if TYPE_CHECKING:
 
 __all__ = ["AttemptCache", "places_of"]
 
-INTERVAL: Final = 5.0
-"""Seconds between two searches for what can be forgotten."""
-KEPT: Final = 60.0
-"""Seconds for which a deleted object is kept while Redis works: its barrier may be created or restored meanwhile."""
-KEPT_UNREPORTED: Final = 600.0
-"""The same on a standby, which does not know what the active replica has reported."""
+CLEANUP_INTERVAL_S: Final = 5.0
+"""Seconds between two searches for deleted pods and Jobs that can be forgotten."""
+RETENTION_S: Final = 60.0
+"""Seconds for which a deleted pod or Job is kept while Redis works: its barrier may be created or restored meanwhile.
+"""
+STANDBY_RETENTION_S: Final = 600.0
+"""Replaces `RETENTION_S` on a standby, which does not know what the active replica has reported."""
 
 
 def places_of(pod: Attempt) -> Iterator[tuple[ObjectRef, ArrivalTarget]]:
-    """Yield the objects at which a pod arrives. Its run stands for a missing key."""
+    """Yield each place at which a pod arrives, with the pod's target. The pod's run stands for a missing key."""
     for target in pod.targets:
         ref = pod.object_of(target)
         yield ref._replace(key=ref.key or pod.run), target
 
 
 class AttemptCache:
-    """Keeps `pods` and `jobs` by uid. `is_down` tells if Redis is away.
+    """The pods that arrive somewhere and their Jobs, living or deleted.
 
-    The active replica sets two functions: `changed` is called with each place whose pods or Jobs have changed, and
-    `is_reported` tells if Redis has all changes of a place.
+    `system` is Konductor's namespace, which has the tombstones. `is_down()` returns whether Redis is unreachable.
     """
 
     def __init__(self, cache: ClusterCache, api: KubernetesClient, system: str, is_down: Callable[[], bool]) -> None:
@@ -58,17 +63,25 @@ class AttemptCache:
         self._api = api
         self._is_down = is_down
         self.pods: Table[str, Attempt] = Table()
+        """The pods and the templates of Jobs, by UID."""
         self.jobs: dict[str, Job] = {}
+        """The Jobs by UID, including deleted ones."""
         self.places: dict[ObjectRef, dict[str, dict[str, ArrivalTarget]]] = {}
-        """The target of each pod: by object, key or run, and uid."""
+        """The target of each pod: by object, then by key or run, then by the pod's UID."""
         self.changed: Callable[[ObjectRef], None] = lambda _: None
+        """Set by the active replica. It is called with each place whose pods or Jobs have changed."""
         self.is_reported: Callable[[ObjectRef], bool] | None = None
+        """Set by the active replica, and None on a standby. It returns whether Redis has all changes of a place."""
         self._job_pods: defaultdict[str, set[str]] = defaultdict(set)
+        """The UIDs of each Job's pods and templates, by the Job's UID."""
         self._gone: dict[str, float] = {}
+        """Since when each deleted pod or Job is gone, by UID. The time starts anew while Redis is unreachable."""
         self._caught_up: set[str] = set()
-        """The failed Jobs of which the API had no ended pod that the watch had not shown."""
+        """The UIDs of the failed Jobs for which the API has confirmed that the watch has shown all their ended pods."""
         self._namespaces: set[str] = set()
+        """The namespaces whose Jobs are watched."""
         self.living: Table[ObjectRef, Job] = Table()
+        """The Jobs that exist in those namespaces, by name."""
         self._tombstones: Table[ObjectRef, Tombstone] = Table()
         self._job_watch = NamespaceReflectors(api, self.living, {"Job": Job.of})
         self._tombstone_watch = Reflector(api, Scope("ConfigMap", system, LABEL), self._tombstones, Tombstone.of)
@@ -83,17 +96,17 @@ class AttemptCache:
             tasks.create_task(self._job_watch.run())
             tasks.create_task(self._tombstone_watch.run())
             while True:
-                await asyncio.sleep(INTERVAL)
+                await asyncio.sleep(CLEANUP_INTERVAL_S)
                 self._forget()
 
     async def clear_tombstones(self) -> None:
         """Delete the tombstones that no later replica needs."""
         now = asyncio.get_running_loop().time()
-        for key, tombstone in tuple(self._tombstones.items.items()):
-            if tombstone.deleted is not None and self._is_settled(tombstone.deleted.uid, now):
-                await self._api.delete(key, tombstone.uid)
+        for ref, tombstone in tuple(self._tombstones.items.items()):
+            if tombstone.deleted is not None and self._is_tombstone_needless(tombstone.deleted.uid, now):
+                await self._api.delete(ref, tombstone.uid)
 
-    def _is_settled(self, uid: str, now: float) -> bool:
+    def _is_tombstone_needless(self, uid: str, now: float) -> bool:
         """Tell if an object is forgotten, or is a pod whose outcome Redis has had for a while.
 
         The Job of such a pod may stay active for good, as when it is suspended. Only this replica's memory lasts that
@@ -101,15 +114,22 @@ class AttemptCache:
         """
         if (pod := self.pods.items.get(uid)) is None or pod.is_template:
             return pod is None and uid not in self.jobs
-        return self._gone.get(uid, now) + KEPT < now and not pod.is_ended_by_konductor and not self._is_unreported(pod)
+        return (
+            self._gone.get(uid, now) + RETENTION_S < now
+            and not pod.is_ended_by_konductor
+            and not self._is_unreported(pod)
+        )
 
     async def pods_of(self, uid: str) -> list[Attempt]:
-        """Return the known pods of the Job with this uid, or that pod. Waits until the tombstones are listed."""
+        """Return the known pods of a Job, or the pod itself if the UID is a pod's. Waits for the list of tombstones."""
         await self._tombstone_watch.synced.wait()
         return self._pods_of(uid)
 
     def find_jobs(self, namespace: str, name: str) -> list[tuple[Job, list[Attempt]]]:
-        """Return the known Jobs of a name or a selector with their pods. Only the newest attempt at a work counts."""
+        """Return the known Jobs that match a name or a selector, each with its pods.
+
+        Of several Jobs that have the same name or, for a selector, do the same work, only the newest is returned.
+        """
         jobs = [job for job in self.jobs.values() if job.namespace == namespace]
         jobs.sort(key=lambda job: (job.created_ms, not job.gone))
         if is_selector(name):
@@ -133,9 +153,11 @@ class AttemptCache:
         """Read the Job of a pod of an earlier release, unless it is known: its completions decide the arrival ID."""
         if pod.job_uid and not pod.work and not pod.is_template and pod.job_uid not in self.jobs:
             body = await self._api.get(ObjectRef("Job", pod.namespace, pod.job))
-            deleted = Job(namespace=pod.namespace, name=pod.job, uid=pod.job_uid, work=pod.job, ended_ms=pod.ended_ms)
+            deleted_job = Job(
+                namespace=pod.namespace, name=pod.job, uid=pod.job_uid, work=pod.job, ended_ms=pod.ended_ms
+            )
             if pod.job_uid not in self.jobs:
-                self._put_job(Job.of(body) if body and body["metadata"]["uid"] == pod.job_uid else deleted)
+                self._put_job(Job.of(body) if body and body["metadata"]["uid"] == pod.job_uid else deleted_job)
 
     async def lacks_pod_ends(self, jobs: Iterable[Job], pods: Sequence[Attempt]) -> bool:
         """Tell if the watch of Jobs has shown a failure before `pods` show its cause, such as a superseded pod.
@@ -166,19 +188,19 @@ class AttemptCache:
             job = self.jobs[job.uid] = replace(job, ended_ms=now_ms - round(elapsed * 1000))
         return job
 
-    def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, _ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if before and before.attempt and (after is None or after.attempt is None or after.uid != before.uid):
-            self._put_pod(before.attempt)
+            self._put_pod(before.attempt)  # this marks it as gone
         if after and after.attempt:
             self._put_pod(after.attempt)
 
-    def _job_changed(self, _key: ObjectRef, before: Job | None, after: Job | None) -> None:
+    def _job_changed(self, _ref: ObjectRef, before: Job | None, after: Job | None) -> None:
         if before and (after is None or after.uid != before.uid):
-            self._put_job(before)
+            self._put_job(before)  # this marks it as gone
         if after:
             self._put_job(after)
 
-    def _tombstone_changed(self, _key: ObjectRef, _before: Tombstone | None, after: Tombstone | None) -> None:
+    def _tombstone_changed(self, _ref: ObjectRef, _before: Tombstone | None, after: Tombstone | None) -> None:
         deleted = None if after is None else after.deleted
         if isinstance(deleted, Job):
             living = self.living.items.get(deleted.key)
@@ -186,9 +208,9 @@ class AttemptCache:
         elif deleted is not None:
             self._put_pod(deleted)
 
-    def _resource_changed(self, key: ObjectRef, *_: object) -> None:
-        if key.kind in ARRIVES:
-            self.watch(key.namespace)
+    def _resource_changed(self, ref: ObjectRef, *_: object) -> None:
+        if ref.kind in ARRIVES:
+            self.watch(ref.namespace)
 
     def watch(self, namespace: str) -> None:
         """Keep the Jobs of a namespace in `living` from now on."""
@@ -197,7 +219,10 @@ class AttemptCache:
             self._job_watch.want("Job", self._namespaces)
 
     def _note_presence(self, uid: str, present: Attempt | Job | None) -> bool:
-        """Note since when an object is gone, given the one that has its name now. Return whether it is."""
+        """Return whether the pod or Job with this UID is gone, and record since when.
+
+        `present` is the pod or Job that has its name now.
+        """
         if present is not None and present.uid == uid:
             self._gone.pop(uid, None)
         else:
@@ -211,7 +236,7 @@ class AttemptCache:
         if pod == before:
             return
         if before:
-            self._unlist(before)
+            self._remove_from_places(before)
         self.pods.put(pod.uid, pod)
         if pod.job_uid:
             self._job_pods[pod.job_uid].add(pod.uid)
@@ -221,6 +246,7 @@ class AttemptCache:
             self.changed(place)
 
     def _put_job(self, job: Job) -> None:
+        """Store a Job with its templates, and report the places of its pods as changed."""
         job = replace(job, gone=self._note_presence(job.uid, self.living.items.get(job.key)))
         before = self.jobs.get(job.uid)
         self.jobs[job.uid] = job.after(before or job)
@@ -235,7 +261,7 @@ class AttemptCache:
             for place, _ in places_of(pod):
                 self.changed(place)
 
-    def _unlist(self, pod: Attempt) -> None:
+    def _remove_from_places(self, pod: Attempt) -> None:
         for place in dict(places_of(pod)):
             keys = self.places[place.parent]
             del keys[place.key][pod.uid]
@@ -250,7 +276,7 @@ class AttemptCache:
         now = asyncio.get_running_loop().time()
         if self._is_down():
             self._gone = dict.fromkeys(self._gone, now)
-        kept = KEPT if self.is_reported else KEPT_UNREPORTED
+        kept = RETENTION_S if self.is_reported else STANDBY_RETENTION_S
         buried = (
             () if self.is_reported else {each.deleted.uid for each in self._tombstones.items.values() if each.deleted}
         )
@@ -260,7 +286,7 @@ class AttemptCache:
             if pod and self._is_needed(pod, due):
                 continue
             if pod:
-                self._unlist(pod)
+                self._remove_from_places(pod)
                 self.pods.put(uid, None)
                 self._job_pods.get(pod.job_uid, set()).discard(uid)
                 if not self._job_pods.get(pod.job_uid):
@@ -273,15 +299,18 @@ class AttemptCache:
             self._namespaces -= deleted - {each.namespace for each in self.places}
             self._job_watch.want("Job", self._namespaces)
 
-    def _is_needed(self, pod: Attempt, due: Container[str]) -> bool:
-        """Tell if Redis lacks news of a deleted pod, or if its Job may still count it or fail because of it."""
+    def _is_needed(self, pod: Attempt, expired_uids: Container[str]) -> bool:
+        """Return whether a deleted pod must be kept past its retention.
+
+        It must if Redis lacks its latest state, or if its Job may still count it or fail because of it.
+        """
         job = self.jobs.get(pod.job_uid)
         if job and job.is_active and not pod.has_succeeded:
             return True
         if job and pod.is_ended_by_konductor:
             # Only this pod shows that its Job's success is false. So it stays until the rest of the Job is forgotten.
-            rest = [self.pods.items[uid] for uid in self._job_pods[job.uid]]
-            if not job.gone or not all(other.is_ended_by_konductor and other.uid in due for other in rest):
+            job_pods = [self.pods.items[uid] for uid in self._job_pods[job.uid]]
+            if not job.gone or not all(other.is_ended_by_konductor and other.uid in expired_uids for other in job_pods):
                 return True
         return self._is_unreported(pod)
 

@@ -1,4 +1,8 @@
-"""Barriers and wait groups that cannot open, because Jobs have failed for good: their metric and their Event."""
+"""Reports barriers and wait groups that cannot open because Jobs have failed for good, in a metric and an Event.
+
+A *past failure* is a failed run that nothing waits for, and after which a later run has succeeded. The metric leaves it
+out, so that it raises no alert.
+"""
 
 from __future__ import annotations
 
@@ -21,63 +25,66 @@ __all__ = ["BlockedLatches"]
 
 
 class BlockedLatches:
-    """Contains the objects and keys that cannot open."""
+    """The set of barriers, wait groups and keys that cannot open. It keeps their metric and Events up to date."""
 
     def __init__(self, cache: ClusterCache, store: RedisStore, recorder: EventRecorder, metrics: Metrics) -> None:
         self._cache = cache
         self._store = store
         self._recorder = recorder
         self._metrics = metrics
-        self._lost: dict[ObjectRef, int] = {}
-        """The arrivals that count for the alert. A past failure stays with 0, because a waiter may still come."""
-        self._behind_gates: dict[ObjectRef, set[ObjectRef]] = {}
-        self._told: dict[ObjectRef, str] = {}
+        self._missing_arrivals: dict[ObjectRef, int] = {}
+        """For each, the lost arrivals that the metric counts. A past failure stays with 0, as a waiter may still come.
+        """
+        self._awaited_by_gates: dict[ObjectRef, set[ObjectRef]] = {}
+        """For each Gate with waiters, the objects of its unmet conditions."""
+        self._event_identities: dict[ObjectRef, str] = {}
+        """The identity of the last Event about each object or key."""
 
     def __contains__(self, target: ObjectRef) -> bool:
-        return target in self._lost
+        return target in self._missing_arrivals
 
     def note_gate(self, gate: ObjectRef, status: Status | None) -> None:
-        """Take over what the waiters of a gate need."""
+        """Record which objects the waiters of a Gate still need. A failure of those objects is no past failure."""
         if awaited := awaited_through(status):
-            self._behind_gates[gate] = awaited
+            self._awaited_by_gates[gate] = awaited
         else:
-            self._behind_gates.pop(gate, None)
+            self._awaited_by_gates.pop(gate, None)
 
     async def note(self, target: ObjectRef, lost: int) -> None:
-        """Take over the number of arrivals without which an object cannot open, 0 if it can."""
+        """Record how many arrivals failures have cost an object that cannot open without them; 0 if it can open."""
         if lost:
             status = await self._store.read_summary(target)
-            self._lost[target] = 0 if await self._is_past(target, status) else lost
-            self._measure(target.parent)
-            await self._tell(target, status)
-        elif self._lost.pop(target, None) is not None:
-            self._measure(target.parent)
-            self._told.pop(target, None)
+            self._missing_arrivals[target] = 0 if await self._is_past_failure(target, status) else lost
+            self._update_metric(target.parent)
+            await self._emit_cannot_open(target, status)
+        elif self._missing_arrivals.pop(target, None) is not None:
+            self._update_metric(target.parent)
+            self._event_identities.pop(target, None)
 
-    async def _is_past(self, target: ObjectRef, status: Status | None) -> bool:
-        if not is_past_failure(status):  # this saves the read
+    async def _is_past_failure(self, target: ObjectRef, status: Status | None) -> bool:
+        if not is_past_failure(status):  # then the pods with `wait-for` need not be read
             return False
-        gated = await self._store.run(gated_pods.read(target.namespace))
-        awaited = {unmet.check.ref for pod in gated for unmet in pod.unmet}
-        return is_past_failure(status, awaited.union(*self._behind_gates.values()))
+        waiting_pods = await self._store.run(gated_pods.read(target.namespace))
+        awaited = {unmet.check.ref for pod in waiting_pods for unmet in pod.unmet}
+        return is_past_failure(status, awaited.union(*self._awaited_by_gates.values()))
 
-    def _measure(self, key: ObjectRef) -> None:
-        """Update the metric of an object, which is about all its keys."""
-        labels = str(key.kind), key.namespace, key.name
-        if total := sum(count for each, count in self._lost.items() if each.parent == key):
+    def _update_metric(self, ref: ObjectRef) -> None:
+        """Update the metric of an object, which is the sum over all its keys."""
+        labels = str(ref.kind), ref.namespace, ref.name
+        if total := sum(count for target, count in self._missing_arrivals.items() if target.parent == ref):
             self._metrics.failed_arrivals.labels(*labels).set(total)
         else:
             self._metrics.failed_arrivals.remove(*labels)
 
-    async def _tell(self, target: ObjectRef, status: Status | None) -> None:
-        """Write an Event about the object, unless it has one on these failures."""
+    async def _emit_cannot_open(self, target: ObjectRef, status: Status | None) -> None:
+        """Write an Event about the object's resource, unless the last one was about the same failures."""
         resource = self._cache.resource(target.parent)
-        failures = [each for each in statuses.failures(status) if each.lost and each.needs_action]
-        identity = f"{target} {sorted({(each.job, each.at_ms) for each in failures})}"
-        if resource is None or not failures or self._told.get(target) == identity:
+        failures = [failure for failure in statuses.failures(status) if failure.lost and failure.needs_action]
+        identity = f"{target} {sorted({(failure.job, failure.at_ms) for failure in failures})}"
+        if resource is None or not failures or self._event_identities.get(target) == identity:
             return
         subject = f"Key {target.key}" if target.key else "It"
-        others = f" Also failed: {named([each.shown for each in failures[1:]])}." if failures[1:] else ""
+        others = f" Also failed: {named([failure.shown for failure in failures[1:]])}." if failures[1:] else ""
         text = f"{subject} cannot open, because {failures[0].sentence(target.namespace)}.{others}"
         await self._recorder.emit(target.parent, resource.uid, "CannotOpen", text, identity=identity)
-        self._told[target] = identity
+        self._event_identities[target] = identity

@@ -1,4 +1,12 @@
-"""Reports the roster of each barrier and wait group to Redis: arrivals, withdrawals, who is missing, who has failed."""
+"""Reports to Redis who has arrived at each barrier and wait group, who is still at work, and who has failed.
+
+A pod that arrives on success cannot do so itself, because it has ended by then. The controller arrives for it. It also
+withdraws arrivals that no longer stand, as when a Job runs again. The pure function `roster` decides all of that from
+the known pods and Jobs, and this module writes the result to Redis.
+
+A *place* is where pods arrive: a barrier or wait group, or one key of it. A *stand-in* takes the part of a Job's pod
+that is not known, so that the Job's status can count for it.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +19,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.pods.arrivals import attempt_cache as memory
+from konductor_core.controller.pods.arrivals import attempt_cache as attempt_cache_module
 from konductor_core.controller.pods.arrivals.epochs import EpochCache
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import BelowZero, InvalidInput, NotFound, Unavailable
@@ -45,18 +53,21 @@ __all__ = ["ArrivalReporter"]
 
 log = logging.getLogger(__name__)
 
-RETRY: Final = 60.0
+RETRY_INTERVAL_S: Final = 60.0
 """Seconds between two reports to an object that does not exist or cannot open, in case a change was not noticed."""
-LIST_SPACING: Final = 1.0
-"""Seconds between two lists of who is missing at one object. A list costs Redis time for each pod."""
+LIST_SPACING_S: Final = 1.0
+"""Minimum seconds between two lists of who is at work or has failed at one place. A list costs Redis time per pod."""
 
 
 class ArrivalReporter:
-    """Reports for the pods of an `AttemptCache`. `note` must be called with every snapshot of an object or a key."""
+    """Reports the arrivals and failures of the pods in an `AttemptCache`, on the active replica.
+
+    The caller must pass every snapshot of an object or a key to `note`.
+    """
 
     def __init__(
         self,
-        attempt_cache: memory.AttemptCache,
+        attempt_cache: attempt_cache_module.AttemptCache,
         api: KubernetesClient,
         store: RedisStore,
         recorder: EventRecorder,
@@ -67,39 +78,51 @@ class ArrivalReporter:
         self._recorder = recorder
         self._blocked = blocked
         self._epochs = EpochCache(api, store)
-        self._queue = object_queue(self._work, workers=8, spacing=0.02, longest_spacing=0.1)
-        self._crowded: set[str] = set()
+        self._queue = object_queue(self._serve_place, workers=8, spacing=0.02, longest_spacing=0.1)
+        self._crowded_namespaces: set[str] = set()
+        """The namespaces that were at their limit of tombstones at the last check."""
         self._unreported: set[ObjectRef] = set()
+        """The places with changes that Redis does not have yet."""
         self._seen_epochs: dict[ObjectRef, str] = {}
         self._listed_at: dict[ObjectRef, float] = {}
+        """When each place last got its list of who is at work or has failed. By the clock of the event loop."""
         self._absent_since: dict[ObjectRef, float] = {}
+        """Since when each place has been found missing in Redis. By the clock of the event loop."""
         self._seen_running: set[str] = set()
-        """The pods that had not ended when this replica became active: they count in the epoch that they find."""
+        """The UIDs of the pods that were seen unfinished since this replica became active. Such a pod counts in
+        whichever epoch is current when it ends.
+        """
         self._settled: defaultdict[str, set[str]] = defaultdict(set)
-        """The objects that have the outcome of each pod, and what it was told about missing ones."""
+        """What need not be done again for each pod, by its UID. An entry is an object that has the pod's outcome,
+        `left OBJECT` for a final withdrawal, or the message of an Event about a missing object.
+        """
         self._withdrawn: defaultdict[str, set[str]] = defaultdict(set)
-        """The objects at which a stopped pod has lost its own arrival. It gets that back if its Job counts it."""
+        """By a stopped pod's UID, the objects that have withdrawn the arrival that it made itself. The pod gets that
+        arrival back if its Job counts the pod.
+        """
         self._repeats: dict[ObjectRef, set[pod_arrivals.Repeat]] = {}
+        """For each place, the new attempts at some work for which the earlier arrivals have been withdrawn."""
         self._failures: dict[ObjectRef, list[Failure]] = {}
-        self._arrived_work: defaultdict[ObjectRef, dict[str, int]] = defaultdict(dict)
-        """When the work ended for which this replica has arrived at each object, in ms since 1970."""
+        """The failures in each place's last list."""
+        self._work_ended_ms: defaultdict[ObjectRef, dict[str, int]] = defaultdict(dict)
+        """For each place and each piece of work that this replica has arrived for: when it ended, in ms since 1970."""
         self._by_status: defaultdict[ObjectRef, set[str]] = defaultdict(set)
-        """The attempts that each object has been told of, and the Jobs whose status it has."""
+        """For each place, the UIDs of the Jobs whose stand-ins have been counted."""
         attempt_cache.pods.event_handlers.append(self._pod_changed)
 
     async def run(self) -> None:
         """Report until cancelled, first for the pods that ended while this replica was not active."""
         attempt_cache = self._attempt_cache
         self._seen_running = {uid for uid, pod in attempt_cache.pods.items.items() if not pod.is_over}
-        attempt_cache.changed = self._add
+        attempt_cache.changed = self._enqueue
         attempt_cache.is_reported = lambda place: self._unreported.isdisjoint({place, place.parent})
         try:
             for parent in attempt_cache.places:
-                self._add_keys(parent)
+                self._enqueue_keys(parent)
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._queue.run())
                 while True:
-                    await asyncio.sleep(memory.INTERVAL)
+                    await asyncio.sleep(attempt_cache_module.CLEANUP_INTERVAL_S)
                     try:
                         await self._report_crowded()
                         await attempt_cache.clear_tombstones()
@@ -107,34 +130,34 @@ class ArrivalReporter:
                         log.debug("cannot delete tombstones: %s", error)
         finally:
             attempt_cache.changed, attempt_cache.is_reported = lambda _: None, None
-            for told in (self._settled, self._withdrawn, self._repeats, self._arrived_work, self._by_status):
-                told.clear()
+            for records in (self._settled, self._withdrawn, self._repeats, self._work_ended_ms, self._by_status):
+                records.clear()
 
     async def _report_crowded(self) -> None:
         """Write an Event in each namespace that has just reached its limit of tombstones."""
         crowded = set(self._attempt_cache.crowded())
-        for namespace in crowded - self._crowded:
+        for namespace in crowded - self._crowded_namespaces:
             about = ObjectRef("Secret", namespace, CONNECTION_SECRET)
             await self._recorder.emit(about, "", "TooManyTombstones", tombstones.limit_reached())
-        self._crowded = crowded
+        self._crowded_namespaces = crowded
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
-        """Report again in a new epoch, and where failures may keep the object from opening."""
-        if key.kind == Kind.GATE:
-            self._blocked.note_gate(key, status)
-        if key.kind not in ARRIVES:
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
+        """Queue another report if a snapshot shows a new epoch, or failures that may keep the object from opening."""
+        if ref.kind == Kind.GATE:
+            self._blocked.note_gate(ref, status)
+        if ref.kind not in ARRIVES:
             return
         is_superseded = isinstance(status, BarrierStatus | WaitGroupStatus) and status.is_superseded
-        if failures(status) or is_superseded or key in self._blocked:
-            self._add(key)
+        if failures(status) or is_superseded or ref in self._blocked:
+            self._enqueue(ref)
         if status is None:
-            self._seen_epochs.pop(key, None)
-        elif self._seen_epochs.get(key) != status.epoch:
-            self._seen_epochs[key] = status.epoch
-            self._add_keys(key)
+            self._seen_epochs.pop(ref, None)
+        elif self._seen_epochs.get(ref) != status.epoch:
+            self._seen_epochs[ref] = status.epoch
+            self._enqueue_keys(ref)
 
     def repeat(self, namespace: str) -> None:
-        """Arrive again for all pods of a restored namespace. Arrivals that were not lost count once."""
+        """Arrive again for all pods of a namespace whose data Redis had lost. An arrival that survived counts once."""
         for uid, pod in self._attempt_cache.pods.items.items():
             if pod.namespace == namespace and uid in self._settled:
                 del self._settled[uid]
@@ -144,7 +167,7 @@ class ArrivalReporter:
                 self._forget(place)
         for parent in self._attempt_cache.places:
             if parent.namespace == namespace:
-                self._add_keys(parent)
+                self._enqueue_keys(parent)
 
     def _pod_changed(self, uid: str, _before: Attempt | None, after: Attempt | None) -> None:
         if after is None:
@@ -156,20 +179,20 @@ class ArrivalReporter:
 
     def _forget(self, place: ObjectRef) -> None:
         self._repeats.pop(place, None)
-        self._arrived_work.pop(place, None)
+        self._work_ended_ms.pop(place, None)
         self._by_status.pop(place, None)
 
-    def _add(self, place: ObjectRef) -> None:
+    def _enqueue(self, place: ObjectRef) -> None:
         self._unreported.add(place)
         self._queue.add(place)
 
-    def _add_keys(self, ref: ObjectRef) -> None:
+    def _enqueue_keys(self, ref: ObjectRef) -> None:
         """Queue one key, or all keys of an object, as far as pods arrive there."""
         keys = self._attempt_cache.places.get(ref.parent, {})
         for key in keys.keys() & {ref.key} if ref.key else keys:
-            self._add(ref._replace(key=key))
+            self._enqueue(ref._replace(key=key))
 
-    async def _work(self, place: ObjectRef) -> float | None:
+    async def _serve_place(self, place: ObjectRef) -> float | None:
         """Report to one object or key; return the seconds until the next report, or None."""
         parent = await self._store.run(object_metadata.epoch_of(keys_of(place.parent)))
         pods = self._pods_at(place, is_keyed=parent is None or parent.key_ttl_ms > 0)
@@ -187,8 +210,8 @@ class ArrivalReporter:
         if pause is None:
             await self._blocked.note(place, 0)
             if pods:
-                await self._tell_absence(place, pods)
-                return RETRY
+                await self._report_missing_object(place, pods)
+                return RETRY_INTERVAL_S
         self._absent_since.pop(place, None)
         if not pods:
             self._listed_at.pop(place, None)
@@ -196,14 +219,14 @@ class ArrivalReporter:
             self._forget(place)
             self._epochs.forget(place)
             self._queue.forget(place)
-        return RETRY if place in self._blocked else None
+        return RETRY_INTERVAL_S if place in self._blocked else None
 
     def _pods_at(self, place: ObjectRef, *, is_keyed: bool) -> list[tuple[Attempt, ArrivalTarget]]:
         """Return the pods of one key. The pods of all runs arrive at an object that is not keyed."""
         keys = self._attempt_cache.places.get(place.parent, {})
         chosen = [keys.get(place.key, {})] if is_keyed or place.key else keys.values()
         if place.key and not is_keyed:
-            self._add(place.parent)
+            self._enqueue(place.parent)
         pods, targets = self._attempt_cache.pods.items, (item for each in chosen for item in each.items())
         return [(pods[uid], target) for uid, target in targets if is_keyed or target.object == place.id]
 
@@ -222,31 +245,36 @@ class ArrivalReporter:
         times = await self._times(place, start, jobs)
         jobs = {uid: self._attempt_cache.date_deletion(job, times.now_ms) for uid, job in jobs.items()}
         if await self._attempt_cache.lacks_pod_ends(jobs.values(), [pod for pod, _ in pods]):
-            return LIST_SPACING
-        found = roster(pods, jobs, times, self._by_status[place])
+            return LIST_SPACING_S
+        place_roster = roster(pods, jobs, times, self._by_status[place])
         replaceable = [replaceable_until(job) - times.now_ms for job in jobs.values()]
-        await self._withdraw(place, found)
-        for entry in found.done:
+        await self._withdraw(place, place_roster)
+        for entry in place_roster.done:
             if entry.target.object not in self._settled[entry.pod.uid]:
                 await self._arrive_for_pod(place, entry, start)
                 self._settled[entry.pod.uid].add(entry.target.object)
-        for uid, stand_ins in found.by_status.items():
+        for uid, stand_ins in place_roster.by_status.items():
             await self._arrive_by_status(place, stand_ins, start)
             self._by_status[place].add(uid)
         now = asyncio.get_running_loop().time()
-        if place in self._listed_at and (pause := self._listed_at[place] + LIST_SPACING - now) > 0:
+        if place in self._listed_at and (pause := self._listed_at[place] + LIST_SPACING_S - now) > 0:
             return pause
         before, find_jobs = self._failures.get(place, ()), partial(self._attempt_cache.find_jobs, place.namespace)
-        expected = await self._store.run(with_followers(place, found.expected.values(), before, find_jobs))
+        expected = await self._store.run(with_followers(place, place_roster.expected.values(), before, find_jobs))
         self._failures[place] = [row.failure for row in expected if row.failure]
         epoch = own.id if own else ""
         report = pod_arrivals.report(
-            keys, expected, found.unlisted, epoch, is_gang_queued=found.is_gang_queued, began_ms=found.began_ms
+            keys,
+            expected,
+            place_roster.unlisted,
+            epoch,
+            is_gang_queued=place_roster.is_gang_queued,
+            began_ms=place_roster.began_ms,
         )
         lost = await self._store.run(report)
         self._listed_at[place] = now
         await self._blocked.note(place, lost or 0)
-        return LIST_SPACING if max(replaceable, default=0) > 0 else 0.0
+        return LIST_SPACING_S if max(replaceable, default=0) > 0 else 0.0
 
     async def _times(self, place: ObjectRef, start: EpochStart, jobs: dict[str, Job]) -> Times:
         """Return the times of an object. Only Jobs that have ended depend on more than its epoch."""
@@ -256,12 +284,12 @@ class ArrivalReporter:
         now_ms = await self._store.now_ms(place.namespace)
         return Times(now_ms, start.at_ms, max(latch.opened_ms if latch else 0, start.at_ms if start.is_reset else 0))
 
-    async def _withdraw(self, place: ObjectRef, found: Roster) -> None:
+    async def _withdraw(self, place: ObjectRef, place_roster: Roster) -> None:
         """Take back the arrivals that no longer stand. This comes first: an arrival may open the object."""
-        keys, repeats = keys_of(place), set(found.repeats.values())
+        keys, repeats = keys_of(place), set(place_roster.repeats.values())
         await self._withdraw_repeated(place, sorted(repeats - self._repeats.get(place, set())))
         self._repeats[place] = repeats
-        for pod, target, participant in found.left if place.kind == Kind.BARRIER else ():
+        for pod, target, participant in place_roster.left if place.kind == Kind.BARRIER else ():
             if (mark := f"left {target.object}") in self._settled[pod.uid]:
                 continue
             if target.on == "gang":
@@ -272,18 +300,21 @@ class ArrivalReporter:
                 self._settled[pod.uid].add(mark)
 
     async def _withdraw_repeated(self, place: ObjectRef, repeats: list[pod_arrivals.Repeat]) -> None:
-        """Take back the arrivals of earlier attempts.
+        """Take back the arrivals of earlier attempts at the work that `repeats` do again.
 
-        Redis keeps arrivals that are later than the new attempt's creation. This replica's own arrival can be later
-        although the work had ended before, so it is withdrawn as of now.
+        Redis keeps an arrival that is later than the creation of the new attempt. But this replica may have arrived
+        that late for work that had ended before. For such work, the present time is sent in place of the creation.
         """
-        ended_ms = self._arrived_work[place]
-        own = {repeat for repeat in repeats if ended_ms.get(repeat.work, inf) <= repeat.created_ms}
-        if own:
+        ended_ms = self._work_ended_ms[place]
+        repeats_of_own_arrivals = {repeat for repeat in repeats if ended_ms.get(repeat.work, inf) <= repeat.created_ms}
+        if repeats_of_own_arrivals:
             now_ms = await self._store.now_ms(place.namespace)
-            repeats = [repeat._replace(created_ms=now_ms) if repeat in own else repeat for repeat in repeats]
+            repeats = [
+                repeat._replace(created_ms=now_ms) if repeat in repeats_of_own_arrivals else repeat
+                for repeat in repeats
+            ]
         await self._store.run(pod_arrivals.withdraw_repeated(keys_of(place), repeats))
-        for repeat in own:
+        for repeat in repeats_of_own_arrivals:
             ended_ms.pop(repeat.work, None)
 
     async def _arrive_for_pod(self, place: ObjectRef, entry: Entry, start: EpochStart) -> None:
@@ -296,8 +327,10 @@ class ArrivalReporter:
         keys = keys_of(place)
         is_due = entry.is_by_controller and (pod.uid in self._seen_running or start.includes(pod))
         if not entry.is_by_controller and start.includes(pod):
-            trace = await self._store.run(pod_arrivals.attempt_record_of(keys, participant.id, participant.uid))
-            is_due = trace.is_withdrawn or target.object in self._withdrawn.get(pod.uid, ())
+            attempt_record = await self._store.run(
+                pod_arrivals.attempt_record_of(keys, participant.id, participant.uid)
+            )
+            is_due = attempt_record.is_withdrawn or target.object in self._withdrawn.get(pod.uid, ())
         if not is_due and not await self._store.run(pod_arrivals.has_arrived(keys, participant.uid)):
             return
         if (
@@ -309,12 +342,14 @@ class ArrivalReporter:
         await self._arrive(place, entry, f"ended/{pod.uid}", renames=not is_due)
 
     async def _arrive_by_status(self, place: ObjectRef, stand_ins: list[Entry], start: EpochStart) -> None:
-        """Arrive for those participants of one Job whose pods are not known, unless these have counted."""
+        """Arrive for the stand-ins of one Job, unless Redis has already counted that Job or enough of its pods."""
         if not stand_ins or not start.includes(stand_ins[0].pod):
             return
-        pod, _, first = stand_ins[0]
-        trace = await self._store.run(pod_arrivals.attempt_record_of(keys_of(place), first.id, pod.job_uid))
-        if trace.has_counted or (trace.pods >= len(stand_ins) and not pod.index):
+        pod, _, first_participant = stand_ins[0]
+        attempt_record = await self._store.run(
+            pod_arrivals.attempt_record_of(keys_of(place), first_participant.id, pod.job_uid)
+        )
+        if attempt_record.has_counted or (attempt_record.pods >= len(stand_ins) and not pod.index):
             return
         for entry in stand_ins:
             await self._arrive(place, entry, f"ended/{entry.participant.uid}", renames=False)
@@ -325,7 +360,7 @@ class ArrivalReporter:
         keys = keys_of(place)
         subject = (pod.key._replace(kind="Job"), pod.job_uid) if pod.is_template else (pod.key, pod.uid)
         # Noted before the call, whose reply may be lost. The work of a pool has ended with its last pod.
-        ended_ms, work = self._arrived_work[place], work_of(entry)
+        ended_ms, work = self._work_ended_ms[place], work_of(entry)
         ended_ms[work] = max(ended_ms.get(work, 0), pod.ended_ms)
         try:
             # A retry within a minute gets the first answer. That of an earlier release, under pod/<uid>, noted no work.
@@ -348,12 +383,13 @@ class ArrivalReporter:
                 text += f". The arrival is kept, and takes effect after: {remedy}"
             await self._recorder.emit(*subject, "NotCounted", text, is_normal=is_normal)
 
-    async def _tell_absence(self, place: ObjectRef, pods: list[tuple[Attempt, ArrivalTarget]]) -> None:
-        """Tell the pods that have succeeded, once their object has been missing for a while."""
+    async def _report_missing_object(self, place: ObjectRef, pods: list[tuple[Attempt, ArrivalTarget]]) -> None:
+        """Write an Event about each pod that is done, once the object at which it arrives has been missing a while."""
         now = asyncio.get_running_loop().time()
-        if now < self._absent_since.setdefault(place, now) + RETRY:
+        if now < self._absent_since.setdefault(place, now) + RETRY_INTERVAL_S:
             return
         text = kind_advice(place) or f"{place.parent.id} does not exist yet: apply its manifest, or correct the name"
+        # Passing all Jobs as settled leaves `by_status` empty, which is not needed here.
         done = roster(pods, self._attempt_cache.jobs, Times(), self._attempt_cache.jobs).done
         for pod, target, _ in filter(attrgetter("is_by_controller"), done):
             if self._settled[pod.uid].isdisjoint({target.object, text}):

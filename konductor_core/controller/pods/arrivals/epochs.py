@@ -1,4 +1,8 @@
-"""The start of the current epoch of a barrier or a wait group. Pods that ended before it worked for an earlier one."""
+"""Finds when the current epoch of a barrier or wait group began.
+
+An *epoch* lasts until the object is reset or created again. A pod that ended before the epoch began has worked for an
+earlier one, and must not count: the pods of last night's run may still exist when the barrier is reset for tonight's.
+"""
 
 from __future__ import annotations
 
@@ -18,32 +22,36 @@ if TYPE_CHECKING:
 
 __all__ = ["EpochCache", "EpochStart"]
 
-CLOCK_SKEW: Final = 5 * SECOND
+MAX_CLOCK_SKEW_MS: Final = 5 * SECOND
 """Maximum difference in ms between the clocks of nodes, API server and Redis."""
-HISTORY: Final = 1_000
-FIRST_EVENTS: Final = frozenset({"created", "replaced", "reset", "restored"})
+MAX_HISTORY_EVENTS: Final = 1_000
+"""The most events of an object's history that are searched for the start of its epoch."""
+EPOCH_START_EVENTS: Final = frozenset({"created", "replaced", "reset", "restored"})
 """Types of the history events that start an epoch."""
 
 
 class EpochStart(NamedTuple):
-    """The start of an epoch in ms since 1970, and whether a reset began it."""
+    """The start of an epoch."""
 
     at_ms: int
+    """In ms since 1970."""
     is_reset: bool = False
+    """True if a reset began the epoch."""
 
     def includes(self, pod: Attempt) -> bool:
         """Tell if a pod ended in this epoch. Clocks may differ, unless a user has discarded it or its arrival."""
-        skew = 0 if self.is_reset or pod.gone else CLOCK_SKEW
+        skew = 0 if self.is_reset or pod.gone else MAX_CLOCK_SKEW_MS
         return not 0 < (pod.ended_ms if pod.ended else pod.created_ms) < self.at_ms - skew
 
 
 class EpochCache:
-    """Looks up each epoch once."""
+    """Finds the start of each epoch, and reads it from Redis and the API only once."""
 
     def __init__(self, api: KubernetesClient, store: RedisStore) -> None:
         self._api = api
         self._store = store
-        self._known: dict[ObjectRef, tuple[str, EpochStart]] = {}
+        self._starts: dict[ObjectRef, tuple[str, EpochStart]] = {}
+        """The ID and the start of the last known epoch of each object or key."""
 
     async def start(self, target: ObjectRef, own: Epoch | None, parent: Epoch) -> EpochStart:
         """Return from when pods count at an object, or at a key that need not exist.
@@ -60,24 +68,26 @@ class EpochCache:
 
     def forget(self, target: ObjectRef) -> None:
         """Forget an object at which no pod arrives any more."""
-        self._known.pop(target, None)
-        self._known.pop(target.parent, None)
+        self._starts.pop(target, None)
+        self._starts.pop(target.parent, None)
 
     async def _look_up(self, target: ObjectRef, epoch: Epoch) -> EpochStart:
-        known, start = self._known.get(target, ("", EpochStart(0)))
-        if known != epoch.id:
+        cached_epoch_id, start = self._starts.get(target, ("", EpochStart(0)))
+        if cached_epoch_id != epoch.id:
             start = await self._read(target, epoch)
-            self._known[target] = epoch.id, start
+            self._starts[target] = epoch.id, start
         return start
 
     async def _read(self, target: ObjectRef, epoch: Epoch) -> EpochStart:
-        """The epoch of a custom resource starts with its creation: pods may succeed before a controller defines it."""
-        events = await self._store.run(objects.events(keys_of(target), HISTORY, None))
-        first = next((event for event in reversed(events) if event.type in FIRST_EVENTS), None)
-        if first and first.type == "reset":
+        """Return the start of an epoch, from the object's history and from its custom resource."""
+        events = await self._store.run(objects.events(keys_of(target), MAX_HISTORY_EVENTS, None))
+        start_event = next((event for event in reversed(events) if event.type in EPOCH_START_EVENTS), None)
+        if start_event and start_event.type == "reset":
             return EpochStart(epoch.created_ms, is_reset=True)
         at_ms = epoch.created_ms // SECOND * SECOND  # as exact as the times of Kubernetes
-        if first and first.detail == f"by {epoch.owner}" and not target.key:
+        # The epoch of a custom resource starts with the resource's creation, because pods may succeed before a
+        # controller has defined the object in Redis.
+        if start_event and start_event.detail == f"by {epoch.owner}" and not target.key:
             body = await self._api.get(target)
             if body is not None and f"cr/{body['metadata']['uid']}" == epoch.owner:
                 at_ms = min(at_ms, KubeObject(body).created_ms or at_ms)

@@ -207,7 +207,7 @@ async def test_an_arrival_that_cannot_count_is_reported_on_the_pod(any_server: S
 async def test_a_barrier_that_does_not_exist_is_reported_on_the_pod(
     any_server: Server, monkeypatch: pytest.MonkeyPatch, barrier: str, message: str
 ) -> None:
-    monkeypatch.setattr("konductor_core.controller.pods.arrivals.counting.RETRY", 0.1)
+    monkeypatch.setattr("konductor_core.controller.pods.arrivals.counting.RETRY_INTERVAL_S", 0.1)
     async with Stage(any_server.url) as stage, stage.controller():
         await pods.new(stage, "p", metadata=arriving(barrier))
         await pods.end(stage, "p")

@@ -81,7 +81,7 @@ def tombstones(stage):
 
 
 async def test_pods_and_jobs_that_were_deleted_while_no_controller_ran_count(any_server, monkeypatch):
-    monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.INTERVAL", 0.1)
+    monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.CLEANUP_INTERVAL_S", 0.1)
     async with (
         Stage(any_server.url) as stage,
         Cluster(Configuration(host=stage.api_url), "konductor-system") as cluster,
@@ -102,7 +102,7 @@ async def test_pods_and_jobs_that_were_deleted_while_no_controller_ran_count(any
         async with stage.controller() as controller:
             await stage.shown("b", arrived=1)
             await eventually(lambda: told(stage, "b", "CannotOpen"), "the failure is known too")
-            monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.KEPT", 0)
+            monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.RETENTION_S", 0)
             await eventually(lambda: not tombstones(stage), "the tombstones are deleted")
             assert (
                 controller.attempt_cache.pods.items,
@@ -137,7 +137,7 @@ async def test_only_a_job_that_owes_an_arrival_gets_a_tombstone(any_server, temp
 
 
 async def test_tombstones_have_a_limit_and_do_not_wait_for_a_suspended_job(any_server, monkeypatch):
-    monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.INTERVAL", 0.1)
+    monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.CLEANUP_INTERVAL_S", 0.1)
     monkeypatch.setattr("konductor_core.rules.arrivals.tombstones.LIMIT", 2)
     async with (
         Stage(any_server.url) as stage,
@@ -156,7 +156,7 @@ async def test_tombstones_have_a_limit_and_do_not_wait_for_a_suspended_job(any_s
         assert ["limit of 2 tombstones" in warning for warning in warnings] == [True]
         async with stage.controller():
             await eventually(lambda: told(stage, "konductor-connection", "TooManyTombstones"), "it is reported")
-            monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.KEPT", 0)
+            monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.RETENTION_S", 0)
             await eventually(lambda: not tombstones(stage), "the tombstones are deleted")
 
 

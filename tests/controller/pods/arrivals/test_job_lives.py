@@ -82,7 +82,7 @@ class Night:
 async def test_a_barrier_is_open_exactly_when_enough_distinct_participants_have_succeeded(
     any_server, seed, monkeypatch
 ):
-    monkeypatch.setattr("konductor_core.controller.pods.arrivals.counting.LIST_SPACING", 0.05)
+    monkeypatch.setattr("konductor_core.controller.pods.arrivals.counting.LIST_SPACING_S", 0.05)
     monkeypatch.setattr("konductor_core.rules.arrivals.outcomes.REPLACEMENT_MS", 0)
     # Each change during a played outage doubles the back-off, which can reach the whole time that a test waits.
     monkeypatch.setattr("konductor_core.controller.work_queue.MAX_RETRY_SECONDS", 0.5)

@@ -165,7 +165,7 @@ async def test_a_stopped_job_opens_nothing_when_it_is_deleted_long_after_its_pod
         attempt_cache.is_reported = lambda _: True
         attempt_cache._forget()
         assert uid in attempt_cache.pods.items, "without it, the status of the Job would count"
-        monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.KEPT", 0)
+        monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.RETENTION_S", 0)
         for _ in ("template", "pod", "Job"):
             attempt_cache._forget()
         assert (uid in attempt_cache.pods.items, attempt_cache.jobs) == (False, {})
