@@ -107,18 +107,17 @@ class AttemptCache:
                 await self._api.delete(ref, tombstone.uid)
 
     def _is_tombstone_needless(self, uid: str, now: float) -> bool:
-        """Tell if an object is forgotten, or is a pod whose outcome Redis has had for a while.
-
-        The Job of such a pod may stay active for good, as when it is suspended. Only this replica's memory lasts that
-        long, and the tombstone of a pod that Konductor has ended, which its Job takes for a success or a failure.
-        """
-        if (pod := self.pods.items.get(uid)) is None or pod.is_template:
-            return pod is None and uid not in self.jobs
-        return (
-            self._gone.get(uid, now) + RETENTION_S < now
-            and not pod.is_ended_by_konductor
-            and not self._is_unreported(pod)
-        )
+        """Return whether the tombstone of the pod or Job with this UID can be deleted."""
+        pod = self.pods.items.get(uid)
+        if pod is None:
+            return uid not in self.jobs  # the pod or Job is forgotten
+        if pod.is_template:
+            return False
+        # A pod's Job may stay active for good, as when it is suspended. This cache keeps the pod that long, but its
+        # tombstone goes once Redis has had the outcome for a while. The exception is a pod that Konductor has ended,
+        # because its Job takes that for an ordinary success or failure.
+        is_long_gone = self._gone.get(uid, now) + RETENTION_S < now
+        return is_long_gone and not pod.is_ended_by_konductor and not self._is_unreported(pod)
 
     async def pods_of(self, uid: str) -> list[Attempt]:
         """Return the known pods of a Job, or the pod itself if the UID is a pod's. Waits for the list of tombstones."""
@@ -139,7 +138,7 @@ class AttemptCache:
         return [(job, self._pods_of(job.uid)) for job in newest.values()]
 
     def _pods_of(self, uid: str) -> list[Attempt]:
-        pods = map(self.pods.items.get, self._job_pods.get(uid, {uid}))
+        pods = (self.pods.items.get(pod_uid) for pod_uid in self._job_pods.get(uid, {uid}))
         return [pod for pod in pods if pod and not pod.is_template]
 
     def crowded(self) -> list[str]:
@@ -150,42 +149,56 @@ class AttemptCache:
         return [namespace for namespace, weight in weights.items() if namespace and weight >= tombstones.LIMIT]
 
     async def fetch_job(self, pod: Attempt) -> None:
-        """Read the Job of a pod of an earlier release, unless it is known: its completions decide the arrival ID."""
-        if pod.job_uid and not pod.work and not pod.is_template and pod.job_uid not in self.jobs:
-            body = await self._api.get(ObjectRef("Job", pod.namespace, pod.job))
-            deleted_job = Job(
-                namespace=pod.namespace, name=pod.job, uid=pod.job_uid, work=pod.job, ended_ms=pod.ended_ms
-            )
-            if pod.job_uid not in self.jobs:
-                self._put_job(Job.of(body) if body and body["metadata"]["uid"] == pod.job_uid else deleted_job)
+        """Read the Job of a pod that an earlier release has injected, unless that Job is known.
+
+        Such a pod lacks the webhook's annotation about its work, so the Job's `completions` decide its arrival ID.
+        """
+        if not pod.job_uid or pod.work or pod.is_template or pod.job_uid in self.jobs:
+            return
+        body = await self._api.get(ObjectRef("Job", pod.namespace, pod.job))
+        if pod.job_uid in self.jobs:  # a watch has delivered it meanwhile
+            return
+        if body and body["metadata"]["uid"] == pod.job_uid:
+            job = Job.of(body)
+        else:  # the Job was deleted
+            job = Job(namespace=pod.namespace, name=pod.job, uid=pod.job_uid, work=pod.job, ended_ms=pod.ended_ms)
+        self._put_job(job)
 
     async def lacks_pod_ends(self, jobs: Iterable[Job], pods: Sequence[Attempt]) -> bool:
-        """Tell if the watch of Jobs has shown a failure before `pods` show its cause, such as a superseded pod.
+        """Return whether one of `jobs` has failed, and `pods` do not show the end of all its ended pods yet.
 
-        The API is asked only about failed Jobs of which no pod is known, or one has not ended.
+        The watch of Jobs can be ahead of the watch of pods, and only a pod shows a cause such as being superseded. The
+        API is asked only about a failed Job of which no pod is known, or of which a pod has not ended.
         """
         for job in jobs:
             if job.outcome != "Failed" or job.gone or job.uid in self._caught_up:
                 continue
-            own = [pod for pod in pods if pod.job_uid == job.uid and not pod.is_template]
-            if own and all(pod.is_over for pod in own):
+            given_pods = [pod for pod in pods if pod.job_uid == job.uid and not pod.is_template]
+            if given_pods and all(pod.is_over for pod in given_pods):
                 continue
-            known = [self.pods.items[uid] for uid in self._job_pods.get(job.uid, ())]
+            cached_pods = [self.pods.items[uid] for uid in self._job_pods.get(job.uid, ())]
             scope = Scope("Pod", job.namespace, f"{COORDINATED_LABEL},{JOB_UID}={job.uid}")
-            listed, _ = await self._api.snapshot(scope, Attempt.of)
-            if {pod.uid for pod in listed if pod and pod.ended} - {pod.uid for pod in known if pod.ended}:
+            listed_pods, _ = await self._api.snapshot(scope, Attempt.of)
+            ended_in_api = {pod.uid for pod in listed_pods if pod and pod.ended}
+            ended_in_cache = {pod.uid for pod in cached_pods if pod.ended}
+            if ended_in_api - ended_in_cache:
                 return True
             self._caught_up.add(job.uid)
-            if any(pod.ended and pod not in own for pod in known):  # it has ended since `pods` were taken
+            if any(pod.ended and pod not in given_pods for pod in cached_pods):  # it ended after `pods` were taken
                 return True
         return False
 
     def date_deletion(self, job: Job, now_ms: int) -> Job:
-        """Return a Job with the time of its deletion. While its namespace is listed, a missing Job may still exist."""
+        """Return a Job that was deleted unfinished with its deletion as `ended_ms`, and any other Job unchanged.
+
+        The time is by the clock of `now_ms`. A Job gets none while its namespace is still being listed, because a Job
+        that seems to be missing may then still exist.
+        """
         is_current = self.jobs.get(job.uid) is job
         if is_current and job.is_deleted and not job.ended_ms and self._job_watch.covers("Job", job.namespace):
-            elapsed = asyncio.get_running_loop().time() - self._gone[job.uid]
-            job = self.jobs[job.uid] = replace(job, ended_ms=now_ms - round(elapsed * 1000))
+            elapsed_s = asyncio.get_running_loop().time() - self._gone[job.uid]
+            job = replace(job, ended_ms=now_ms - round(elapsed_s * 1000))
+            self.jobs[job.uid] = job
         return job
 
     def _pod_changed(self, _ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
@@ -230,9 +243,13 @@ class AttemptCache:
         return uid in self._gone
 
     def _put_pod(self, pod: Attempt) -> None:
-        present, before = self._cache.pod(pod.key), self.pods.items.get(pod.uid)
-        pod = replace(pod, gone=pod.is_template or self._note_presence(pod.uid, present.attempt if present else None))
-        pod = pod.after(before) if before and not pod.is_template else pod
+        """Store a pod or template, merged with what was known of it, and report its places as changed."""
+        cached_pod = self._cache.pod(pod.key)
+        before = self.pods.items.get(pod.uid)
+        is_gone = pod.is_template or self._note_presence(pod.uid, cached_pod.attempt if cached_pod else None)
+        pod = replace(pod, gone=is_gone)
+        if before and not pod.is_template:
+            pod = pod.after(before)
         if pod == before:
             return
         if before:
@@ -257,7 +274,9 @@ class AttemptCache:
             for template in job.templates:
                 self._note_presence(template.uid, None if job.gone else template)
         pods = (self.pods.items[uid] for uid in self._job_pods.get(job.uid, ()))
-        for pod in {(each.targets, each.run): each for each in pods}.values():
+        # Pods with the same targets and run have the same places, so one of them is enough.
+        distinct_pods = {(pod.targets, pod.run): pod for pod in pods}
+        for pod in distinct_pods.values():
             for place, _ in places_of(pod):
                 self.changed(place)
 
@@ -272,32 +291,44 @@ class AttemptCache:
                 del self.places[place.parent]
 
     def _forget(self) -> None:
-        """Forget deleted objects whose outcome Redis has, and stop watching the Jobs of deleted namespaces."""
-        now = asyncio.get_running_loop().time()
-        if self._is_down():
-            self._gone = dict.fromkeys(self._gone, now)
-        kept = RETENTION_S if self.is_reported else STANDBY_RETENTION_S
-        buried = (
-            () if self.is_reported else {each.deleted.uid for each in self._tombstones.items.values() if each.deleted}
-        )
-        due = {uid: since for uid, since in self._gone.items() if since + kept < now and uid not in buried}
-        for uid in due:
+        """Forget deleted pods and Jobs whose outcome Redis has, and stop watching the Jobs of deleted namespaces."""
+        expired = self._expired_uids()
+        for uid in expired:
             pod = self.pods.items.get(uid)
-            if pod and self._is_needed(pod, due):
+            if pod and self._is_needed(pod, expired):
                 continue
             if pod:
-                self._remove_from_places(pod)
-                self.pods.put(uid, None)
-                self._job_pods.get(pod.job_uid, set()).discard(uid)
-                if not self._job_pods.get(pod.job_uid):
-                    self._job_pods.pop(pod.job_uid, None)
-            if uid not in self._job_pods:
+                self._remove_pod(pod)
+            if uid not in self._job_pods:  # a Job stays for as long as any of its pods does
                 self.jobs.pop(uid, None)
                 self._caught_up.discard(uid)
                 del self._gone[uid]
-        if deleted := {each for each in self._namespaces if each not in self._cache.namespaces.items}:
-            self._namespaces -= deleted - {each.namespace for each in self.places}
+        deleted_namespaces = {name for name in self._namespaces if name not in self._cache.namespaces.items}
+        if deleted_namespaces:
+            self._namespaces -= deleted_namespaces - {ref.namespace for ref in self.places}
             self._job_watch.want("Job", self._namespaces)
+
+    def _expired_uids(self) -> dict[str, float]:
+        """Return the part of `_gone` that is past its retention. While Redis is unreachable, restart all retentions."""
+        now = asyncio.get_running_loop().time()
+        if self._is_down():
+            self._gone = dict.fromkeys(self._gone, now)
+        retention_s = RETENTION_S
+        uids_to_keep = set()
+        if not self.is_reported:
+            # A standby keeps whatever still has a tombstone, because the active replica may not have reported it.
+            retention_s = STANDBY_RETENTION_S
+            uids_to_keep = {tombstone.deleted.uid for tombstone in self._tombstones.items.values() if tombstone.deleted}
+        return {
+            uid: since for uid, since in self._gone.items() if since + retention_s < now and uid not in uids_to_keep
+        }
+
+    def _remove_pod(self, pod: Attempt) -> None:
+        self._remove_from_places(pod)
+        self.pods.put(pod.uid, None)
+        self._job_pods.get(pod.job_uid, set()).discard(pod.uid)
+        if not self._job_pods.get(pod.job_uid):
+            self._job_pods.pop(pod.job_uid, None)
 
     def _is_needed(self, pod: Attempt, expired_uids: Container[str]) -> bool:
         """Return whether a deleted pod must be kept past its retention.

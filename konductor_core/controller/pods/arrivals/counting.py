@@ -129,7 +129,8 @@ class ArrivalReporter:
                     except (ApiError, Unavailable) as error:
                         log.debug("cannot delete tombstones: %s", error)
         finally:
-            attempt_cache.changed, attempt_cache.is_reported = lambda _: None, None
+            attempt_cache.changed = lambda _: None
+            attempt_cache.is_reported = None
             for records in (self._settled, self._withdrawn, self._repeats, self._work_ended_ms, self._by_status):
                 records.clear()
 
@@ -187,27 +188,31 @@ class ArrivalReporter:
         self._queue.add(place)
 
     def _enqueue_keys(self, ref: ObjectRef) -> None:
-        """Queue one key, or all keys of an object, as far as pods arrive there."""
+        """Queue the places at which pods arrive: the key that `ref` names, or else all keys of the object."""
         keys = self._attempt_cache.places.get(ref.parent, {})
-        for key in keys.keys() & {ref.key} if ref.key else keys:
+        wanted_keys = keys.keys() & {ref.key} if ref.key else keys.keys()
+        for key in wanted_keys:
             self._enqueue(ref._replace(key=key))
 
     async def _serve_place(self, place: ObjectRef) -> float | None:
         """Report to one object or key; return the seconds until the next report, or None."""
-        parent = await self._store.run(object_metadata.epoch_of(keys_of(place.parent)))
-        pods = self._pods_at(place, is_keyed=parent is None or parent.key_ttl_ms > 0)
+        parent_epoch = await self._store.run(object_metadata.epoch_of(keys_of(place.parent)))
+        pods = self._pods_at(place, is_keyed=parent_epoch is None or parent_epoch.key_ttl_ms > 0)
         for pod, _ in pods:
             await self._attempt_cache.fetch_job(pod)
-        try:
-            pause = None if parent is None else await self._report(place, parent, pods)
-        except NotFound:
-            pause = None
-        except InvalidInput:  # a wrong or a missing key, of which the pods are told when they arrive
-            pause = 0.0
-        if pause:
-            return pause
+
+        is_missing = parent_epoch is None
+        if parent_epoch is not None:
+            try:
+                if pause := await self._report(place, parent_epoch, pods):
+                    return pause
+            except NotFound:
+                is_missing = True
+            except InvalidInput:
+                pass  # the key is wrong or missing, and the pods get an Event about that when they arrive
         self._unreported.discard(place)
-        if pause is None:
+
+        if is_missing:
             await self._blocked.note(place, 0)
             if pods:
                 await self._report_missing_object(place, pods)
@@ -222,33 +227,47 @@ class ArrivalReporter:
         return RETRY_INTERVAL_S if place in self._blocked else None
 
     def _pods_at(self, place: ObjectRef, *, is_keyed: bool) -> list[tuple[Attempt, ArrivalTarget]]:
-        """Return the pods of one key. The pods of all runs arrive at an object that is not keyed."""
-        keys = self._attempt_cache.places.get(place.parent, {})
-        chosen = [keys.get(place.key, {})] if is_keyed or place.key else keys.values()
+        """Return the pods that arrive at a place, each with its target.
+
+        The cache files each pod under its key or run. If the object is not keyed, the pods of all runs arrive at the
+        object itself, and only pods that name a key explicitly are left for a place with a key.
+        """
+        targets_by_key = self._attempt_cache.places.get(place.parent, {})
+        groups = [targets_by_key.get(place.key, {})] if is_keyed or place.key else targets_by_key.values()
         if place.key and not is_keyed:
             self._enqueue(place.parent)
-        pods, targets = self._attempt_cache.pods.items, (item for each in chosen for item in each.items())
-        return [(pods[uid], target) for uid, target in targets if is_keyed or target.object == place.id]
+        return [
+            (self._attempt_cache.pods.items[uid], target)
+            for targets in groups
+            for uid, target in targets.items()
+            if is_keyed or target.object == place.id
+        ]
 
     async def _report(
-        self, place: ObjectRef, parent: object_metadata.Epoch, pods: list[tuple[Attempt, ArrivalTarget]]
+        self, place: ObjectRef, parent_epoch: object_metadata.Epoch, pods: list[tuple[Attempt, ArrivalTarget]]
     ) -> float:
-        """Return the seconds until the rest may be reported, or 0. Raises `NotFound`, `InvalidInput`."""
-        # Before any call: a Job that is newer than its pods would hide that Konductor has stopped one of them.
-        jobs = {
-            uid: self._attempt_cache.jobs[uid]
-            for uid in {pod.job_uid for pod, _ in pods} & self._attempt_cache.jobs.keys()
-        }
+        """Write the roster of a place to Redis. Return 0 if that is complete, or else the seconds until the next try.
+
+        Raises `NotFound`, `InvalidInput`.
+        """
+        # 1. Make the roster. Take the Jobs before any await: a Job that is newer than `pods` would hide that Konductor
+        # has stopped one of them.
+        job_uids = {pod.job_uid for pod, _ in pods} & self._attempt_cache.jobs.keys()
+        jobs = {uid: self._attempt_cache.jobs[uid] for uid in job_uids}
         keys = keys_of(place)
-        own = await self._store.run(object_metadata.epoch_of(keys)) if place.key else parent
-        start = await self._epochs.start(place, own, parent)
+        own_epoch = await self._store.run(object_metadata.epoch_of(keys)) if place.key else parent_epoch
+        start = await self._epochs.start(place, own_epoch, parent_epoch)
         times = await self._times(place, start, jobs)
         jobs = {uid: self._attempt_cache.date_deletion(job, times.now_ms) for uid, job in jobs.items()}
         if await self._attempt_cache.lacks_pod_ends(jobs.values(), [pod for pod, _ in pods]):
             return LIST_SPACING_S
         place_roster = roster(pods, jobs, times, self._by_status[place])
-        replaceable = [replaceable_until(job) - times.now_ms for job in jobs.values()]
+        may_replace_job = any(replaceable_until(job) > times.now_ms for job in jobs.values())
+
+        # 2. Withdraw. This comes before the arrivals, because one of those may open the object.
         await self._withdraw(place, place_roster)
+
+        # 3. Arrive.
         for entry in place_roster.done:
             if entry.target.object not in self._settled[entry.pod.uid]:
                 await self._arrive_for_pod(place, entry, start)
@@ -256,46 +275,70 @@ class ArrivalReporter:
         for uid, stand_ins in place_roster.by_status.items():
             await self._arrive_by_status(place, stand_ins, start)
             self._by_status[place].add(uid)
+
+        # 4. List who is at work and who has failed, unless the last list is too recent.
         now = asyncio.get_running_loop().time()
-        if place in self._listed_at and (pause := self._listed_at[place] + LIST_SPACING_S - now) > 0:
-            return pause
-        before, find_jobs = self._failures.get(place, ()), partial(self._attempt_cache.find_jobs, place.namespace)
-        expected = await self._store.run(with_followers(place, place_roster.expected.values(), before, find_jobs))
+        if place in self._listed_at:
+            pause = self._listed_at[place] + LIST_SPACING_S - now
+            if pause > 0:
+                return pause
+        lost_arrivals = await self._list_participants(place, place_roster, own_epoch.id if own_epoch else "")
+        self._listed_at[place] = now
+        await self._blocked.note(place, lost_arrivals)
+        # The roster changes without any event when the time is up in which an ended Job may be replaced.
+        return LIST_SPACING_S if may_replace_job else 0.0
+
+    async def _list_participants(self, place: ObjectRef, place_roster: Roster, epoch_id: str) -> int:
+        """Write who is at work and who has failed. Return the number of lost arrivals that keep the place closed."""
+        earlier_failures = self._failures.get(place, ())
+        find_jobs = partial(self._attempt_cache.find_jobs, place.namespace)
+        expected = await self._store.run(
+            with_followers(place, place_roster.expected.values(), earlier_failures, find_jobs)
+        )
         self._failures[place] = [row.failure for row in expected if row.failure]
-        epoch = own.id if own else ""
-        report = pod_arrivals.report(
-            keys,
+        flow = pod_arrivals.report(
+            keys_of(place),
             expected,
             place_roster.unlisted,
-            epoch,
+            epoch_id,
             is_gang_queued=place_roster.is_gang_queued,
             began_ms=place_roster.began_ms,
         )
-        lost = await self._store.run(report)
-        self._listed_at[place] = now
-        await self._blocked.note(place, lost or 0)
-        return LIST_SPACING_S if max(replaceable, default=0) > 0 else 0.0
+        return await self._store.run(flow) or 0
 
     async def _times(self, place: ObjectRef, start: EpochStart, jobs: dict[str, Job]) -> Times:
-        """Return the times of an object. Only Jobs that have ended depend on more than its epoch."""
+        """Return the times that `roster` needs. Redis is read only if a Job has ended: else the epoch is enough."""
         if all(job.is_active for job in jobs.values()):
             return Times(epoch_ms=start.at_ms)
         latch = await self._store.run(gated_waiters.latch(keys_of(place)))
         now_ms = await self._store.now_ms(place.namespace)
-        return Times(now_ms, start.at_ms, max(latch.opened_ms if latch else 0, start.at_ms if start.is_reset else 0))
+        opened_ms = latch.opened_ms if latch else 0
+        reset_ms = start.at_ms if start.is_reset else 0
+        return Times(now_ms, epoch_ms=start.at_ms, cycle_ms=max(opened_ms, reset_ms))
 
     async def _withdraw(self, place: ObjectRef, place_roster: Roster) -> None:
-        """Take back the arrivals that no longer stand. This comes first: an arrival may open the object."""
-        keys, repeats = keys_of(place), set(place_roster.repeats.values())
-        await self._withdraw_repeated(place, sorted(repeats - self._repeats.get(place, set())))
+        """Take back the arrivals that no longer stand."""
+        keys = keys_of(place)
+
+        # The arrivals for work that a new attempt does again.
+        repeats = set(place_roster.repeats.values())
+        new_repeats = repeats - self._repeats.get(place, set())
+        await self._withdraw_repeated(place, sorted(new_repeats))
         self._repeats[place] = repeats
-        for pod, target, participant in place_roster.left if place.kind == Kind.BARRIER else ():
-            if (mark := f"left {target.object}") in self._settled[pod.uid]:
+
+        # The arrivals that pods have made themselves, where the pod that replaces them would count a second time.
+        if place.kind != Kind.BARRIER:
+            return
+        for pod, target, participant in place_roster.left:
+            mark = f"left {target.object}"
+            if mark in self._settled[pod.uid]:
                 continue
             if target.on == "gang":
                 await self._store.run(barriers.withdraw(keys, participant, pod.uid))
-            elif await self._store.run(barriers.withdraw(keys, participant if pod.work else Participant(pod.uid))):
-                self._withdrawn[pod.uid].add(target.object)
+            else:
+                arrived_as = participant if pod.work else Participant(pod.uid)  # earlier releases arrive by UID
+                if await self._store.run(barriers.withdraw(keys, arrived_as)):
+                    self._withdrawn[pod.uid].add(target.object)
             if pod.is_over:  # else its container may still arrive
                 self._settled[pod.uid].add(mark)
 
@@ -318,28 +361,25 @@ class ArrivalReporter:
             ended_ms.pop(repeat.work, None)
 
     async def _arrive_for_pod(self, place: ObjectRef, entry: Entry, start: EpochStart) -> None:
-        """Arrive for a pod. Raises `NotFound`.
-
-        An arrival that the pod has made itself is repeated where Redis has only its uid, to tell which work that was.
-        One that was withdrawn while the pod worked is restored, even if the pod did not arrive again.
-        """
+        """Arrive for a pod that is done, if Redis lacks its arrival or has it only under a UID. Raises `NotFound`."""
         pod, target, participant = entry
         keys = keys_of(place)
-        is_due = entry.is_by_controller and (pod.uid in self._seen_running or start.includes(pod))
-        if not entry.is_by_controller and start.includes(pod):
-            attempt_record = await self._store.run(
-                pod_arrivals.attempt_record_of(keys, participant.id, participant.uid)
-            )
-            is_due = attempt_record.is_withdrawn or target.object in self._withdrawn.get(pod.uid, ())
-        if not is_due and not await self._store.run(pod_arrivals.has_arrived(keys, participant.uid)):
+        if entry.is_by_controller:
+            needs_arrival = pod.uid in self._seen_running or start.includes(pod)
+        elif start.includes(pod):
+            # The pod has arrived by itself. If that was withdrawn while it worked, restore it, even though the pod
+            # did not arrive again.
+            record = await self._store.run(pod_arrivals.attempt_record_of(keys, participant.id, participant.uid))
+            needs_arrival = record.is_withdrawn or target.object in self._withdrawn.get(pod.uid, ())
+        else:
+            needs_arrival = False
+        # An arrival that Redis has only under a UID is repeated, to tell Redis which work it stands for.
+        if not needs_arrival and not await self._store.run(pod_arrivals.has_arrived(keys, participant.uid)):
             return
-        if (
-            not pod.work
-            and participant.uid != pod.uid
-            and await self._store.run(pod_arrivals.has_arrived(keys, pod.uid))
-        ):
-            return  # an earlier release has counted it, and its Job is no longer there to say how
-        await self._arrive(place, entry, f"ended/{pod.uid}", renames=not is_due)
+        may_have_arrived_by_pod_uid = not pod.work and participant.uid != pod.uid
+        if may_have_arrived_by_pod_uid and await self._store.run(pod_arrivals.has_arrived(keys, pod.uid)):
+            return  # an earlier release has counted the pod, and its Job is no longer there to say how
+        await self._arrive(place, entry, f"ended/{pod.uid}", renames=not needs_arrival)
 
     async def _arrive_by_status(self, place: ObjectRef, stand_ins: list[Entry], start: EpochStart) -> None:
         """Arrive for the stand-ins of one Job, unless Redis has already counted that Job or enough of its pods."""
@@ -355,27 +395,31 @@ class ArrivalReporter:
             await self._arrive(place, entry, f"ended/{entry.participant.uid}", renames=False)
 
     async def _arrive(self, place: ObjectRef, entry: Entry, request: str, *, renames: bool) -> None:
-        """Arrive, and tell the pod or its Job if that has no effect. Raises `NotFound`."""
+        """Arrive for an entry. If that has no effect, write an Event about the pod, or about a stand-in's Job.
+
+        With `renames`, an arrival that Redis has under a UID gets the ID of its work. Raises `NotFound`.
+        """
         pod, _, participant = entry
         keys = keys_of(place)
         subject = (pod.key._replace(kind="Job"), pod.job_uid) if pod.is_template else (pod.key, pod.uid)
-        # Noted before the call, whose reply may be lost. The work of a pool has ended with its last pod.
-        ended_ms, work = self._work_ended_ms[place], work_of(entry)
+        # Record the end before the call, whose reply may be lost. Work that several pods share ends with the last one.
+        ended_ms = self._work_ended_ms[place]
+        work = work_of(entry)
         ended_ms[work] = max(ended_ms.get(work, 0), pod.ended_ms)
         try:
-            # A retry within a minute gets the first answer. That of an earlier release, under pod/<uid>, noted no work.
-            arrived = await self._store.run(pod_arrivals.arrive_once(keys, participant, request, renames=renames))
-        except (BelowZero, InvalidInput) as error:  # the last one for a wrong or a missing key
+            # Redis answers a repeated request ID with its first reply for a minute. So `request` differs from the
+            # `pod/<uid>` of earlier releases, whose call did not record the work.
+            arrival = await self._store.run(pod_arrivals.arrive_once(keys, participant, request, renames=renames))
+        except (BelowZero, InvalidInput) as error:  # `InvalidInput` means a wrong or a missing key
             text = f"{error}: {error.hint}" if error.hint else str(error)
             await self._recorder.emit(*subject, "NotCounted", text)
             return
-        if arrived.counted:
-            log.info("%s: arrived for pod %s, %s", place, pod.name, arrived.summary)
-        if (
-            arrived.counted
-            and arrived.phase == "Failed"
-            and (latch := await self._store.run(gated_waiters.latch(keys)))
-        ):
+        if not arrival.counted:
+            return
+        log.info("%s: arrived for pod %s, %s", place, pod.name, arrival.summary)
+        if arrival.phase != "Failed":
+            return
+        if latch := await self._store.run(gated_waiters.latch(keys)):
             text = f"{place.id} has failed: {latch.reason}"
             is_normal = await self._store.run(are_superseded(place.namespace, [place.id]))
             if not is_normal:

@@ -39,9 +39,12 @@ class EpochStart(NamedTuple):
     """True if a reset began the epoch."""
 
     def includes(self, pod: Attempt) -> bool:
-        """Tell if a pod ended in this epoch. Clocks may differ, unless a user has discarded it or its arrival."""
-        skew = 0 if self.is_reset or pod.gone else MAX_CLOCK_SKEW_MS
-        return not 0 < (pod.ended_ms if pod.ended else pod.created_ms) < self.at_ms - skew
+        """Return whether a pod ended in this epoch. For a pod that has not ended, its creation counts instead."""
+        # Allow for differing clocks, unless a user has discarded the pod by a deletion, or its arrival by a reset.
+        skew_ms = 0 if self.is_reset or pod.gone else MAX_CLOCK_SKEW_MS
+        pod_ms = pod.ended_ms if pod.ended else pod.created_ms
+        is_earlier = 0 < pod_ms < self.at_ms - skew_ms
+        return not is_earlier
 
 
 class EpochCache:
@@ -54,17 +57,21 @@ class EpochCache:
         """The ID and the start of the last known epoch of each object or key."""
 
     async def start(self, target: ObjectRef, own: Epoch | None, parent: Epoch) -> EpochStart:
-        """Return from when pods count at an object, or at a key that need not exist.
+        """Return from when pods count at an object, or at one of its keys.
 
-        The first arrival creates a key, so that its own beginning says nothing unless it was reset. A pod that ended
-        longer ago than the key is kept has arrived in its time.
+        `parent` is the epoch of the object. `own` is that of the key, or None if the key does not exist.
         """
-        start = await self._look_up(target.parent, parent)
+        object_start = await self._look_up(target.parent, parent)
         if not target.key:
-            return start
-        if own is not None and (found := await self._look_up(target, own)).is_reset:
-            return found
-        return max(start, EpochStart(await self._store.now_ms(target.namespace) - parent.key_ttl_ms))
+            return object_start
+        # The first arrival creates a key, so the start of the key's own epoch matters only after a reset.
+        if own is not None:
+            key_start = await self._look_up(target, own)
+            if key_start.is_reset:
+                return key_start
+        # A pod that ended more than a `keyTTL` ago has arrived back then, at a key that may have expired since.
+        now_ms = await self._store.now_ms(target.namespace)
+        return max(object_start, EpochStart(now_ms - parent.key_ttl_ms))
 
     def forget(self, target: ObjectRef) -> None:
         """Forget an object at which no pod arrives any more."""
