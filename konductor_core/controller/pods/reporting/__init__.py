@@ -1,1 +1,1 @@
-"""Events about pods, and the notes in Redis that `koncli explain` reads."""
+"""Reports on pods: in Events, and in *notes*, which show `koncli explain` what only the controller can see."""

@@ -1,7 +1,8 @@
-"""Reports of long waits: each pod that waits gets an Event with the cause that `koncli explain` gives.
+"""Writes an Event about each pod that has waited for long, with the cause that `koncli explain` gives.
 
-Waits for objects that do not exist are reported sooner, and in the metrics: their names may be misspelt. While Redis
-refuses writes, pods cannot even queue, so the pods that have not started yet are told that.
+A wait for an object that does not exist is reported sooner, and also in the metrics, because the name may be misspelt.
+
+While Redis refuses writes, pods cannot even queue. The pods that have not started yet then get an Event that says so.
 """
 
 from __future__ import annotations
@@ -44,18 +45,19 @@ log = logging.getLogger(__name__)
 INTERVAL: Final = 30.0
 """Seconds between two checks."""
 LONG: Final = 600.0
+"""Seconds after which a wait is reported."""
 LONG_IF_UNDEFINED: Final = 60.0
-"""Seconds after which a wait is reported, and one for an object that does not exist."""
+"""Seconds after which a wait for an object that does not exist is reported."""
 REPEAT: Final = HOUR
 """Time in ms after which a wait is reported again: clusters keep Events for an hour."""
 EVENTS_AT_ONCE: Final = 50
-"""Events in one namespace for each check, the longest waits first."""
+"""The most Events of one sort that one check writes in one namespace. The longest waits come first."""
 
-_ASKS: Final = frozenset({*WAITS.values(), *ACQUIRES.values()})
+_WAIT_AND_ACQUIRE_ANNOTATIONS: Final = frozenset({*WAITS.values(), *ACQUIRES.values()})
 
 
 class LongWaitReporter:
-    """Checks the namespaces in use. `stalls` has the waits that snapshots show."""
+    """Checks the namespaces in use for long waits. `stalls` knows from the snapshots which objects have waiters."""
 
     def __init__(
         self,
@@ -73,10 +75,10 @@ class LongWaitReporter:
         self._recorder = recorder
         self._stalls = stalls
         self._redis = redis
-        self._told: defaultdict[str, set[tuple[str, int]]] = defaultdict(set)
-        """The reports of each namespace: the request, and for how many `REPEAT` it had waited."""
-        self._refused: set[str] = set()
-        """The uids of the pods that know that Redis refuses writes."""
+        self._reported_waits: defaultdict[str, set[tuple[str, int]]] = defaultdict(set)
+        """By namespace, the waits that have an Event: each as its request ID and the whole hours it had waited."""
+        self._uids_told_of_refusal: set[str] = set()
+        """The pods that have an Event about the present refusal of writes."""
 
     async def run(self) -> None:
         """Check until cancelled."""
@@ -89,7 +91,7 @@ class LongWaitReporter:
             except Unavailable as error:
                 log.debug("cannot read what waits: %s", error)
             if not self._redis.refusal:
-                self._refused.clear()
+                self._uids_told_of_refusal.clear()
             await asyncio.sleep(INTERVAL)
 
     async def _namespaces(self) -> set[str]:
@@ -109,21 +111,21 @@ class LongWaitReporter:
             if status is not None:
                 statuses.append(status)
         graph = WaitGraph(NamespaceSnapshot(namespace, tuple(statuses), awaited))
-        absent = {ref: max(_seconds(graph, wait) for wait in graph.waiting_for(ref)) for ref in graph.absent}
+        absent = {ref: max(_seconds_waited(graph, wait) for wait in graph.waiting_for(ref)) for ref in graph.absent}
         optional = {pod.name for pod in awaited.gated if any(unmet.may_stay_unmet for unmet in pod.unmet)}
         for wait in graph.waits():
             if wait.condition and wait.condition.outlook == "absent" and wait.pod not in optional:
-                absent[wait.ref] = max(absent.get(wait.ref, 0.0), _seconds(graph, wait))
+                absent[wait.ref] = max(absent.get(wait.ref, 0.0), _seconds_waited(graph, wait))
         self._stalls.note_undefined(namespace, absent)
         await self._report(graph)
 
     async def _report(self, graph: WaitGraph) -> None:
         """Write an Event to each pod that has waited for long, unless it has one for the same hour."""
-        told, known = self._told.pop(graph.namespace, set()), self._told[graph.namespace]
+        told, known = self._reported_waits.pop(graph.namespace, set()), self._reported_waits[graph.namespace]
         room, diagnoses = EVENTS_AT_ONCE, dict[object, Diagnosis]()
         for wait in sorted(graph.waits(), key=lambda each: each.since_ms):
             # With `wait-for`, the pod has had an Event about a missing object from the start.
-            seconds, is_defined = _seconds(graph, wait), bool(wait.condition) or wait.ref in graph.statuses
+            seconds, is_defined = _seconds_waited(graph, wait), bool(wait.condition) or wait.ref in graph.statuses
             pod = self._pod_of(wait)
             if pod is None or seconds < (LONG if is_defined else LONG_IF_UNDEFINED):
                 continue
@@ -137,28 +139,36 @@ class LongWaitReporter:
                 )  # a guest may not see its host's own hosts
                 if read not in diagnoses:
                     diagnoses[read] = Diagnosis(WaitGraph(await self._store.run(read(graph.namespace))))
-                text = _with_cause(graph, wait, diagnoses[read].causes([wait]))
+                text = _describe_with_cause(graph, wait, diagnoses[read].causes([wait]))
                 text = sentences.elsewhere(graph.namespace, text) if wait.namespace else text
                 await self._recorder.emit(pod.key, pod.uid, "LongWait", text, identity=f"{mark}")
             known.add(mark)
 
     def _pod_of(self, wait: Wait) -> Pod | None:
-        """Return the pod that waits. A holder may claim any namespace, so that of a guest must be invited."""
+        """Return the pod that waits, or None.
+
+        A holder name can claim any namespace, so a guest counts only if the lock's namespace is shared with the
+        guest's.
+        """
         if wait.namespace and not self._cache.invites(wait.ref.namespace, wait.namespace):
             return None
         return self._cache.pod(ObjectRef("Pod", wait.namespace or wait.ref.namespace, wait.pod))
 
     async def _report_refusal(self, namespace: str) -> None:
-        """Tell the pods that cannot start why, while Redis refuses writes."""
+        """While Redis refuses writes, write an Event about each pod that cannot start because of that."""
         if not self._redis.refusal:
             return
-        waiting = [pod for pod in self._cache.pods_of(namespace) if _is_starting(pod) and pod.uid not in self._refused]
+        waiting = [
+            pod
+            for pod in self._cache.pods_of(namespace)
+            if _is_starting(pod) and pod.uid not in self._uids_told_of_refusal
+        ]
         for pod in waiting[:EVENTS_AT_ONCE]:
-            self._refused.add(pod.uid)
+            self._uids_told_of_refusal.add(pod.uid)
             await self._recorder.emit(pod.key, pod.uid, "Refused", f"cannot wait or acquire: {self._redis.refusal}")
 
 
-def _with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) -> str:
+def _describe_with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) -> str:
     """Describe a wait with its first cause. An Event is too short for the risks of remedies, so it leaves those out."""
     if not causes:
         return sentences.waiting(graph, wait)
@@ -169,11 +179,11 @@ def _with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) -> str:
     return f"Cause: {causes[0].text}{commands and f' ({commands})'}. {sentences.waiting(graph, wait)}"
 
 
-def _seconds(graph: WaitGraph, wait: Wait) -> float:
+def _seconds_waited(graph: WaitGraph, wait: Wait) -> float:
     """Return for how long a request has waited."""
     return max(0, graph.now_ms - wait.since_ms) / SECOND
 
 
 def _is_starting(pod: Pod) -> bool:
-    """Tell if a pod has not started yet, and waits or acquires before it does."""
-    return pod.phase == "Pending" and not _ASKS.isdisjoint(pod.annotations)
+    """Return whether a pod has not started yet, and waits or acquires before it does."""
+    return pod.phase == "Pending" and not _WAIT_AND_ACQUIRE_ANNOTATIONS.isdisjoint(pod.annotations)

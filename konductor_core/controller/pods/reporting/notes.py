@@ -1,4 +1,4 @@
-"""Publishes notes: what only the controller sees, written to Redis for `koncli explain`."""
+"""Publishes *notes*: what only the controller can see, written to Redis for `koncli explain`."""
 
 from collections.abc import Awaitable, Callable
 from typing import Final, Generic, TypeVar
@@ -7,14 +7,18 @@ from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
 from konductor_core.kube_client import ApiUnavailable
 
-REPEAT: Final = 25.0
+REPUBLISH_INTERVAL_S: Final = 25.0
 """Seconds after which a note is written again, because it expires, or Redis may have lost it."""
 
 Entry = TypeVar("Entry")
 
 
 class NotePublisher(Generic[Entry]):
-    """Keeps one kind of note current while it runs. `write` gets a namespace and its entries by name."""
+    """Keeps one kind of note up to date in Redis. Each namespace has one such note, made of named entries.
+
+    `write(namespace, entries)` stores a note, and may remove entries that it no longer needs. Two writes for a
+    namespace start at least `spacing` seconds apart. In a burst of changes, that grows up to `longest` seconds.
+    """
 
     def __init__(
         self, write: Callable[[str, dict[str, Entry]], Awaitable[None]], spacing: float, longest: float
@@ -42,7 +46,7 @@ class NotePublisher(Generic[Entry]):
     async def _publish(self, namespace: str) -> float | None:
         await self._write(namespace, self._notes.setdefault(namespace, {}))
         if self._notes[namespace]:
-            return REPEAT
+            return REPUBLISH_INTERVAL_S
         del self._notes[namespace]
         self._queue.forget(namespace)
         return None

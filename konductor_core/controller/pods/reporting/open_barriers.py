@@ -1,6 +1,7 @@
 """Writes an Event about each new Job whose barrier an earlier run has left open.
 
-kubectl shows the same warning. But no user sees that one for the Job of a CronJob or of a deployment tool.
+The webhook gives the same warning to kubectl. But no user sees that one if a CronJob or a deployment tool makes the
+Job.
 """
 
 from __future__ import annotations
@@ -27,11 +28,13 @@ if TYPE_CHECKING:
 
 __all__ = ["OpenBarrierReporter"]
 
-REMEMBERED: Final = 10_000
-"""Pairs of a Job and a barrier that are not checked again. A second check only costs time."""
+MAX_REMEMBERED_CHECKS: Final = 10_000
+"""The most pairs of a Job and a barrier that are remembered as checked. A second check only costs time."""
 
 
 class _JobUse(NamedTuple):
+    """A Job with its UID, and its use of one barrier."""
+
     job: ObjectRef
     uid: str
     use: BarrierUse
@@ -53,47 +56,48 @@ class OpenBarrierReporter:
         self._api = api
         self._store = store
         self._recorder = recorder
-        self._seen: set[tuple[str, ObjectRef]] = set()
-        self._queue = WorkQueue(self._work, workers=2, outages=(Unavailable, ApiUnavailable))
+        self._checked: set[tuple[str, ObjectRef]] = set()
+        """The UID of a Job and a barrier, for each check that was queued."""
+        self._queue = WorkQueue(self._check, workers=2, outages=(Unavailable, ApiUnavailable))
 
     async def run(self) -> None:
         """Check until cancelled."""
         with self._jobs.followed_by(self._job_changed), self._cache.pods.followed_by(self._pod_changed):
             await self._queue.run()
 
-    def _job_changed(self, key: ObjectRef, before: Job | None, job: Job | None) -> None:
+    def _job_changed(self, ref: ObjectRef, before: Job | None, job: Job | None) -> None:
         if job and job.is_active and job.templates and (before is None or before.uid != job.uid):
-            self._add(key, job.uid, job.templates[0])
+            self._add(ref, job.uid, job.templates[0])
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, pod: Pod | None) -> None:
+    def _pod_changed(self, ref: ObjectRef, before: Pod | None, pod: Pod | None) -> None:
         if pod is None or pod.ended or not pod.job_uid or (before and before.uid == pod.uid):
             return
         attempt = pod.attempt
         if attempt is None:  # the pod arrives nowhere, but may have a hold
             hold, awaited = pod.requested.hold_until, tuple(wait.id for wait in pod.requested.waits)
             attempt = Attempt(
-                namespace=key.namespace, name=key.name, uid=pod.uid, targets=(), awaited=awaited, hold=hold
+                namespace=ref.namespace, name=ref.name, uid=pod.uid, targets=(), awaited=awaited, hold=hold
             )
-        self._add(ObjectRef("Job", key.namespace, pod.job), pod.job_uid, attempt)
+        self._add(ObjectRef("Job", ref.namespace, pod.job), pod.job_uid, attempt)
 
     def _add(self, job: ObjectRef, uid: str, pod: Attempt) -> None:
-        if len(self._seen) >= REMEMBERED:
-            self._seen.clear()
+        if len(self._checked) >= MAX_REMEMBERED_CHECKS:
+            self._checked.clear()
         for use in barrier_uses(pod):
-            if (uid, use.ref) not in self._seen:
-                self._seen.add((uid, use.ref))
+            if (uid, use.ref) not in self._checked:
+                self._checked.add((uid, use.ref))
                 self._queue.add(_JobUse(job, uid, use))
 
-    async def _work(self, due: _JobUse) -> None:
-        ref = await self._store.resolve(due.use.ref.parent, due.use.ref.key)
+    async def _check(self, job_use: _JobUse) -> None:
+        ref = await self._store.resolve(job_use.use.ref.parent, job_use.use.ref.key)
         latch = await self._store.run(gated_waiters.latch(keys_of(ref)))
-        if latch and latch.phase == "Open":  # a first run costs neither a snapshot nor a call of the API
-            await self._warn(due, ref)
-        self._queue.forget(due)
+        if latch and latch.phase == "Open":  # checked first, to spare a first run the snapshot and the API call
+            await self._warn(job_use, ref)
+        self._queue.forget(job_use)
 
-    async def _warn(self, due: _JobUse, ref: ObjectRef) -> None:
-        job, barrier = KubeJob(await self._api.get(due.job) or {}), await self._store.read(ref)
-        if job.uid != due.uid or not isinstance(barrier, BarrierStatus):
+    async def _warn(self, job_use: _JobUse, ref: ObjectRef) -> None:
+        job, barrier = KubeJob(await self._api.get(job_use.job) or {}), await self._store.read(ref)
+        if job.uid != job_use.uid or not isinstance(barrier, BarrierStatus):
             return
-        if warning := earlier_run_warning(job, due.use, barrier.spec, barrier.to_dict(), job.created_ms):
-            await self._recorder.emit(due.job, due.uid, "BarrierAlreadyOpen", warning, identity=ref.id)
+        if warning := earlier_run_warning(job, job_use.use, barrier.spec, barrier.to_dict(), job.created_ms):
+            await self._recorder.emit(job_use.job, job_use.uid, "BarrierAlreadyOpen", warning, identity=ref.id)

@@ -1,4 +1,7 @@
-"""Events on pods whose wait or arrival has failed. Tools such as Airflow show a pod's Events, and no init container."""
+"""Writes an Event about each pod whose wait or arrival has failed.
+
+The init container's log has the cause too, but tools such as Airflow show a pod's Events, and not that log.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ if TYPE_CHECKING:
 
 __all__ = ["PodFailureReporter"]
 
-REASONS: Final = {
+EVENTS_BY_EXIT_CODE: Final = {
     WaitTimeout.exit_code: ("WaitTimedOut", "its wait has timed out"),
     WouldBlock.exit_code: ("WaitFailed", "its request was refused"),
     Failed.exit_code: ("WaitFailed", "what it waits for has failed"),
@@ -34,46 +37,51 @@ class PodFailureReporter:
         self._store = store
         self._cache = cache
         self._recorder = recorder
-        self._queue = object_queue(self._work, workers=2)
-        self._due: dict[ObjectRef, tuple[Pod, str, str]] = {}
+        self._queue = object_queue(self._emit_pending, workers=2)
+        self._pending_events: dict[ObjectRef, tuple[Pod, str, str]] = {}
+        """For each pod that needs an Event: the pod, the Event's reason, and its text."""
 
     async def run(self) -> None:
         """Write Events until cancelled, first for the pods that exist."""
         with self._cache.pods.followed_by(self._pod_changed):
             await self._queue.run()
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        event = _event(after) if after else None
-        if after and event and (before is None or before.uid != after.uid or _event(before) != event):
-            self._due[key] = after, *event
-            self._queue.add(key)
+    def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        event = _event_for(after) if after else None
+        if after and event and (before is None or before.uid != after.uid or _event_for(before) != event):
+            self._pending_events[ref] = after, *event
+            self._queue.add(ref)
 
-    async def _work(self, key: ObjectRef) -> None:
-        if due := self._due.get(key):
-            pod, reason, text = due
+    async def _emit_pending(self, ref: ObjectRef) -> None:
+        if pending_event := self._pending_events.get(ref):
+            pod, reason, text = pending_event
             is_normal = await self._is_normal(pod)
             await self._recorder.emit(
-                key, pod.uid, reason, text, identity=pod.failed_wait.container, is_normal=is_normal
+                ref, pod.uid, reason, text, identity=pod.failed_wait.container, is_normal=is_normal
             )
-            if self._due[key] is due:
-                del self._due[key]
-        self._queue.forget(key)
+            if self._pending_events[ref] is pending_event:  # else a newer one has come meanwhile
+                del self._pending_events[ref]
+        self._queue.forget(ref)
 
     async def _is_normal(self, pod: Pod) -> bool:
-        """Tell if a pod was superseded, or ends in a wait for superseded work. One that cannot fail waits for ever."""
+        """Return whether a pod's failure needs no action: it was superseded, or it has waited for superseded work.
+
+        The latter does not excuse a pod that always restarts, because that pod would wait for ever.
+        """
         if pod.failed_wait.code == Superseded.exit_code:
             return True
         wait = legacy.object_in(pod.failed_wait.message)
         return pod.can_fail and await self._store.run(are_superseded(pod.key.namespace, [wait]))
 
 
-def _event(pod: Pod) -> tuple[str, str] | None:
-    """Return reason and text of the Event that a pod should have."""
+def _event_for(pod: Pod) -> tuple[str, str] | None:
+    """Return the reason and the text of the Event that a pod should have, or None."""
     container, code, _, message = pod.failed_wait
-    if code in REASONS:
-        reason, text = REASONS[code]
+    if code in EVENTS_BY_EXIT_CODE:
+        reason, text = EVENTS_BY_EXIT_CODE[code]
         return reason, message or f"{text}: kubectl -n {pod.key.namespace} logs pod/{pod.key.name} -c {container}"
-    if pod.ended and pod.attempt is None and any(each in pod.annotations for each in ARRIVES.values()):
+    # A pod that should arrive is not counted if its annotations are malformed. Parse them to get the error.
+    if pod.ended and pod.attempt is None and any(annotation in pod.annotations for annotation in ARRIVES.values()):
         try:
             _ = pod.parsed_annotations
         except InvalidInput as error:

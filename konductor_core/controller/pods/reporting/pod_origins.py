@@ -1,4 +1,8 @@
-"""Publishes the origin of each pod: in its namespace, and in the shared one in which it acquires."""
+"""Publishes the origin of each pod to Redis, for `koncli explain`.
+
+A pod's *origin* names the Job or other workload that has made it, and says how the pod has ended. It is published in
+the pod's namespace, and in the shared namespace in which the pod acquires, if there is one.
+"""
 
 from __future__ import annotations
 
@@ -20,30 +24,32 @@ if TYPE_CHECKING:
 
 
 class PodOriginPublisher:
-    """Follows the pods while it runs. A pod is published even if it is gone before its namespace has its turn."""
+    """Publishes each change of a pod's origin, even if the pod is gone before its namespace is next written."""
 
     def __init__(self, cache: ClusterCache, store: RedisStore) -> None:
         self._cache = cache
         self._store = store
         self._notes = NotePublisher(self._write, spacing=1.0, longest=3.0)
         self._swept: set[str] = set()
-        """The namespaces in which this leader has marked the pods that vanished before its time."""
+        """The namespaces in which this leader has marked as gone the pods that vanished before it became the leader."""
 
     async def run(self) -> None:
         """Publish until cancelled."""
         self._swept.clear()
-        with self._cache.pods.followed_by(self._pod_changed):  # a standby would collect pods without end
+        with self._cache.pods.followed_by(
+            self._pod_changed
+        ):  # only while leading, or a standby would collect every pod
             await self._notes.run()
 
-    def note_waits(self, key: ObjectRef, created_ms: int, waits: Sequence[PastWait]) -> None:
+    def note_waits(self, ref: ObjectRef, created_ms: int, waits: Sequence[PastWait]) -> None:
         """Record that waits of a pod's `wait-for` have ended, because they are met or the pod is over."""
-        known, present = self._notes.get(key.namespace, key.name), self._cache.pod(key)
-        if known and known.created_ms == created_ms:
-            is_met = present is not None and present.is_active
-            origin = known.origin._replace(waited=tuple(wait._replace(is_met=is_met) for wait in waits))
-            self._notes.put(key.namespace, key.name, replace(known, origin=origin.after(known.origin)))
+        noted_pod, cached_pod = self._notes.get(ref.namespace, ref.name), self._cache.pod(ref)
+        if noted_pod and noted_pod.created_ms == created_ms:
+            is_met = cached_pod is not None and cached_pod.is_active
+            origin = noted_pod.origin._replace(waited=tuple(wait._replace(is_met=is_met) for wait in waits))
+            self._notes.put(ref.namespace, ref.name, replace(noted_pod, origin=origin.after(noted_pod.origin)))
 
-    def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, _ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if after is None and before is not None:
             # A pod that is deleted by force vanishes without a last status.
             result = before.origin.result if before.origin.result.state else Result(STOPPED, reason="Deleted")
@@ -51,8 +57,10 @@ class PodOriginPublisher:
         if after is None or (before is not None and before.origin == after.origin):
             return
         for namespace, name in after.names.items():
-            known = self._notes.get(namespace, name)
-            self._notes.put(namespace, name, replace(after, origin=after.origin.after(known.origin if known else None)))
+            noted_pod = self._notes.get(namespace, name)
+            self._notes.put(
+                namespace, name, replace(after, origin=after.origin.after(noted_pod.origin if noted_pod else None))
+            )
 
     async def _write(self, namespace: str, entries: dict[str, Pod]) -> None:
         pods, published = dict(entries), {}

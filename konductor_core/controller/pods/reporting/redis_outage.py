@@ -1,4 +1,7 @@
-"""Tells each unscheduled pod that needs Redis when Redis is away. Every replica does, because none leads then."""
+"""Writes an Event about each gated pod that needs Redis, while Redis is unreachable.
+
+Every replica does this, because the election needs Redis, and so no replica leads during an outage.
+"""
 
 import asyncio
 from collections import Counter
@@ -14,39 +17,41 @@ from konductor_core.values.durations import HOUR
 
 __all__ = ["RedisOutageReporter"]
 
-INTERVAL: Final = 5.0
+CHECK_INTERVAL_S: Final = 5.0
 """Seconds between two checks."""
-EVENTS_AT_ONCE: Final = 50
-"""Events in one namespace for each check."""
+MAX_EVENTS_PER_CHECK: Final = 50
+"""The most Events that one check writes in one namespace."""
 
 
 class RedisOutageReporter:
-    """`is_down` tells if Redis is away."""
+    """Tells users why their gated pods do not start. `is_down()` returns whether Redis is unreachable."""
 
     def __init__(self, cache: ClusterCache, recorder: EventRecorder, is_down: Callable[[], bool]) -> None:
         self._cache = cache
         self._recorder = recorder
         self._is_down = is_down
-        self._told: dict[str, int] = {}
-        """For each pod, by its uid, the hour of its age in which it was told. Clusters keep Events for an hour."""
+        self._reported_hours: dict[str, int] = {}
+        """By UID, each pod's age in hours at its last Event. That is repeated hourly, as clusters keep it an hour."""
 
     async def run(self) -> None:
         """Check until cancelled."""
         while True:
-            await asyncio.sleep(INTERVAL)
+            await asyncio.sleep(CHECK_INTERVAL_S)
             if self._is_down():
-                await self._tell()
+                await self._emit_events()
             else:
-                self._told.clear()
+                self._reported_hours.clear()
 
-    async def _tell(self) -> None:
-        events: Counter[str] = Counter()
+    async def _emit_events(self) -> None:
+        event_counts: Counter[str] = Counter()
         for pod in [pod for pod in self._cache.pods.items.values() if SCHEDULING_GATE in pod.gates and pod.is_active]:
             hour = max(0, wall_clock_ms() - pod.created_ms) // HOUR
-            if self._told.get(pod.uid) == hour or events[pod.key.namespace] >= EVENTS_AT_ONCE:
+            if self._reported_hours.get(pod.uid) == hour or event_counts[pod.key.namespace] >= MAX_EVENTS_PER_CHECK:
                 continue
-            self._told[pod.uid] = hour
-            if needed := Plan.of(pod.requested, is_gated=True).scheduling_gate.in_redis:
-                events[pod.key.namespace] += 1
-                message = f"the controller cannot reach Redis, which the pod needs for {', '.join(needed)}; it waits on"
+            self._reported_hours[pod.uid] = hour
+            if objects := Plan.of(pod.requested, is_gated=True).scheduling_gate.in_redis:
+                event_counts[pod.key.namespace] += 1
+                message = (
+                    f"the controller cannot reach Redis, which the pod needs for {', '.join(objects)}; it waits on"
+                )
                 await self._recorder.emit(pod.key, pod.uid, "RedisUnavailable", message, identity=str(hour))

@@ -18,8 +18,8 @@ from tests.controller.stage import Stage, eventually
 
 @pytest.fixture(autouse=True)
 def _quickly(monkeypatch):
-    monkeypatch.setattr(reports, "INTERVAL", 0.05)
-    monkeypatch.setattr(refused_workloads, "PATIENCE", 0.0)
+    monkeypatch.setattr(reports, "CHECK_INTERVAL_S", 0.05)
+    monkeypatch.setattr(refused_workloads, "CHECK_DELAY_S", 0.0)
 
 
 def waiting(reason, name="app"):

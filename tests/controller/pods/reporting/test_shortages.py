@@ -19,7 +19,7 @@ SUSPEND = """kubectl -n etl patch job second -p '{"spec":{"suspend":true}}'"""
 
 @pytest.fixture(autouse=True)
 def _quickly(monkeypatch):
-    monkeypatch.setattr(shortages, "INTERVAL", 0.1)
+    monkeypatch.setattr(shortages, "CHECK_INTERVAL_S", 0.1)
 
 
 def sized(cpu, **spec):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.pods.reporting.notes import REPEAT, NotePublisher
+from konductor_core.controller.pods.reporting.notes import REPUBLISH_INTERVAL_S, NotePublisher
 from konductor_core.errors import Unavailable
 
 pytestmark = pytest.mark.skipping_loop
@@ -19,7 +19,7 @@ async def test_each_namespace_is_written_until_its_note_is_empty(world):
     notes.put("etl", "a", 1)
     notes.put("web", "a", None)
     notes.put("unknown", "a", None)
-    await world.wait(2 * REPEAT)
+    await world.wait(2 * REPUBLISH_INTERVAL_S)
     etl = ("etl", {"a": 1, "b": 1})
     assert written == [etl, ("web", {"a": 1}), ("web", {}), etl, etl]
 
@@ -33,5 +33,5 @@ async def test_a_change_during_a_write_or_an_outage_is_not_lost(world):
 
     written, notes = [], world.start(NotePublisher(write, spacing=0.1, longest=0.1))
     notes.put("etl", "a", 1)
-    await world.wait(2 * REPEAT)
+    await world.wait(2 * REPUBLISH_INTERVAL_S)
     assert written == [{"a": 1}, {}]

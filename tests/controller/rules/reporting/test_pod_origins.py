@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.pods.reporting.notes import REPEAT
+from konductor_core.controller.pods.reporting.notes import REPUBLISH_INTERVAL_S
 from konductor_core.controller.pods.reporting.pod_origins import PodOriginPublisher
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.protocol.steps import Command
@@ -73,7 +73,7 @@ async def test_the_newest_of_the_former_pods_are_kept_beside_all_present_ones(wo
     for name in ("older", "newer"):
         world.add_pod(name)
         world.remove_pod(name)
-        await world.wait(2 * REPEAT)
+        await world.wait(2 * REPUBLISH_INTERVAL_S)
     assert set(await stored(world)) == {"lasting", "newer"}
 
 
@@ -83,7 +83,7 @@ async def test_a_lost_or_malformed_origin_is_written_again(world, damage):
     await start(world)
     await world.store.run(command(damage[0], keys.origins("etl"), *damage[1:]))
     assert await stored(world) == {}
-    await world.wait(REPEAT + 1)
+    await world.wait(REPUBLISH_INTERVAL_S + 1)
     assert set(await stored(world)) == {"p"}
 
 
@@ -117,5 +117,5 @@ async def test_the_first_result_of_a_pod_outlives_the_pod(world, changes, result
         if pause:
             await world.wait(pause)
     world.remove_pod("p")
-    await world.wait(REPEAT)
+    await world.wait(REPUBLISH_INTERVAL_S)
     assert str((await stored(world))["p"].result) == result

@@ -57,7 +57,7 @@ async def test_a_pod_that_needs_redis_stays_and_is_told_so_once_by_all_replicas(
         await in_outage(world)
     await job(world, "Complete")
     assert not await starts(world, **annotations)
-    await world.wait(3 * redis_outage.INTERVAL)
+    await world.wait(3 * redis_outage.CHECK_INTERVAL_S)
     ((reason, message),) = events(world)
     assert (reason, "cannot reach Redis" in message, is_gated(world)) == ("RedisUnavailable", True, True)
 

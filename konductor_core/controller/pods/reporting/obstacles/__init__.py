@@ -1,1 +1,1 @@
-"""Pods that cannot start or cannot be created, and work that stands idle."""
+"""Finds what holds waiters up but does not show in Redis: pods that cannot start or be created, and idle Jobs."""

@@ -1,4 +1,8 @@
-"""Publishes suspended Jobs, and pods that only their helper containers keep alive, for `koncli explain`."""
+"""Publishes the Jobs and pods that others may wait for, but that do no work, for `koncli explain`.
+
+These are suspended Jobs, and pods that keep their locks after their main containers have ended, because a helper
+container still runs.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ __all__ = ["IdleWorkReporter"]
 
 
 class IdleWorkReporter:
-    """Follows the pods of a cache, and the `jobs` that the controller watches."""
+    """Keeps each namespace's note of suspended Jobs and finished pods up to date."""
 
     def __init__(self, cache: ClusterCache, jobs: Table[ObjectRef, Job], store: RedisStore) -> None:
         self._cache = cache
@@ -30,15 +34,17 @@ class IdleWorkReporter:
         jobs.event_handlers.append(self._job_changed)
         cache.pods.event_handlers.append(self._pod_changed)
 
-    def _job_changed(self, key: ObjectRef, _before: Job | None, job: Job | None) -> None:
-        suspended = SuspendedJob(job.name, _owed_by(job)) if job and job.is_suspended and job.is_active else None
-        self._notes.put(key.namespace, str(key), suspended)
+    def _job_changed(self, ref: ObjectRef, _before: Job | None, job: Job | None) -> None:
+        suspended_job = (
+            SuspendedJob(job.name, _arrival_objects(job)) if job and job.is_suspended and job.is_active else None
+        )
+        self._notes.put(ref.namespace, str(ref), suspended_job)
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, pod: Pod | None) -> None:
+    def _pod_changed(self, ref: ObjectRef, before: Pod | None, pod: Pod | None) -> None:
         if before and before.lingering:
-            self._notes.put(before.lock_namespace, str(key), None)
+            self._notes.put(before.lock_namespace, str(ref), None)
         if pod and pod.lingering and pod.is_active and pod.acquires and not pod.lease_use.has_released:
-            self._notes.put(pod.lock_namespace, str(key), pod)
+            self._notes.put(pod.lock_namespace, str(ref), pod)
 
     async def _write(self, namespace: str, entries: dict[str, SuspendedJob | Pod]) -> None:
         jobs, pods = [], []
@@ -47,15 +53,17 @@ class IdleWorkReporter:
                 jobs.append(entry)
             elif self._cache.invites(namespace, entry.key.namespace):
                 pods.append(FinishedPod(entry.names[namespace], entry.lingering))
-        jobs.sort(
-            key=lambda job: not job.pending_arrivals
-        )  # the note has a limit, and only a gate can wait for the others
+        # The note has a limit, so the Jobs that arrive somewhere come first. Only a condition can wait for the others.
+        jobs.sort(key=lambda job: not job.pending_arrivals)
         if not self._cache.is_terminating(namespace):
             await self._store.run(idle.publish(namespace, IdleWork(tuple(jobs), tuple(pods))))
 
 
-def _owed_by(job: Job) -> tuple[str, ...]:
-    """Return the objects at which a Job arrives. Its run is the key only of keyed ones, which the Job does not say."""
+def _arrival_objects(job: Job) -> tuple[str, ...]:
+    """Return the objects at which a Job arrives, each with and without the Job's run as its key.
+
+    The run is the key only if the object is keyed, and the Job does not say whether it is.
+    """
     objects = set()
     for template in job.templates:
         for place, target in places_of(template):

@@ -1,6 +1,7 @@
-"""Workloads whose pods a ResourceQuota or Konductor's webhook refuses.
+"""Finds the workloads whose pods are refused, by a ResourceQuota or by Konductor's webhook.
 
-Pods that wait count in a quota, also those that are not scheduled.
+Such a workload has no pod that could show the problem, only an Event `FailedCreate`. Waiting pods count in a quota,
+even if they are not scheduled. So they can fill the quota that the Job needs for which they wait.
 """
 
 from __future__ import annotations
@@ -30,15 +31,18 @@ if TYPE_CHECKING:
 
 __all__ = ["RefusedWorkloadWatcher", "will_end"]
 
-PATIENCE: Final = 10.0
-"""Seconds for which a latch must have been waited for, and between two looks at the workloads of a namespace."""
-OBJECTS_READ: Final = 10
-"""The workloads, and the awaited Services, of one namespace that a look reads."""
-OTHERS_LISTED: Final = 50
+CHECK_DELAY_S: Final = 10.0
+"""Seconds for which a latch must have been waited for before a full quota is reported. Also the seconds for which the
+obstacles of a namespace are cached.
+"""
+MAX_OBJECTS_READ: Final = 10
+"""The most workloads, and the most awaited Services, that one check of a namespace reads."""
+MAX_ENDING_PODS_LISTED: Final = 50
+"""The most pods that an obstacle lists as freeing some of the quota when they end."""
 
 
 class RefusedWorkloadWatcher:
-    """Follows the Events `FailedCreate` of the cluster. `on_news` is called with the namespace of a new one."""
+    """Watches the cluster's `FailedCreate` Events, and calls `on_news` with the namespace of each that changes."""
 
     def __init__(
         self, cache: ClusterCache, api: KubernetesClient, stalls: StallDetector, on_news: Callable[[str], None]
@@ -48,47 +52,51 @@ class RefusedWorkloadWatcher:
         self._stalls = stalls
         self._refusals: Table[ObjectRef, Refusal] = Table()
         self._refusals.event_handlers.append(lambda key, *_: on_news(key.namespace))
-        self._found: dict[str, tuple[float, list[Obstacle]]] = {}
+        self._cached_obstacles: dict[str, tuple[float, list[Obstacle]]] = {}
+        """For each namespace: until when its obstacles are cached, by `time.monotonic`, and those obstacles."""
         self._without_hold: set[str] = set()
         """The uids of refused Jobs that have no hold, or have ended."""
-        self._settled: set[Refusal] = set()
-        """The webhook's refusals that are over. The cluster keeps their Events for an hour."""
+        self._past_refusals: set[Refusal] = set()
+        """The webhook's refusals that no longer apply. The cluster keeps their Events for an hour."""
 
     async def run(self) -> None:
         """Watch until cancelled."""
         scope = Scope("Event", fields=EVENTS)
-        reflector = Reflector(self._api, scope, self._refusals, Refusal.of, keep=lambda each: bool(each.text))
+        reflector = Reflector(self._api, scope, self._refusals, Refusal.of, keep=lambda refusal: bool(refusal.text))
         try:
             await reflector.run()
         finally:
             reflector.forget()
 
     def concerns(self, namespace: str) -> bool:
-        """Tell if pods of a namespace were refused, as long as that may matter."""
-        return bool(self._latest(namespace))
+        """Return whether a namespace has refusals that may still matter."""
+        return bool(self._latest_refusals(namespace))
 
     async def check(self, namespace: str) -> list[Obstacle]:
         """Return the workloads that still lack pods. A full quota is an obstacle only if pods wait for something."""
-        refusals = self._latest(namespace)
+        refusals = self._latest_refusals(namespace)
         awaited = self._awaited_by_pods(namespace) if refusals else set()
-        if not awaited and not any(Kind(each.kind).opens for each in self._stalls.waited_for(namespace, PATIENCE)):
+        if not awaited and not any(Kind(each.kind).opens for each in self._stalls.waited_for(namespace, CHECK_DELAY_S)):
             refusals = [refusal for refusal in refusals if refusal.webhook]
         if not refusals:
-            self._found.pop(namespace, None)
+            self._cached_obstacles.pop(namespace, None)
             return []
-        if namespace not in self._found or self._found[namespace][0] < time.monotonic():
-            self._found[namespace] = time.monotonic() + PATIENCE, await self._look(namespace, refusals, awaited)
-        return self._found[namespace][1]
+        if namespace not in self._cached_obstacles or self._cached_obstacles[namespace][0] < time.monotonic():
+            self._cached_obstacles[namespace] = (
+                time.monotonic() + CHECK_DELAY_S,
+                await self._read_obstacles(namespace, refusals, awaited),
+            )
+        return self._cached_obstacles[namespace][1]
 
     def concerns_holds(self, namespace: str) -> bool:
-        """Tell if a quota has refused pods of a Job that may have a hold."""
-        return bool(self._of_jobs(namespace))
+        """Return whether a quota has refused pods of a Job that may have `hold-until`."""
+        return bool(self._quota_refusals_of_jobs(namespace))
 
     async def of_holds(self, namespace: str) -> list[tuple[KubeJob, str]]:
         """Return the Jobs with `hold-until` that still lack pods, each with the quota's refusal."""
         self._without_hold &= {refusal.uid for refusal in self._refusals.items.values()}
         jobs = []
-        for refusal in self._of_jobs(namespace)[-OBJECTS_READ:]:
+        for refusal in self._quota_refusals_of_jobs(namespace)[-MAX_OBJECTS_READ:]:
             job = KubeJob(await self._api.get(refusal.workload) or {})
             if job.uid != refusal.uid or job.outcome or Annotation.HOLD_UNTIL not in job.template.annotations:
                 self._without_hold.add(refusal.uid)
@@ -96,61 +104,67 @@ class RefusedWorkloadWatcher:
                 jobs.append((job, refusal.text))
         return jobs
 
-    def _latest(self, namespace: str) -> list[Refusal]:
+    def _latest_refusals(self, namespace: str) -> list[Refusal]:
         refusals = (refusal for key, refusal in self._refusals.items.items() if key.namespace == namespace)
-        return [refusal for refusal in latest_refusals(refusals) if refusal not in self._settled]
+        return [refusal for refusal in latest_refusals(refusals) if refusal not in self._past_refusals]
 
-    def _of_jobs(self, namespace: str) -> list[Refusal]:
-        of_jobs = (refusal for refusal in self._latest(namespace) if refusal.workload.kind == "Job")
-        return [refusal for refusal in of_jobs if not refusal.webhook and refusal.uid not in self._without_hold]
+    def _quota_refusals_of_jobs(self, namespace: str) -> list[Refusal]:
+        job_refusals = (refusal for refusal in self._latest_refusals(namespace) if refusal.workload.kind == "Job")
+        return [refusal for refusal in job_refusals if not refusal.webhook and refusal.uid not in self._without_hold]
 
     def _awaited_by_pods(self, namespace: str) -> set[ObjectRef]:
-        """Return what the pods behind their scheduling gate name in `wait-for`."""
-        gated = (pod for pod in self._cache.pods_of(namespace) if SCHEDULING_GATE in pod.gates and pod.is_active)
-        return {reference_of(condition, namespace) for pod in gated for condition in pod.requested.conditions}
+        """Return the objects that the gated pods of a namespace name in `wait-for`."""
+        gated_pods = (pod for pod in self._cache.pods_of(namespace) if SCHEDULING_GATE in pod.gates and pod.is_active)
+        return {reference_of(condition, namespace) for pod in gated_pods for condition in pod.requested.conditions}
 
-    async def _look(self, namespace: str, refusals: list[Refusal], awaited: set[ObjectRef]) -> list[Obstacle]:
-        self._settled.intersection_update(self._refusals.items.values())
+    async def _read_obstacles(self, namespace: str, refusals: list[Refusal], awaited: set[ObjectRef]) -> list[Obstacle]:
+        self._past_refusals.intersection_update(self._refusals.items.values())
         lacking = []
-        for refusal in refusals[-OBJECTS_READ:]:
+        for refusal in refusals[-MAX_OBJECTS_READ:]:
             body = await self._api.get(refusal.workload) or {}
             if lacks_pods(refusal, body) and not (refusal.webhook and self._has_newer_pod(refusal)):
                 lacking.append((refusal, body))
             elif refusal.webhook:
-                self._settled.add(refusal)
+                self._past_refusals.add(refusal)
         if not lacking:
             return []
-        names = sorted(ref for ref in awaited if (ref.kind, ref.namespace) == ("Service", namespace))[:OBJECTS_READ]
+        names = sorted(ref for ref in awaited if (ref.kind, ref.namespace) == ("Service", namespace))[:MAX_OBJECTS_READ]
         services = {ref.id: KubeObject(await self._api.get(ref) or {}) for ref in names}
         others: tuple[str, ...] = ()
         if not all(refusal.webhook for refusal, _ in lacking):
             pods, _ = await self._api.snapshot(Scope("Pod", namespace), Pod.of)
-            others = tuple(sorted(pod.key.name for pod in pods if will_end(pod))[:OTHERS_LISTED])
+            others = tuple(sorted(pod.key.name for pod in pods if will_end(pod))[:MAX_ENDING_PODS_LISTED])
         found = []
         for refusal, body in lacking:
             labels = KubeObject(mapping(KubeObject(body).spec, "template")).labels
             pending_arrivals = [name for name, service in services.items() if service.selects(labels)]
-            pending_arrivals += _owed_by(body) if refusal.workload.kind == "Job" else ()
+            pending_arrivals += _objects_opened_by(body) if refusal.workload.kind == "Job" else ()
             found.append(
                 Obstacle(workload_id(refusal, body), refusal.text, tuple(pending_arrivals), others, refusal.webhook)
             )
         return found
 
     def _has_newer_pod(self, refusal: Refusal) -> bool:
-        """Tell if the webhook has admitted a pod since. A Job also lacks pods between two attempts."""
-        newer = (pod for pod in self._cache.pods_of(refusal.key.namespace) if pod.created_ms > refusal.at_ms)
-        return any(pod.job_uid == refusal.uid or refusal.workload.id in pod.origin.owners for pod in newer)
+        """Return whether the webhook has admitted a pod of the workload since the refusal.
+
+        That the workload lacks pods does not show that it is still refused: a Job also lacks pods between two attempts.
+        """
+        newer_pods = (pod for pod in self._cache.pods_of(refusal.key.namespace) if pod.created_ms > refusal.at_ms)
+        return any(pod.job_uid == refusal.uid or refusal.workload.id in pod.origin.owners for pod in newer_pods)
 
 
-def _owed_by(job: Mapping[str, Any]) -> tuple[str, ...]:
+def _objects_opened_by(job: Mapping[str, Any]) -> tuple[str, ...]:
     """Return the objects that a Job helps to open, as far as its annotations and its commands tell."""
     workloads = read_pipeline([Document({**job, "kind": "Job"}, "", 1)]).workloads
-    steps = [step for each in workloads for step in each.steps if step.verb in {"arrive", "open"}]
+    steps = [step for workload in workloads for step in workload.steps if step.verb in {"arrive", "open"}]
     return tuple(sorted({step.ref.parent.id for step in steps}))
 
 
 def will_end(pod: Pod) -> bool:
-    """Tell if a pod takes up room, and ends by itself unless its program waits."""
+    """Return whether a pod takes up room now, and will free it by ending.
+
+    A pod that its annotations keep waiting does not count. Whether a pod's own program waits cannot be seen here.
+    """
     is_waiting = pod.phase == "Pending" and not pod.annotations.keys().isdisjoint(WAITS.values())
     is_waiting |= bool(pod.gates and pod.requested.conditions)
     return not pod.ended and (pod.deleting or (pod.can_fail and not is_waiting))

@@ -1,4 +1,8 @@
-"""Publishes the obstacles of each namespace for `koncli explain`, and tells pods of a deadlock by a quota."""
+"""Publishes the obstacles of each namespace for `koncli explain`, and reports deadlocks that a quota causes.
+
+An *obstacle* is a pod that cannot start, a pod whose node is not ready, or a workload whose pods are refused. Waiters
+may depend on it, but Redis does not show it.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,7 @@ if TYPE_CHECKING:
 
 __all__ = ["ObstacleReporter"]
 
-INTERVAL: Final = 3.0
+CHECK_INTERVAL_S: Final = 3.0
 """Seconds between two checks of a namespace with obstacles."""
 
 
@@ -52,17 +56,17 @@ class ObstacleReporter:
         self._store = store
         self._recorder = recorder
         self._queue: WorkQueue[str] = WorkQueue(
-            self._work, workers=2, spacing=0.5, group=str, outages=(Unavailable, ApiUnavailable)
+            self._check, workers=2, spacing=0.5, group=str, outages=(Unavailable, ApiUnavailable)
         )
-        self._pods = StuckPodChecker(cache, api, store, recorder, self._queue.add)
-        self._workloads = RefusedWorkloadWatcher(cache, api, stalls, self._refused)
+        self._stuck_pods = StuckPodChecker(cache, api, store, recorder, self._queue.add)
+        self._workloads = RefusedWorkloadWatcher(cache, api, stalls, self._on_refusal)
         self._shortages = ShortageDetector(cache, api, store, recorder, stalls, jobs=self._workloads)
         self._stranded = StrandedPodWatcher(cache, nodes, self._queue.add)
         self._notes = NotePublisher(self._write, spacing=0.0, longest=0.0)  # the checks set the pace
 
     async def run(self) -> None:
         """Check until cancelled."""
-        for namespace in self._pods.namespaces:
+        for namespace in self._stuck_pods.namespaces:
             self._queue.add(namespace)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._workloads.run())
@@ -70,23 +74,25 @@ class ObstacleReporter:
             tasks.create_task(self._notes.run())
             tasks.create_task(self._shortages.run())
 
-    def _refused(self, namespace: str) -> None:
+    def _on_refusal(self, namespace: str) -> None:
         self._queue.add(namespace)
         self._shortages.queue.add(namespace)
 
-    async def _work(self, namespace: str) -> float | None:
-        found = [*await self._workloads.check(namespace), *await self._pods.check(namespace)]
-        found += self._stranded.check(namespace)
-        self._notes.put(namespace, "all", found or None)
-        if found or self._workloads.concerns(namespace):
-            return INTERVAL
+    async def _check(self, namespace: str) -> float | None:
+        """Collect the obstacles of a namespace for its note. Return the seconds until the next check, or None."""
+        namespace_obstacles = [*await self._workloads.check(namespace), *await self._stuck_pods.check(namespace)]
+        namespace_obstacles += self._stranded.check(namespace)
+        self._notes.put(namespace, "all", namespace_obstacles or None)  # the note has a single entry
+        if namespace_obstacles or self._workloads.concerns(namespace):
+            return CHECK_INTERVAL_S
         self._queue.forget(namespace)
         return None
 
     async def _write(self, namespace: str, entries: dict[str, list[Obstacle]]) -> None:
-        found = entries.get("all", [])
-        await self._store.run(obstacles.publish(namespace, found))
-        if not any(each.is_quota for each in found):
+        """Publish the obstacles of a namespace, and write an Event for each deadlock that a full quota causes."""
+        namespace_obstacles = entries.get("all", [])
+        await self._store.run(obstacles.publish(namespace, namespace_obstacles))
+        if not any(obstacle.is_quota for obstacle in namespace_obstacles):
             return
         graph = WaitGraph(await self._store.run(read_namespace_snapshot(namespace)))
         for deadlock in quota_deadlocks(graph, graph.waits()):

@@ -1,6 +1,10 @@
-"""Holds that cannot go on, because their next pod gets no node or no quota.
+"""Finds holds that cannot go on, because their next pod gets no node or no quota.
 
-Such a hold keeps its lock. If pods that wait for that lock have the room, it is a deadlock, with an Event and a metric.
+A *hold* is a `hold-until` lock, which a Job or pipeline run keeps between its pods. It has a *shortage* if its next pod
+lacks room, and it keeps the lock meanwhile. If the room is taken by pods that wait for that very lock (the
+*occupants*), that is a deadlock, and gets an Event and a metric.
+
+Shortages are published for `koncli explain` in the *host*: the namespace of the locks, which may differ from the pods'.
 """
 
 from __future__ import annotations
@@ -40,14 +44,16 @@ if TYPE_CHECKING:
 
 __all__ = ["ShortageDetector"]
 
-INTERVAL: Final = 10.0
+CHECK_INTERVAL_S: Final = 10.0
 """Seconds between two checks of a namespace whose holds may lack room."""
-NODES_READ: Final = 5
-OCCUPANTS_LISTED: Final = 50
+MAX_NODES_READ: Final = 5
+"""The most nodes that are searched for the occupants of one hold."""
+MAX_OCCUPANTS_LISTED: Final = 50
+"""The most occupants that are published for one hold."""
 
 
 class ShortageDetector:
-    """Checks the namespaces with unschedulable pods of holds, and those that are added to its `queue`."""
+    """Checks the namespaces in which the pod of a hold is unschedulable, and any that a caller adds to `queue`."""
 
     def __init__(
         self,
@@ -64,51 +70,52 @@ class ShortageDetector:
         self._store = store
         self._recorder = recorder
         self._stalls = stalls
-        self._jobs = jobs
+        self._refused_workloads = jobs
         self.queue: WorkQueue[str] = WorkQueue(
-            self._work, workers=1, spacing=INTERVAL / 5, group=str, outages=(Unavailable, ApiUnavailable)
+            self._check, workers=1, spacing=CHECK_INTERVAL_S / 5, group=str, outages=(Unavailable, ApiUnavailable)
         )
         self._published: dict[str, dict[str, list[Shortage]]] = {}
-        """By the namespace of the pods, and then by that of their locks."""
+        """The shortages by the namespace of the pods, and then by that of their locks."""
         cache.pods.event_handlers.append(self._pod_changed)
 
     async def run(self) -> None:
         """Check until cancelled."""
-        for key, pod in self._cache.pods.items.items():
-            self._pod_changed(key, None, pod)
+        for ref, pod in self._cache.pods.items.items():
+            self._pod_changed(ref, None, pod)
         await self.queue.run()
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if _lacks_node(before) != _lacks_node(after):
-            self.queue.add(key.namespace)
+            self.queue.add(ref.namespace)
 
-    async def _work(self, namespace: str) -> float | None:
-        by_host: defaultdict[str, dict[Shortage, Pod]] = defaultdict(dict)
-        for pod, shortage in await self._without_room(namespace):
+    async def _check(self, namespace: str) -> float | None:
+        """Find and publish the shortages of a namespace's pods. Return the seconds until the next check, or None."""
+        pods_by_host: defaultdict[str, dict[Shortage, Pod]] = defaultdict(dict)
+        for pod, shortage in await self._pods_without_room(namespace):
             host = pod.lock_namespace
             if self._cache.invites(host, namespace):
                 # All guests read a host's note, and a guest's quota is its own affair.
-                by_host[host][shortage if host == namespace else shortage._replace(text="")] = pod
-        judged: dict[str, list[Shortage]] = {}
+                pods_by_host[host][shortage if host == namespace else shortage._replace(text="")] = pod
+        shortages_by_host: dict[str, list[Shortage]] = {}
         deadlocks: set[ObjectRef] = set()
-        for host, pods in by_host.items():
+        for host, pods in pods_by_host.items():
             locks = await self._locks_of(pods.values())
-            judged[host] = await self._judge(_graph(host, locks, pods), pods)
-            deadlocks |= await self._report(_graph(host, locks, judged[host]))
+            shortages_by_host[host] = await self._add_occupants(_graph(host, locks, pods), pods)
+            deadlocks |= await self._report_deadlocks(_graph(host, locks, shortages_by_host[host]))
         self._stalls.note_deadlocks(namespace, deadlocks)
-        await self._publish(namespace, judged)
-        if by_host or self._jobs.concerns_holds(namespace):
-            return INTERVAL
+        await self._publish(namespace, shortages_by_host)
+        if pods_by_host or self._refused_workloads.concerns_holds(namespace):
+            return CHECK_INTERVAL_S
         del self._published[namespace]
         self.queue.forget(namespace)
         return None
 
-    async def _without_room(self, namespace: str) -> list[tuple[Pod, Shortage]]:
+    async def _pods_without_room(self, namespace: str) -> list[tuple[Pod, Shortage]]:
         """Return the pods of holds that are not scheduled, and those that a Job cannot create."""
         unscheduled = filter(_lacks_node, self._cache.pods_of(namespace))
         pods = [(pod, Shortage(pod.hold, pod.key.name, pod.unschedulable)) for pod in unscheduled]
-        for job, refusal in await self._jobs.of_holds(namespace):
-            with suppress(InvalidInput):  # only the webhook knows its variables
+        for job, refusal in await self._refused_workloads.of_holds(namespace):
+            with suppress(InvalidInput):  # the template may have variables that only the webhook can fill in
                 pod = Pod.of(pod_of(job))
                 pods.append((pod, Shortage(pod.hold, job.name, refusal, is_quota=True)))
         return pods
@@ -116,19 +123,19 @@ class ShortageDetector:
     async def _locks_of(self, pods: Iterable[Pod]) -> list[Status]:
         locks = []
         for ref in {ref for pod in pods for ref in pod.acquires}:
-            with suppress(InvalidInput):  # it names a key of an object that has none
+            with suppress(InvalidInput):  # the pod names a key of an object that is not keyed
                 if status := await self._store.read(ref):
                     locks.append(status)
         return locks
 
-    async def _judge(self, graph: WaitGraph, pods: dict[Shortage, Pod]) -> list[Shortage]:
+    async def _add_occupants(self, graph: WaitGraph, pods: dict[Shortage, Pod]) -> list[Shortage]:
         """Return the shortages of the holds that stand still. The first of each hold gets its occupants."""
         judged = []
         for holder, first in graph.shortages.items():
             waiters = self._waiters(graph, holder)
-            find = self._in_quota if first.is_quota else self._on_node
+            find = self._occupants_of_quota if first.is_quota else self._occupants_of_node
             occupants = sorted(waiters[key] for key in await find(pods[first], set(waiters)))
-            judged.append(first._replace(occupants=tuple(occupants[:OCCUPANTS_LISTED])))
+            judged.append(first._replace(occupants=tuple(occupants[:MAX_OCCUPANTS_LISTED])))
             judged += [shortage for shortage in pods if shortage.holder == holder and shortage != first]
         return judged
 
@@ -144,23 +151,23 @@ class ShortageDetector:
                     waiters[pod.key] = Occupant(name, namespace, pod.key.name, pod.job)
         return waiters
 
-    async def _in_quota(self, pod: Pod, waiters: set[ObjectRef]) -> set[ObjectRef]:
+    async def _occupants_of_quota(self, pod: Pod, waiters: set[ObjectRef]) -> set[ObjectRef]:
         """Return the waiters in a pod's namespace, unless the end of another pod will free some of the quota."""
-        occupants = {key for key in waiters if key.namespace == pod.key.namespace}
+        occupants = {ref for ref in waiters if ref.namespace == pod.key.namespace}
         if occupants:
-            others, _ = await self._api.snapshot(Scope("Pod", pod.key.namespace), Pod.of)
-            if any(will_end(other) and other.key not in occupants for other in others):
+            all_pods, _ = await self._api.snapshot(Scope("Pod", pod.key.namespace), Pod.of)
+            if any(will_end(other) and other.key not in occupants for other in all_pods):
                 return set()
         return occupants
 
-    async def _on_node(self, pod: Pod, waiters: set[ObjectRef]) -> set[ObjectRef]:
+    async def _occupants_of_node(self, pod: Pod, waiters: set[ObjectRef]) -> set[ObjectRef]:
         """Return the waiters on a node where a pod would have room without them, and will have none with them."""
         names = sorted({waiter.node for waiter in map(self._cache.pod, waiters) if waiter and waiter.node})
         body = await self._api.get(pod.key) if names else None
         if body is None:
             return set()
         occupants: set[ObjectRef] = set()
-        for name in names[:NODES_READ]:
+        for name in names[:MAX_NODES_READ]:
             nodes, _ = await self._api.snapshot(Scope("Node", fields=f"metadata.name={name}"), KubeObject)
             placed, _ = await self._api.snapshot(Scope("Pod", fields=f"spec.nodeName={name}"), KubePod)
             waiting, lasting = [], []
@@ -176,8 +183,8 @@ class ShortageDetector:
                     occupants = occupants or {other.ref("Pod") for other in waiting}
         return occupants
 
-    async def _report(self, graph: WaitGraph) -> set[ObjectRef]:
-        """Tell an occupant of each deadlock, and return the locks."""
+    async def _report_deadlocks(self, graph: WaitGraph) -> set[ObjectRef]:
+        """Write an Event about one occupant of each deadlock. Return the locks of the deadlocks."""
         locks = set()
         for deadlock in room_deadlocks(graph):
             step = deadlock.steps[0]
@@ -189,17 +196,19 @@ class ShortageDetector:
                 await self._recorder.emit(pod.key, pod.uid, "Deadlock", message, identity=step.blocker)
         return locks
 
-    async def _publish(self, namespace: str, judged: dict[str, list[Shortage]]) -> None:
-        hosts = {*self._published.get(namespace, ()), *judged}
-        self._published[namespace] = judged
+    async def _publish(self, namespace: str, shortages_by_host: dict[str, list[Shortage]]) -> None:
+        """Replace the shortages of one namespace's pods. A host's note also has those of its other guests."""
+        hosts = {*self._published.get(namespace, ()), *shortages_by_host}
+        self._published[namespace] = shortages_by_host
         for host in hosts:
-            of_host = [shortage for known in self._published.values() for shortage in known.get(host, ())]
-            await self._store.run(shortages.publish(host, of_host))
+            host_shortages = [shortage for by_host in self._published.values() for shortage in by_host.get(host, ())]
+            await self._store.run(shortages.publish(host, host_shortages))
 
 
 def _lacks_node(pod: Pod | None) -> bool:
+    """Return whether a pod belongs to a hold, is active, and is unschedulable."""
     return bool(pod and pod.unschedulable and pod.is_active and pod.hold)
 
 
-def _graph(namespace: str, locks: list[Status], known: Iterable[Shortage]) -> WaitGraph:
-    return WaitGraph(NamespaceSnapshot(namespace, tuple(locks), WaitNotes(shortages=tuple(known))))
+def _graph(namespace: str, locks: list[Status], known_shortages: Iterable[Shortage]) -> WaitGraph:
+    return WaitGraph(NamespaceSnapshot(namespace, tuple(locks), WaitNotes(shortages=tuple(known_shortages))))

@@ -1,7 +1,7 @@
-"""Pods that lack a working node.
+"""Finds the pods that lack a working node, as obstacles for `koncli explain`.
 
-Kubernetes can neither stop nor observe a pod on a node that is not ready. A pod without a sidecar that fits on no node
-keeps its permits, and its lease looks like that of a pod at work.
+There are two cases. A pod is on a node that is not ready, where Kubernetes can neither stop nor observe it. Or a pod
+without a sidecar has its permits and fits on no node, and its lease looks like that of a pod at work.
 """
 
 from __future__ import annotations
@@ -20,11 +20,13 @@ if TYPE_CHECKING:
 __all__ = ["StrandedPodWatcher"]
 
 _NO_NODE: Final = "no node fits; it is deleted after its schedule-timeout if it keeps others waiting"
-"""All guests read a host's obstacles, so this leaves out the scheduler's message."""
+"""The text for an unschedulable pod. It leaves out the scheduler's message, because all guests of a shared namespace
+can read its obstacles.
+"""
 
 
 class StrandedPodWatcher:
-    """Follows pods and nodes. `on_news` is called with each namespace in which `check` has a new result."""
+    """Tracks the pods without a working node, and calls `on_news` with each namespace whose `check` may change."""
 
     def __init__(self, cache: ClusterCache, nodes: UnreadyNodes, on_news: Callable[[str], None]) -> None:
         self._cache = cache
@@ -48,13 +50,13 @@ class StrandedPodWatcher:
         return bool(pod.bound_leases and pod.unschedulable)
 
     def _node_changed(self, name: str, *_: object) -> None:
-        for key, pod in self._cache.pods.items.items():
+        for ref, pod in self._cache.pods.items.items():
             if pod.node == name:
-                self._pod_changed(key, None, pod)
+                self._pod_changed(ref, None, pod)
 
-    def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
-        known = self._stranded.pop(key, None)
+    def _pod_changed(self, ref: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
+        stranded_pod = self._stranded.pop(ref, None)
         if after is not None and not after.ended and self._lacks_node(after):
-            known = self._stranded[key] = after
-        for namespace in known.names if known else ():
+            stranded_pod = self._stranded[ref] = after
+        for namespace in stranded_pod.names if stranded_pod else ():
             self._on_news(namespace)
