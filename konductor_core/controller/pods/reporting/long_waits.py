@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.explain.live.causes import Cause
     from konductor_core.explain.live.waits import Wait
+    from konductor_core.flows.reading.namespace_snapshots import WaitNotes
 
 __all__ = ["LongWaitReporter"]
 
@@ -95,54 +96,60 @@ class LongWaitReporter:
             await asyncio.sleep(INTERVAL)
 
     async def _namespaces(self) -> set[str]:
-        """Return the namespaces with something to report. Where no request waits for long, one call asks for all."""
-        used = self._cache.namespaces_in_use(ENABLED_LABEL)
-        if self._redis.refusal or self._stalls.undefined() or await self._store.has_awaited(used):
-            return used
-        gated = {key.namespace for key, pod in self._cache.pods.items.items() if pod.gates and pod.requested.conditions}
-        return used & (gated | self._stalls.namespaces(LONG))
+        """Return the namespaces that may have something to report."""
+        namespaces = self._cache.namespaces_in_use(ENABLED_LABEL)
+        # One call shows whether any namespace has waits for missing objects, so quiet namespaces cost no reads.
+        if self._redis.refusal or self._stalls.undefined() or await self._store.has_awaited(namespaces):
+            return namespaces
+        pods = self._cache.pods.items
+        with_gated_pods = {ref.namespace for ref, pod in pods.items() if pod.gates and pod.requested.conditions}
+        return namespaces & (with_gated_pods | self._stalls.namespaces(LONG))
 
     async def _check(self, namespace: str) -> None:
-        awaited = await self._store.run(read_wait_notes(namespace))
+        """Read the long waits of a namespace, update the metric of missing objects, and write the Events."""
+        notes = await self._store.run(read_wait_notes(namespace))
         statuses = []
-        for key in self._stalls.waited_for(namespace, LONG):
-            status = await self._store.read(key)
-            self._stalls.note(key, status)  # a waiter that was killed leaves without a message
+        for ref in self._stalls.waited_for(namespace, LONG):
+            status = await self._store.read(ref)
+            self._stalls.note(ref, status)  # a waiter that was killed leaves without a message
             if status is not None:
                 statuses.append(status)
-        graph = WaitGraph(NamespaceSnapshot(namespace, tuple(statuses), awaited))
-        absent = {ref: max(_seconds_waited(graph, wait) for wait in graph.waiting_for(ref)) for ref in graph.absent}
-        optional = {pod.name for pod in awaited.gated if any(unmet.may_stay_unmet for unmet in pod.unmet)}
-        for wait in graph.waits():
-            if wait.condition and wait.condition.outlook == "absent" and wait.pod not in optional:
-                absent[wait.ref] = max(absent.get(wait.ref, 0.0), _seconds_waited(graph, wait))
-        self._stalls.note_undefined(namespace, absent)
+        graph = WaitGraph(NamespaceSnapshot(namespace, tuple(statuses), notes))
+        self._stalls.note_undefined(namespace, _waits_for_missing_objects(graph, notes))
         await self._report(graph)
 
     async def _report(self, graph: WaitGraph) -> None:
-        """Write an Event to each pod that has waited for long, unless it has one for the same hour."""
-        told, known = self._reported_waits.pop(graph.namespace, set()), self._reported_waits[graph.namespace]
-        room, diagnoses = EVENTS_AT_ONCE, dict[object, Diagnosis]()
-        for wait in sorted(graph.waits(), key=lambda each: each.since_ms):
-            # With `wait-for`, the pod has had an Event about a missing object from the start.
-            seconds, is_defined = _seconds_waited(graph, wait), bool(wait.condition) or wait.ref in graph.statuses
+        """Write an Event about each pod that has waited for long, unless it has one for the same hour of its wait."""
+        reported_before = self._reported_waits.pop(graph.namespace, set())
+        reported_now = self._reported_waits[graph.namespace]
+        events_left = EVENTS_AT_ONCE
+        diagnoses: dict[object, Diagnosis] = {}
+        for wait in sorted(graph.waits(), key=lambda wait: wait.since_ms):
+            seconds = _seconds_waited(graph, wait)
+            # With `wait-for`, the pod has had an Event about a missing object from the start, so there is no hurry.
+            is_defined = bool(wait.condition) or wait.ref in graph.statuses
+            threshold = LONG if is_defined else LONG_IF_UNDEFINED
             pod = self._pod_of(wait)
-            if pod is None or seconds < (LONG if is_defined else LONG_IF_UNDEFINED):
+            if pod is None or seconds < threshold:
                 continue
-            mark = wait.request, int(seconds * SECOND // REPEAT)
-            if mark not in told and not room:
-                continue
-            if mark not in told:
-                room -= 1
-                read = (
-                    read_namespace_snapshot if wait.namespace else read_with_hosts
-                )  # a guest may not see its host's own hosts
-                if read not in diagnoses:
-                    diagnoses[read] = Diagnosis(WaitGraph(await self._store.run(read(graph.namespace))))
-                text = _describe_with_cause(graph, wait, diagnoses[read].causes([wait]))
-                text = sentences.elsewhere(graph.namespace, text) if wait.namespace else text
-                await self._recorder.emit(pod.key, pod.uid, "LongWait", text, identity=f"{mark}")
-            known.add(mark)
+            report_id = wait.request, int(seconds * SECOND // REPEAT)
+            if report_id not in reported_before:
+                if not events_left:
+                    continue
+                events_left -= 1
+                text = await self._explain(graph, wait, diagnoses)
+                await self._recorder.emit(pod.key, pod.uid, "LongWait", text, identity=f"{report_id}")
+            reported_now.add(report_id)
+
+    async def _explain(self, graph: WaitGraph, wait: Wait, diagnoses: dict[object, Diagnosis]) -> str:
+        """Return the text of a wait's Event. `diagnoses` caches the reads of one check, by the flow that has read."""
+        # A guest from another namespace may not see the shared namespaces that this namespace itself uses.
+        is_guest = bool(wait.namespace)
+        read = read_namespace_snapshot if is_guest else read_with_hosts
+        if read not in diagnoses:
+            diagnoses[read] = Diagnosis(WaitGraph(await self._store.run(read(graph.namespace))))
+        text = _describe_with_cause(graph, wait, diagnoses[read].causes([wait]))
+        return sentences.elsewhere(graph.namespace, text) if is_guest else text
 
     def _pod_of(self, wait: Wait) -> Pod | None:
         """Return the pod that waits, or None.
@@ -168,15 +175,32 @@ class LongWaitReporter:
             await self._recorder.emit(pod.key, pod.uid, "Refused", f"cannot wait or acquire: {self._redis.refusal}")
 
 
+def _waits_for_missing_objects(graph: WaitGraph, notes: WaitNotes) -> dict[ObjectRef, float]:
+    """Return for each object that does not exist the seconds of the longest wait for it."""
+    longest_waits = {ref: max(_seconds_waited(graph, wait) for wait in graph.waiting_for(ref)) for ref in graph.absent}
+    # Add the objects that `wait-for` names, except for pods that wait for a failure, which may never come.
+    excused_pods = {pod.name for pod in notes.gated if any(unmet.may_stay_unmet for unmet in pod.unmet)}
+    for wait in graph.waits():
+        if wait.condition and wait.condition.outlook == "absent" and wait.pod not in excused_pods:
+            longest_waits[wait.ref] = max(longest_waits.get(wait.ref, 0.0), _seconds_waited(graph, wait))
+    return longest_waits
+
+
 def _describe_with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) -> str:
-    """Describe a wait with its first cause. An Event is too short for the risks of remedies, so it leaves those out."""
+    """Describe a wait with its first cause. An Event is too short to explain risks, so it names no risky remedy."""
     if not causes:
         return sentences.waiting(graph, wait)
-    safe = [remedy for remedy in causes[0].remedies if remedy.command and not remedy.risk][:2]
-    commands = "; ".join(f"{remedy.text if remedy.is_partial else remedy.type}: {remedy.command}" for remedy in safe)
-    if causes[0].type == "absent" and not (first := causes[0].remedies[0]).command:  # it names the similar object
-        commands = f"{first.type}: {first.text}"
-    return f"Cause: {causes[0].text}{commands and f' ({commands})'}. {sentences.waiting(graph, wait)}"
+    cause = causes[0]
+    safe_remedies = [remedy for remedy in cause.remedies if remedy.command and not remedy.risk][:2]
+    advice = "; ".join(
+        f"{remedy.text if remedy.is_partial else remedy.type}: {remedy.command}" for remedy in safe_remedies
+    )
+    if cause.type == "absent":
+        first_remedy = cause.remedies[0]
+        if not first_remedy.command:  # it names an object with a similar name
+            advice = f"{first_remedy.type}: {first_remedy.text}"
+    suffix = f" ({advice})" if advice else ""
+    return f"Cause: {cause.text}{suffix}. {sentences.waiting(graph, wait)}"
 
 
 def _seconds_waited(graph: WaitGraph, wait: Wait) -> float:

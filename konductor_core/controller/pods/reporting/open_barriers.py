@@ -74,7 +74,8 @@ class OpenBarrierReporter:
             return
         attempt = pod.attempt
         if attempt is None:  # the pod arrives nowhere, but may have a hold
-            hold, awaited = pod.requested.hold_until, tuple(wait.id for wait in pod.requested.waits)
+            hold = pod.requested.hold_until
+            awaited = tuple(wait.id for wait in pod.requested.waits)
             attempt = Attempt(
                 namespace=ref.namespace, name=ref.name, uid=pod.uid, targets=(), awaited=awaited, hold=hold
             )
@@ -96,7 +97,8 @@ class OpenBarrierReporter:
         self._queue.forget(job_use)
 
     async def _warn(self, job_use: _JobUse, ref: ObjectRef) -> None:
-        job, barrier = KubeJob(await self._api.get(job_use.job) or {}), await self._store.read(ref)
+        job = KubeJob(await self._api.get(job_use.job) or {})
+        barrier = await self._store.read(ref)
         if job.uid != job_use.uid or not isinstance(barrier, BarrierStatus):
             return
         if warning := earlier_run_warning(job, job_use.use, barrier.spec, barrier.to_dict(), job.created_ms):

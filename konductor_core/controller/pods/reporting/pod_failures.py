@@ -48,8 +48,12 @@ class PodFailureReporter:
 
     def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         event = _event_for(after) if after else None
-        if after and event and (before is None or before.uid != after.uid or _event_for(before) != event):
-            self._pending_events[ref] = after, *event
+        if after is None or event is None:
+            return
+        is_new = before is None or before.uid != after.uid or _event_for(before) != event
+        if is_new:
+            reason, text = event
+            self._pending_events[ref] = after, reason, text
             self._queue.add(ref)
 
     async def _emit_pending(self, ref: ObjectRef) -> None:

@@ -58,12 +58,13 @@ class PodOriginPublisher:
             return
         for namespace, name in after.names.items():
             noted_pod = self._notes.get(namespace, name)
-            self._notes.put(
-                namespace, name, replace(after, origin=after.origin.after(noted_pod.origin if noted_pod else None))
-            )
+            merged_origin = after.origin.after(noted_pod.origin if noted_pod else None)
+            self._notes.put(namespace, name, replace(after, origin=merged_origin))
 
     async def _write(self, namespace: str, entries: dict[str, Pod]) -> None:
-        pods, published = dict(entries), {}
+        """Publish the origins of a namespace, and then remove the pods that are gone from `entries`."""
+        pods = dict(entries)
+        published = {}
         for name, pod in pods.items():
             if self._cache.invites(namespace, pod.key.namespace):
                 published[name] = pod.origin_in(namespace)

@@ -44,7 +44,8 @@ class RedisOutageReporter:
 
     async def _emit_events(self) -> None:
         event_counts: Counter[str] = Counter()
-        for pod in [pod for pod in self._cache.pods.items.values() if SCHEDULING_GATE in pod.gates and pod.is_active]:
+        gated_pods = [pod for pod in self._cache.pods.items.values() if SCHEDULING_GATE in pod.gates and pod.is_active]
+        for pod in gated_pods:
             hour = max(0, wall_clock_ms() - pod.created_ms) // HOUR
             if self._reported_hours.get(pod.uid) == hour or event_counts[pod.key.namespace] >= MAX_EVENTS_PER_CHECK:
                 continue

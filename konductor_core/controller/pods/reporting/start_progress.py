@@ -36,13 +36,9 @@ class StartProgressTracker:
         return pod.requested.releases_when_ready and ref in pod.acquires
 
     def _pod_changed(self, _ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        if (
-            before
-            and after
-            and after.requested.releases_when_ready
-            and _has_started(after)
-            and not _has_started(before)
-        ):
+        if before is None or after is None or not after.requested.releases_when_ready:
+            return
+        if _has_started(after) and not _has_started(before):
             for lock_ref in after.acquires:
                 self._stalls.note_ready(lock_ref)
 

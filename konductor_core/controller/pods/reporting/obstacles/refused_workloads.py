@@ -73,20 +73,26 @@ class RefusedWorkloadWatcher:
         return bool(self._latest_refusals(namespace))
 
     async def check(self, namespace: str) -> list[Obstacle]:
-        """Return the workloads that still lack pods. A full quota is an obstacle only if pods wait for something."""
+        """Return the refused workloads of a namespace that still lack pods."""
         refusals = self._latest_refusals(namespace)
         awaited = self._awaited_by_pods(namespace) if refusals else set()
-        if not awaited and not any(Kind(each.kind).opens for each in self._stalls.waited_for(namespace, CHECK_DELAY_S)):
+        # A full quota is an obstacle only if pods wait for a condition or a latch.
+        has_waiters = bool(awaited) or any(
+            Kind(ref.kind).opens for ref in self._stalls.waited_for(namespace, CHECK_DELAY_S)
+        )
+        if not has_waiters:
             refusals = [refusal for refusal in refusals if refusal.webhook]
         if not refusals:
             self._cached_obstacles.pop(namespace, None)
             return []
-        if namespace not in self._cached_obstacles or self._cached_obstacles[namespace][0] < time.monotonic():
-            self._cached_obstacles[namespace] = (
-                time.monotonic() + CHECK_DELAY_S,
-                await self._read_obstacles(namespace, refusals, awaited),
-            )
-        return self._cached_obstacles[namespace][1]
+        if namespace in self._cached_obstacles:
+            valid_until, obstacles = self._cached_obstacles[namespace]
+            if time.monotonic() <= valid_until:
+                return obstacles
+        valid_until = time.monotonic() + CHECK_DELAY_S
+        obstacles = await self._read_obstacles(namespace, refusals, awaited)
+        self._cached_obstacles[namespace] = valid_until, obstacles
+        return obstacles
 
     def concerns_holds(self, namespace: str) -> bool:
         """Return whether a quota has refused pods of a Job that may have `hold-until`."""
@@ -118,31 +124,37 @@ class RefusedWorkloadWatcher:
         return {reference_of(condition, namespace) for pod in gated_pods for condition in pod.requested.conditions}
 
     async def _read_obstacles(self, namespace: str, refusals: list[Refusal], awaited: set[ObjectRef]) -> list[Obstacle]:
+        """Read the refused workloads from the API, and return an obstacle for each that still lacks pods."""
         self._past_refusals.intersection_update(self._refusals.items.values())
-        lacking = []
+        blocked_workloads = []
         for refusal in refusals[-MAX_OBJECTS_READ:]:
             body = await self._api.get(refusal.workload) or {}
             if lacks_pods(refusal, body) and not (refusal.webhook and self._has_newer_pod(refusal)):
-                lacking.append((refusal, body))
+                blocked_workloads.append((refusal, body))
             elif refusal.webhook:
                 self._past_refusals.add(refusal)
-        if not lacking:
+        if not blocked_workloads:
             return []
-        names = sorted(ref for ref in awaited if (ref.kind, ref.namespace) == ("Service", namespace))[:MAX_OBJECTS_READ]
-        services = {ref.id: KubeObject(await self._api.get(ref) or {}) for ref in names}
-        others: tuple[str, ...] = ()
-        if not all(refusal.webhook for refusal, _ in lacking):
+
+        # Read the awaited Services, whose endpoints may be the missing pods.
+        service_refs = sorted(ref for ref in awaited if (ref.kind, ref.namespace) == ("Service", namespace))
+        services = {ref.id: KubeObject(await self._api.get(ref) or {}) for ref in service_refs[:MAX_OBJECTS_READ]}
+
+        # If a quota is full, list the pods whose end will free some of it.
+        ending_pods: tuple[str, ...] = ()
+        if not all(refusal.webhook for refusal, _ in blocked_workloads):
             pods, _ = await self._api.snapshot(Scope("Pod", namespace), Pod.of)
-            others = tuple(sorted(pod.key.name for pod in pods if will_end(pod))[:MAX_ENDING_PODS_LISTED])
-        found = []
-        for refusal, body in lacking:
+            ending_pods = tuple(sorted(pod.key.name for pod in pods if will_end(pod))[:MAX_ENDING_PODS_LISTED])
+
+        obstacles = []
+        for refusal, body in blocked_workloads:
             labels = KubeObject(mapping(KubeObject(body).spec, "template")).labels
             pending_arrivals = [name for name, service in services.items() if service.selects(labels)]
-            pending_arrivals += _objects_opened_by(body) if refusal.workload.kind == "Job" else ()
-            found.append(
-                Obstacle(workload_id(refusal, body), refusal.text, tuple(pending_arrivals), others, refusal.webhook)
-            )
-        return found
+            if refusal.workload.kind == "Job":
+                pending_arrivals += _objects_opened_by(body)
+            workload = workload_id(refusal, body)
+            obstacles.append(Obstacle(workload, refusal.text, tuple(pending_arrivals), ending_pods, refusal.webhook))
+        return obstacles
 
     def _has_newer_pod(self, refusal: Refusal) -> bool:
         """Return whether the webhook has admitted a pod of the workload since the refusal.

@@ -94,8 +94,9 @@ class ShortageDetector:
         for pod, shortage in await self._pods_without_room(namespace):
             host = pod.lock_namespace
             if self._cache.invites(host, namespace):
-                # All guests read a host's note, and a guest's quota is its own affair.
-                pods_by_host[host][shortage if host == namespace else shortage._replace(text="")] = pod
+                # All guests can read a host's note, so it must not have Kubernetes' message about a guest's quota.
+                public_shortage = shortage if host == namespace else shortage._replace(text="")
+                pods_by_host[host][public_shortage] = pod
         shortages_by_host: dict[str, list[Shortage]] = {}
         deadlocks: set[ObjectRef] = set()
         for host, pods in pods_by_host.items():
@@ -129,26 +130,34 @@ class ShortageDetector:
         return locks
 
     async def _add_occupants(self, graph: WaitGraph, pods: dict[Shortage, Pod]) -> list[Shortage]:
-        """Return the shortages of the holds that stand still. The first of each hold gets its occupants."""
-        judged = []
+        """Return the shortages of the holds that have no pod at work. The first of each hold gets its occupants."""
+        hold_shortages = []
         for holder, first in graph.shortages.items():
             waiters = self._waiters(graph, holder)
-            find = self._occupants_of_quota if first.is_quota else self._occupants_of_node
-            occupants = sorted(waiters[key] for key in await find(pods[first], set(waiters)))
-            judged.append(first._replace(occupants=tuple(occupants[:MAX_OCCUPANTS_LISTED])))
-            judged += [shortage for shortage in pods if shortage.holder == holder and shortage != first]
-        return judged
+            find_occupants = self._occupants_of_quota if first.is_quota else self._occupants_of_node
+            occupant_refs = await find_occupants(pods[first], set(waiters))
+            occupants = sorted(waiters[ref] for ref in occupant_refs)
+            hold_shortages.append(first._replace(occupants=tuple(occupants[:MAX_OCCUPANTS_LISTED])))
+            hold_shortages += [shortage for shortage in pods if shortage.holder == holder and shortage != first]
+        return hold_shortages
 
     def _waiters(self, graph: WaitGraph, holder: str) -> dict[ObjectRef, Occupant]:
-        """Return the pods that cannot go on before a hold has ended, also the later steps of a hold that waits."""
-        host, waits = graph.namespace, graph.queued_behind(holder)
-        holders = {name: wait.holder for wait in waits for name in (wait.holder, wait.actor)}
+        """Return the pods that cannot go on before the hold `holder` has ended.
+
+        They are the pods queued behind it, and all other active pods of any hold that is queued behind it.
+        """
+        host = graph.namespace
+        waits = graph.queued_behind(holder)
+        holders_by_name = {name: wait.holder for wait in waits for name in (wait.holder, wait.actor)}
         waiters = {}
         for namespace in {wait.namespace or host for wait in waits}:
-            for pod in self._cache.pods_of(namespace) if self._cache.invites(host, namespace) else ():
-                name = holders.get(holder_in(host, namespace, pod.key.name)) or holders.get(pod.hold)
-                if name and pod.is_active:
-                    waiters[pod.key] = Occupant(name, namespace, pod.key.name, pod.job)
+            if not self._cache.invites(host, namespace):
+                continue
+            for pod in self._cache.pods_of(namespace):
+                name_in_host = holder_in(host, namespace, pod.key.name)
+                waiting_holder = holders_by_name.get(name_in_host) or holders_by_name.get(pod.hold)
+                if waiting_holder and pod.is_active:
+                    waiters[pod.key] = Occupant(waiting_holder, namespace, pod.key.name, pod.job)
         return waiters
 
     async def _occupants_of_quota(self, pod: Pod, waiters: set[ObjectRef]) -> set[ObjectRef]:
@@ -161,26 +170,31 @@ class ShortageDetector:
         return occupants
 
     async def _occupants_of_node(self, pod: Pod, waiters: set[ObjectRef]) -> set[ObjectRef]:
-        """Return the waiters on a node where a pod would have room without them, and will have none with them."""
-        names = sorted({waiter.node for waiter in map(self._cache.pod, waiters) if waiter and waiter.node})
-        body = await self._api.get(pod.key) if names else None
+        """Return the waiters on a node where `pod` would fit without them, and will never fit with them.
+
+        Return none if `pod` will fit on one of the waiters' nodes anyway, once the pods that end by themselves have.
+        """
+        waiting_pods = (self._cache.pod(ref) for ref in waiters)
+        node_names = sorted({waiter.node for waiter in waiting_pods if waiter and waiter.node})
+        body = await self._api.get(pod.key) if node_names else None
         if body is None:
             return set()
         occupants: set[ObjectRef] = set()
-        for name in names[:MAX_NODES_READ]:
+        for name in node_names[:MAX_NODES_READ]:
             nodes, _ = await self._api.snapshot(Scope("Node", fields=f"metadata.name={name}"), KubeObject)
-            placed, _ = await self._api.snapshot(Scope("Pod", fields=f"spec.nodeName={name}"), KubePod)
-            waiting, lasting = [], []
-            for other in placed:
+            pods_on_node, _ = await self._api.snapshot(Scope("Pod", fields=f"spec.nodeName={name}"), KubePod)
+            waiters_on_node = []
+            lasting_pods = []
+            for other in pods_on_node:
                 if other.ref("Pod") in waiters:
-                    waiting.append(other)
+                    waiters_on_node.append(other)
                 elif not other.has_ended and not will_end(Pod.of(other.body)):
-                    lasting.append(other)
+                    lasting_pods.append(other)
             with suppress(InvalidInput):
-                if nodes and has_room(KubePod(body), nodes[0], lasting):
-                    if has_room(KubePod(body), nodes[0], lasting + waiting):
+                if nodes and has_room(KubePod(body), nodes[0], lasting_pods):
+                    if has_room(KubePod(body), nodes[0], lasting_pods + waiters_on_node):
                         return set()
-                    occupants = occupants or {other.ref("Pod") for other in waiting}
+                    occupants = occupants or {other.ref("Pod") for other in waiters_on_node}
         return occupants
 
     async def _report_deadlocks(self, graph: WaitGraph) -> set[ObjectRef]:
@@ -190,7 +204,8 @@ class ShortageDetector:
             step = deadlock.steps[0]
             locks.add(step.ref.parent)
             shortage = graph.shortages[step.blocker]
-            occupant, repair = shortage.occupants[0], next(making_room(shortage))
+            occupant = shortage.occupants[0]
+            repair = next(making_room(shortage))
             if pod := self._cache.pod(ObjectRef("Pod", occupant.namespace, occupant.pod)):
                 message = f"{deadlocked(deadlock)}; {repair.text}: {repair.command}"
                 await self._recorder.emit(pod.key, pod.uid, "Deadlock", message, identity=step.blocker)

@@ -37,12 +37,13 @@ class StrandedPodWatcher:
         nodes.event_handlers.append(self._node_changed)
 
     def check(self, namespace: str) -> list[Obstacle]:
-        """Return the pods of a namespace, and the guests that acquire there, as `explain` names them."""
-        return sorted(
-            Obstacle(name, f"{UNREADY}{pod.node}" if pod.node else _NO_NODE)
-            for pod in self._stranded.values()
-            if (name := pod.names.get(namespace))
-        )
+        """Return an obstacle for each stranded pod that is in a namespace, or acquires there as a guest."""
+        obstacles = []
+        for pod in self._stranded.values():
+            if name := pod.names.get(namespace):
+                text = f"{UNREADY}{pod.node}" if pod.node else _NO_NODE
+                obstacles.append(Obstacle(name, text))
+        return sorted(obstacles)
 
     def _lacks_node(self, pod: Pod) -> bool:
         if pod.node:
@@ -57,6 +58,8 @@ class StrandedPodWatcher:
     def _pod_changed(self, ref: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
         stranded_pod = self._stranded.pop(ref, None)
         if after is not None and not after.ended and self._lacks_node(after):
-            stranded_pod = self._stranded[ref] = after
-        for namespace in stranded_pod.names if stranded_pod else ():
-            self._on_news(namespace)
+            stranded_pod = after
+            self._stranded[ref] = after
+        if stranded_pod:  # the pod is stranded, or was until now
+            for namespace in stranded_pod.names:
+                self._on_news(namespace)
