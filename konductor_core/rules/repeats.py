@@ -1,4 +1,9 @@
-"""Finds the scheduled Job whose work another Job of the same CronJob repeats. Pure."""
+"""Finds the scheduled Job that a manually created Job of the same CronJob repeats. Does no I/O.
+
+The CronJob `extract` runs at 02:00, its Job fails, and at 09:00 someone runs
+`kubectl create job --from=cronjob/extract`. A barrier must count the new Job in place of the failed one, and not as a
+further arrival. So the new Job gets the failed Job's *work*, the name that all attempts at one task share.
+"""
 
 from __future__ import annotations
 
@@ -30,24 +35,26 @@ __all__ = ["repeated_work", "time_and_work"]
 
 
 def time_and_work(job: Json, pod: Json, cron_job: Json | None, jobs: Iterable[Json]) -> tuple[datetime | str, str]:
-    """Return the scheduled time of a Job, or why it has none, and the name that all its attempts share.
+    """Return the scheduled time of a Job, or a text on why it has none, and the name of its work.
 
-    `job`, `pod` and `jobs` are metadata. The other `jobs` matter only if the Job lacks the annotation `SCHEDULED`.
+    `job`, `pod` and `jobs` are the `metadata` of the Job, of one of its pods, and of the namespace's Jobs. `jobs`
+    matter only if the Job lacks the annotation `SCHEDULED`.
     """
-    zoned_by = cron_job if is_by_hand(job) else None  # a scheduled Job keeps the zone of its creation
-    scheduled = scheduled_time(job, zoned_by)
+    zone_source = cron_job if is_by_hand(job) else None  # a scheduled Job keeps the zone of its creation
+    scheduled = scheduled_time(job, zone_source)
     if cron_job is None or isinstance(scheduled, str):
-        return scheduled, work_of(job, zoned_by)
+        return scheduled, work_of(job, zone_source)
     if SCHEDULED in mapping(job, "annotations"):
         return scheduled, scheduled_work(cron_job, scheduled)
     return scheduled, repeated_work(pod, scheduled, cron_job, jobs)
 
 
 def repeated_work(pod: Json, created: datetime, cron_job: Json, jobs: Iterable[Json]) -> str:
-    """Return the name of the CronJob's latest Job in the run of a Job that was `created` by hand.
+    """Return the work of a Job that was created manually from a CronJob, at the time `created`.
 
-    `pod` is the metadata of one of its pods, `jobs` that of the namespace's Jobs. Without an earlier Job in the run,
-    it does the work that the schedule has last or next in that run.
+    That is the work of the CronJob's latest Job in the same run. If the run has no such Job, it is the work of the
+    schedule's last or next time in that run. `pod` and `jobs` are the `metadata` of one of the Job's pods, and of the
+    namespace's Jobs.
     """
     name = cron_job["metadata"]["name"]
     known = [
@@ -57,7 +64,7 @@ def repeated_work(pod: Json, created: datetime, cron_job: Json, jobs: Iterable[J
         and SCHEDULED in mapping(each, "annotations")
         and (first_created(each) or created) <= created
     ]
-    before, after = _due(cron_job, created, step=-1), _due(cron_job, created, step=1)
+    before, after = _adjacent_time(cron_job, created, step=-1), _adjacent_time(cron_job, created, step=1)
     if last := mapping(cron_job, "status").get("lastScheduleTime"):
         moment = datetime.fromisoformat(last)
         known += [in_zone(moment, cron_job)] if moment <= created else before  # it has scheduled more since
@@ -68,10 +75,10 @@ def repeated_work(pod: Json, created: datetime, cron_job: Json, jobs: Iterable[J
 
 
 def scheduled_work(cron_job: Json, scheduled: datetime) -> str:
-    """Return the name of the work that a CronJob has at a time.
+    """Return the name of the work that a CronJob schedules for a time.
 
-    When the clocks go back, Kubernetes starts a Job for 02:30 twice. Both do the same work, unless the schedule has
-    every hour.
+    When the clocks go back, Kubernetes starts a Job for 02:30 twice. Both Jobs do the same work, unless the schedule
+    has every hour.
     """
     local = in_zone(scheduled.astimezone(UTC), cron_job)
     schedule = _schedule(cron_job)
@@ -88,14 +95,18 @@ def _schedule(cron_job: Json) -> Schedule | None:
     return None
 
 
-def _due(cron_job: Json, moment: datetime, *, step: int) -> list[datetime]:
-    """Return the next time of the schedule, or with a `step` of -1 the last one, in the zone of `moment`."""
+def _adjacent_time(cron_job: Json, moment: datetime, *, step: int) -> list[datetime]:
+    """Return the schedule's next time after `moment`, or with a `step` of -1 its last time before.
+
+    The list is empty if the schedule has no such time. The time has the zone of `moment`.
+    """
     schedule = _schedule(cron_job)
     start = next(schedule.starts(moment, step=step), None) if schedule else None
     return [start.astimezone(moment.tzinfo)] if start else []
 
 
 def _annotations_at(pod: Json, scheduled: datetime) -> dict[str, str] | None:
-    with suppress(InvalidInput):  # the injection refuses the pod
+    """Return the annotations that a pod would have for a scheduled time, with values in place of the variables."""
+    with suppress(InvalidInput):  # the webhook refuses such a pod when it injects the containers
         return Variables(mapping(pod, "labels"), mapping(pod, "annotations"), scheduled).replaced()
     return None

@@ -1,4 +1,11 @@
-"""The scheduled time of a Job, and the name of the work that it does."""
+"""Finds the scheduled time of a Job, and the name of the work that it does. Does no I/O.
+
+A Job's *work* is the name that all attempts at one task share. For most Jobs that is their own name. A Job that repeats
+last night's Job of the CronJob `extract` has another name, but its work is that of the original, such as
+`extract-29871240`. A barrier counts each work once.
+
+`metadata` is always the `metadata` of a Job, and `cron_job` a whole CronJob as the API returns it.
+"""
 
 from __future__ import annotations
 
@@ -26,17 +33,17 @@ __all__ = [
 ]
 
 SCHEDULED: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
-"""Annotation of a Job of a CronJob: the time for which it was scheduled, with the offset of the CronJob's zone."""
+"""Annotation of a CronJob's Job: the time for which the Job was scheduled, with the offset of the CronJob's zone."""
 
 BY_HAND: Final = "cronjob.kubernetes.io/instantiate"
 """Annotation of a Job that `kubectl create job --from` has made."""
 
 FIRST_CREATED: Final = "arrival.konductor.io/first-created"
-"""Annotation of a Job that `koncli rerun` has made: the creation of its first attempt."""
+"""Annotation of a Job that `koncli rerun` has made: the `creationTimestamp` of the first attempt."""
 
 
 def first_created(metadata: Mapping[str, Any]) -> datetime | None:
-    """Return when the first attempt of a Job was created."""
+    """Return when the first attempt of a Job was created, or None if the Job has no creation time yet."""
     for text in ((metadata.get("annotations") or {}).get(FIRST_CREATED), metadata.get("creationTimestamp")):
         with suppress(TypeError, ValueError, OverflowError):
             return datetime.fromisoformat(text or "").astimezone(UTC)
@@ -44,8 +51,10 @@ def first_created(metadata: Mapping[str, Any]) -> datetime | None:
 
 
 def cron_job_of(metadata: Mapping[str, Any]) -> str:
-    """Return the name of the CronJob that owns a Job, or nothing."""
-    return next((str(each["name"]) for each in metadata.get("ownerReferences") or () if each["kind"] == "CronJob"), "")
+    """Return the name of the CronJob that owns a Job, or "" if there is none."""
+    return next(
+        (str(owner["name"]) for owner in metadata.get("ownerReferences") or () if owner["kind"] == "CronJob"), ""
+    )
 
 
 def job_name(cron_job: str, scheduled: datetime) -> str:
@@ -54,7 +63,10 @@ def job_name(cron_job: str, scheduled: datetime) -> str:
 
 
 def is_by_hand(metadata: Mapping[str, Any]) -> bool:
-    """Tell if a Job has a CronJob that did not schedule it. Only that CronJob knows its time zone."""
+    """Return whether a Job belongs to a CronJob that did not schedule it.
+
+    The time of such a Job need not have the CronJob's offset, so its time zone must be read from the CronJob.
+    """
     annotations = metadata.get("annotations") or {}
     is_scheduled = SCHEDULED in annotations and BY_HAND not in annotations and work_of(metadata) == metadata["name"]
     return bool(cron_job_of(metadata)) and not is_scheduled
@@ -68,28 +80,34 @@ def work_of(metadata: Mapping[str, Any], cron_job: Mapping[str, Any] | None = No
 
 
 def scheduled_time(metadata: Mapping[str, Any], cron_job: Mapping[str, Any] | None) -> datetime | str:
-    """Return the time for which a Job was scheduled, in the zone of its CronJob, or the reason why there is none.
+    """Return the time for which a Job was scheduled, in the zone of its CronJob, or a text on why there is none.
 
-    Without the annotation, that is the Job's creation.
+    A Job without the annotation `SCHEDULED` counts as scheduled for the creation of its first attempt.
     """
-    if stamp := (metadata.get("annotations") or {}).get(SCHEDULED):
+    if timestamp := (metadata.get("annotations") or {}).get(SCHEDULED):
         try:
-            return in_zone(datetime.fromisoformat(stamp), cron_job)
+            return in_zone(datetime.fromisoformat(timestamp), cron_job)
         except ValueError:
-            return f"its Job's annotation {SCHEDULED} {quoted(stamp)} is no time like 2026-12-17T23:30:00+01:00"
-    if any(each["kind"] == "JobSet" for each in metadata.get("ownerReferences") or ()):
+            return f"its Job's annotation {SCHEDULED} {quoted(timestamp)} is no time like 2026-12-17T23:30:00+01:00"
+    if any(owner["kind"] == "JobSet" for owner in metadata.get("ownerReferences") or ()):
         return "the Jobs of a JobSet start at different times: use $(label:jobset.sigs.k8s.io/jobset-uid)"
-    if cron_job is None and (name := cron_job_of(metadata)):
-        return f"CronJob {name}, whose time zone counts, does not exist any more"
+    if cron_job is None and (cron_job_name := cron_job_of(metadata)):
+        return f"CronJob {cron_job_name}, whose time zone counts, does not exist any more"
     created = first_created(metadata)
     return in_zone(created, cron_job) if created else "its Job was not created yet"
 
 
 def in_zone(moment: datetime, cron_job: Mapping[str, Any] | None) -> datetime | str:
-    """Return a time in the zone of a CronJob, or why that fails. A time without an offset is one of that zone."""
-    owner, name = (cron_job["metadata"]["name"], cron_job["spec"].get("timeZone")) if cron_job else ("", "")
+    """Return a time in the zone of a CronJob, or a text on why that fails.
+
+    A time without an offset is taken as a time of that zone. Without a CronJob or a `timeZone`, a time keeps its
+    offset, or else is UTC.
+    """
+    cron_job_name, zone_name = (
+        (cron_job["metadata"]["name"], cron_job["spec"].get("timeZone")) if cron_job else ("", "")
+    )
     try:
-        zone = ZoneInfo(name) if name else moment.tzinfo or UTC
+        zone = ZoneInfo(zone_name) if zone_name else moment.tzinfo or UTC
         return moment.astimezone(zone) if moment.tzinfo else moment.replace(tzinfo=zone)
     except (ValueError, OverflowError, OSError, ZoneInfoNotFoundError):
-        return f"the webhook does not know the time zone {quoted(name)} of CronJob {owner}"
+        return f"the webhook does not know the time zone {quoted(zone_name)} of CronJob {cron_job_name}"

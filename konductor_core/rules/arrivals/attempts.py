@@ -1,4 +1,9 @@
-"""Pods as attempts at some work: who they are at which barriers and wait groups, and how they have ended."""
+"""Reduces a pod of the API to an `Attempt`: where the pod arrives, under which ID, and how it has ended. Does no I/O.
+
+A Job may need several pods for one piece of work, so each pod is an *attempt* at that work. A barrier must count only a
+real success. A pod that was evicted, deleted or stopped by Konductor may exit with 0 all the same, so an `Attempt` also
+records what was stopping the pod.
+"""
 
 from __future__ import annotations
 
@@ -50,36 +55,42 @@ __all__ = [
 ]
 
 UNKNOWN: Final = "*"
-"""The arrival ID of a command that takes it from a variable, or has none."""
+"""The arrival ID of a koncli command that takes its ID from a variable, or has none."""
 _STOP_REQUESTS: Final = frozenset({SUPERSEDED, MAX_HOLD_EXCEEDED})
 """The reasons for which Konductor stops a pod that still has its leases."""
 PASSED_DEADLINE: Final = 1
 """The `activeDeadlineSeconds` that stop a pod at once. The API lets a deadline only shrink, and none is shorter."""
 MESSAGE_LENGTH: Final = 600
-ERROR_LENGTH: Final = 200
+"""The most characters that are kept of a termination message."""
+MAX_ERROR_CHARS: Final = 200
+"""The most characters of a termination message that a report shows."""
 COMMAND_LENGTH: Final = 65_536
 """The longest command, in characters, that is searched for calls of koncli."""
 
 
 class ArrivalTarget(NamedTuple):
-    """An object at which a pod arrives, such as `barrier/x`, and the ID if its command names one.
-
-    `on` is a value of the annotation `arrive-on`, `command` for a call of koncli, or `gang` for a Job's pod that waits
-    at the barrier at which it arrives on start.
-    """
+    """A barrier or wait group at which a pod arrives."""
 
     object: str
+    """Such as `barrier/x`."""
     on: str
+    """When the pod arrives.
+
+    That is a value of the annotation `arrive-on`, or `command` for a call of koncli, or `gang` for a Job's pod that
+    arrives on start and waits at the same barrier.
+    """
     arrival: str = ""
+    """The arrival ID that the command names, or `UNKNOWN`. Empty if the pod's usual ID counts."""
 
 
 class Exit(NamedTuple):
-    """The end of a container that has failed. Only Konductor's own containers show their `message`."""
+    """The end of a container that has failed. All fields are empty if none has."""
 
     container: str = ""
     code: int = 0
     reason: str = ""
     message: str = ""
+    """The error in the termination message. Only Konductor's own containers have one here."""
 
     @property
     def ends_wait(self) -> bool:
@@ -89,14 +100,18 @@ class Exit(NamedTuple):
 
     @property
     def description(self) -> str:
-        """What has happened, or nothing. The exit code of Konductor's own container would tell a user nothing."""
+        """What has happened, for a user; empty if nothing has failed.
+
+        For Konductor's own containers this is the cause, because their exit code would tell a user nothing.
+        """
         if not self.container:
             return ""
         reason = "" if self.reason in {"", "Error"} else f" ({self.reason})"
-        if not is_own_container(self.container) or self.code == Superseded.exit_code:  # see `legacy.failure_facts`
+        # `legacy.failure_facts` recognises a superseded acquire by this sentence.
+        if not is_own_container(self.container) or self.code == Superseded.exit_code:
             return f"container {self.container} exited with code {self.code}{reason}"
         if self.message:  # without its advice, which is out of date once the report is read
-            return re.split(r"; | \(", self.message)[0][:ERROR_LENGTH]
+            return re.split(r"; | \(", self.message)[0][:MAX_ERROR_CHARS]
         if self.code == WaitTimeout.exit_code:
             return "its wait timed out"
         return f"its wait or acquire did not succeed{reason}"
@@ -104,48 +119,57 @@ class Exit(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attempt:
-    """A pod that arrives somewhere, or that Konductor has ended.
-
-    `work` and `is_pool` are what the webhook has found; a pod of an earlier release has no `work`. `phase` is that of
-    its main containers, and `finished` is true once they were seen ended with nothing stopping them. `stopped` says
-    what is stopping it, if anything. Its annotations have `awaited` some objects, and its commands make `called_waits`.
-
-    With `stops_on_loss`, Konductor stops the pod when it has `lost_lease`. Whether its keeper has done that is only
-    known when the keeper has ended; until then the pod `awaits_keeper`.
-
-    Its annotations acquire `locks`, perhaps for the `hold` with this holder. No arrival depends on these.
-    """
+    """A pod that arrives somewhere, or that Konductor has ended. Tombstones store these fields under their names."""
 
     namespace: str
     name: str
     uid: str
     targets: tuple[ArrivalTarget, ...]
     awaited: tuple[str, ...] = ()
+    """The barriers and other latches that the pod's annotations wait for."""
     called_waits: tuple[str, ...] = ()
+    """The objects that the pod's commands wait for with koncli."""
     gated_for: tuple[str, ...] = ()
-    """The Jobs, selectors and latches of its namespace in its `wait-for`, unless it has passed its scheduling gate."""
+    """The Jobs, selectors and latches of the pod's namespace in its `wait-for`. Empty once its scheduling gate is
+    gone."""
     locks: tuple[str, ...] = field(default=(), compare=False)
+    """The objects that the pod's annotations acquire. No arrival depends on them, so comparisons leave them out."""
     hold: str = field(default="", compare=False)
+    """The holder name of the pod's `hold-until` lock. No arrival depends on it either."""
     run: str = ""
     job: str = ""
     job_uid: str = ""
     index: str = ""
+    """The pod's completion index. Empty unless its Job is Indexed."""
     work: str = ""
+    """The name that all attempts at the pod's work share, from the webhook. Pods of an earlier release have none."""
     is_pool: bool = False
+    """True if the webhook has found that the pod's Job has several completions and no indexes."""
     given: str = ""
+    """The annotation `arrival-id`."""
     is_last_try: bool = True
+    """False if a tool such as Airflow will retry the work after a failure."""
     restarts: bool = False
+    """True if the `restartPolicy` is `Always`."""
     stops_on_loss: bool = False
+    """True if Konductor stops the pod when it loses a lease, or has stopped it already."""
     phase: str = ""
+    """The phase that the pod would have with only its main containers."""
     finished: bool = False
+    """True once the main containers were seen ended while nothing was stopping the pod."""
     stopped: str = ""
+    """What is stopping the pod or has stopped it, such as `Deleted` or `Superseded`. Empty if nothing is."""
     lost_lease: bool = False
+    """True if Konductor has stopped the pod, for a lost lease, `onConflict` or `maxHold`."""
     awaits_keeper: bool = False
+    """True while the pod's sidecar may yet report that it has signalled the app. It reports that only when it exits."""
     exit: Exit = field(default_factory=Exit)
     created_ms: int = 0
     ended_ms: int = 0
     deleted_ms: int = field(default=0, compare=False)
+    """When the pod's deletion was requested, or 0."""
     gone: bool = False
+    """True if the API no longer has the pod."""
 
     @property
     def key(self) -> ObjectRef:
@@ -154,74 +178,78 @@ class Attempt:
 
     @property
     def ended(self) -> bool:
-        """True if its containers have stopped for good."""
+        """True if the pod's main containers have stopped for good."""
         return self.phase in ENDED_PHASES
 
     @property
     def is_over(self) -> bool:
-        """True if it has ended or was deleted."""
+        """True if the pod has ended and its sidecar has no more to report, or if the pod is gone."""
         return (self.ended and not self.awaits_keeper) or self.gone
 
     @property
     def is_gone_unstarted(self) -> bool:
-        """True if it was deleted before it started. An unscheduled pod vanishes without a final phase."""
+        """True if the pod was deleted before it started. An unscheduled pod vanishes without a final phase."""
         return self.gone and self.phase == "Pending"
 
     @property
     def over_ms(self) -> int:
-        """The time of its end, or of its deletion before its start; its creation if that deletion has no time."""
+        """When the pod ended, or was deleted before its start. If that deletion has no time, the pod's creation."""
         return (self.deleted_ms or self.created_ms) if self.is_gone_unstarted else self.ended_ms
 
     @property
     def is_template(self) -> bool:
-        """True if it only stands for the pods that its Job makes."""
+        """True if this is no real pod, and only stands for the pods that its Job makes."""
         return bool(self.job_uid) and self.uid.startswith(self.job_uid) and self.name == self.job
 
     @property
     def has_exited_cleanly(self) -> bool:
-        """True if it has exited with 0, and Konductor has not stopped it."""
+        """True if the pod has exited with 0, and Konductor has not stopped it."""
         return self.phase == "Succeeded" and not (self.lost_lease or self.awaits_keeper)
 
     @property
     def has_succeeded(self) -> bool:
-        """True if it has succeeded with nothing stopping it. A program may exit with 0 on SIGTERM."""
+        """True if the pod has exited with 0 while nothing was stopping it. A program may exit with 0 on SIGTERM."""
         return self.has_exited_cleanly and self.finished
 
     @property
     def is_false_success(self) -> bool:
-        """True if Konductor has stopped it, and its Job may take that for a success."""
+        """True if Konductor has stopped the pod, and its Job may take the exit for a success."""
         return self.lost_lease and self.phase != "Failed"
 
     @property
     def is_superseded(self) -> bool:
-        """True if `onConflict` has ended the acquire of its annotations, or the work after it."""
+        """True if `onConflict` has ended the acquire of the pod's annotations, or the work after that acquire."""
         return _is_superseded(self.stopped, self.exit)
 
     @property
     def is_ended_by_konductor(self) -> bool:
-        """True if it was superseded, or stopped after the loss of a lease. Its Job's status does not show that."""
+        """True if the pod was superseded, or stopped after the loss of a lease. Its Job's status does not show that."""
         return self.lost_lease or self.is_superseded
 
     @property
     def has_failed_by_itself(self) -> bool:
-        """True if it has failed or lost a lease, and was neither superseded nor deleted by others."""
+        """True if the pod has failed or lost a lease, and was neither superseded nor deleted by others."""
         return not self.is_superseded and (self.lost_lease or (self.finished and self.phase == "Failed"))
 
     @property
     def stop_reason(self) -> str:
-        """The reason for which it was stopped, such as `MaxHoldExceeded` or `Evicted`. Empty if it was not."""
+        """The reason for which the pod was stopped, such as `MaxHoldExceeded` or `Evicted`. Empty if it was not."""
         return LEASE_LOST if self.lost_lease and self.stopped not in _STOP_REQUESTS else self.stopped
 
     @property
     def why(self) -> str:
-        """The cause of its failure: `container main exited with code 137 (OOMKilled)`. Empty if none is known."""
+        """The cause of the pod's failure: `container main exited with code 137 (OOMKilled)`. Empty if none is known."""
         is_killed_in_wait = self.stopped and is_own_container(self.exit.container) and not self.exit.ends_wait
         exited = "" if is_killed_in_wait else self.exit.description
         stopped = self.stop_reason
         return ", ".join(filter(None, (stopped and f"the pod was stopped ({stopped})", exited)))
 
     def failed_waits(self, *, is_cut_short: bool = False) -> list[str]:
-        """Return the objects in whose wait it may have failed, with its run. Only a closed one can have been that."""
+        """Return the objects that the pod may have been waiting for when it failed, with its run as their default key.
+
+        The caller must still check which of them were closed. With `is_cut_short`, something outside the pod has ended
+        it, such as its Job's deadline.
+        """
         container, code, _, message = self.exit
         is_own, has_given_up = is_own_container(container), code in {WaitTimeout.exit_code, Failed.exit_code}
         if has_given_up and is_own and (named := legacy.object_in(message)):
@@ -237,15 +265,18 @@ class Attempt:
         return [*(ref._replace(key=ref.key or self.run).id for ref in refs), *conditions]
 
     def chosen_id(self, target: ArrivalTarget) -> str:
-        """Return the arrival ID that its command or its annotation names for one of its targets, or nothing."""
+        """Return the arrival ID that the pod's command or annotation names for a target, or ""."""
         return self.given if target.arrival in {"", UNKNOWN} else target.arrival
 
     def object_of(self, target: ArrivalTarget) -> ObjectRef:
-        """Return the object of one of its targets, without the run."""
+        """Return the barrier or wait group of a target, without the pod's run as its key."""
         return ObjectRef.parse(target.object, self.namespace)
 
     def after(self, before: Attempt) -> Attempt:
-        """Return what is known of a pod that was seen `before`: no later deletion changes how it has ended."""
+        """Return this report of a pod, merged with the earlier report `before`.
+
+        A later deletion does not change how the pod has ended.
+        """
         latest = self if self.exit.code else replace(self, exit=before.exit)
         if self.stopped and before.exit.ends_wait and self.exit.container == before.exit.container:
             latest = replace(self, exit=before.exit, targets=before.targets)  # the deletion has hit a restart
@@ -256,13 +287,13 @@ class Attempt:
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Attempt | None:
-        """Return the attempt that a pod of the API is; None unless it arrives somewhere or Konductor has ended it."""
+        """Return a pod of the API as an attempt; None unless the pod arrives somewhere or Konductor has ended it."""
         pod = cls.read(body)
         return pod if pod and (pod.targets or pod.is_ended_by_konductor) else None
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Attempt | None:
-        """Return any pod of the API as an attempt; None if it is not coordinated, or has invalid annotations."""
+        """Return any pod of the API as an attempt; None if it does not use Konductor, or has invalid annotations."""
         pod = KubePod(body)
         try:
             requested = parse_annotations(tuple(each for each in pod.annotations.items() if each[0].startswith(PREFIX)))
@@ -302,7 +333,7 @@ class Attempt:
             stops_on_loss=requested.on_lost != "continue" or STOPPED in annotations,
             phase=phase,
             finished=ended and not pod.is_interrupted and not is_expiring(pod),
-            stopped=_stopped(pod),
+            stopped=_stop_reason(pod),
             lost_lease=STOPPED in annotations or _has_signalled(pod),
             awaits_keeper=requested.on_lost == "signal" and not pod.has_ended,
             exit=exit_of(pod),
@@ -314,11 +345,15 @@ class Attempt:
 
 @lru_cache(maxsize=100)
 def parse_annotations(annotations: tuple[tuple[str, str], ...]) -> ParsedAnnotations:
-    """Parse annotations. The pods of a Job have the same ones, and each change of a pod is looked at several times."""
+    """Parse a pod's annotations, with a cache. Raises `InvalidInput`.
+
+    The pods of a Job have the same annotations, and each change of a pod is looked at several times.
+    """
     return ParsedAnnotations.from_annotations(dict(annotations))
 
 
 def _gated_for(requested: ParsedAnnotations, pod: KubePod) -> tuple[str, ...]:
+    """Return the Jobs, selectors and latches of a pod's own namespace that it waits for behind its scheduling gate."""
     if {"name": SCHEDULING_GATE} not in (pod.spec.get("schedulingGates") or ()):
         return ()
     awaited = []
@@ -334,6 +369,7 @@ def _gated_for(requested: ParsedAnnotations, pod: KubePod) -> tuple[str, ...]:
 
 
 def _targets(requested: ParsedAnnotations, pod: KubePod) -> tuple[ArrivalTarget, ...]:
+    """Return where a pod arrives. If a command and an annotation name the same object, the annotation counts."""
     found = {}
     variables = (each.get("name") for container in pod.app_containers for each in container.get("env") or ())
     has_id = VARIABLES["attempt"] in variables
@@ -349,7 +385,10 @@ def _targets(requested: ParsedAnnotations, pod: KubePod) -> tuple[ArrivalTarget,
 
 
 def called(spec: Mapping[str, Any], namespace: str) -> Iterator[PodStep]:
-    """Yield the waits and arrivals that the commands of a pod make with koncli, where their object is certain."""
+    """Yield the waits and arrivals that a pod's commands make with koncli, if their object is certain.
+
+    A container that the webhook has marked as part of a copied pod is left out, because a copy is no participant.
+    """
     for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
         words = command_of(container)
         is_copy = any(each.get("name") == COPY for each in container.get("env") or ())
@@ -359,6 +398,7 @@ def called(spec: Mapping[str, Any], namespace: str) -> Iterator[PodStep]:
 
 @lru_cache(maxsize=100)
 def _called(words: tuple[str, ...], namespace: str) -> tuple[PodStep, ...]:
+    """Return the waits and arrivals of one command, if their object is in this namespace and known beforehand."""
     if any("KONDUCTOR_RUN=" in each for each in words):
         return ()
     try:
@@ -371,7 +411,10 @@ def _called(words: tuple[str, ...], namespace: str) -> tuple[PodStep, ...]:
 
 
 def main_phase(pod: KubePod, names: Sequence[str]) -> str:
-    """Return the phase that a pod would have with only these containers; its own if it lacks one of them."""
+    """Return the phase that a pod would have with only the containers `names`.
+
+    That is the pod's own phase if it lacks one of them, or if one of them may still run.
+    """
     containers = [container for container in pod.app_containers if container.get("name") in names]
     if not names or len(containers) < len(set(names)) or (pod.phase == "Failed" and pod.status.get("reason")):
         return pod.phase
@@ -388,18 +431,19 @@ def main_phase(pod: KubePod, names: Sequence[str]) -> str:
 
 
 def _has_signalled(pod: KubePod) -> bool:
-    """Tell if the termination message of the pod's keeper says that it has stopped the pod's processes."""
-    keepers = (each for each in pod.init_statuses if each["name"] == KEEPER)
+    """Return whether the termination message of the pod's sidecar says that it has signalled the app."""
+    keepers = (status for status in pod.init_statuses if status["name"] == KEEPER)
     ends = ((keeper.get(state) or {}).get("terminated") or {} for keeper in keepers for state in ("state", "lastState"))
     return any(end.get("message", "").startswith(LEASE_LOST) for end in ends)
 
 
 def is_expiring(pod: KubePod) -> bool:
-    """Tell if Konductor has stopped a pod by its deadline, and the kubelet has yet to report its end."""
+    """Return whether Konductor has stopped a pod by its deadline, and the kubelet has yet to report its end."""
     return STOPPED in pod.annotations and pod.spec.get("activeDeadlineSeconds") == PASSED_DEADLINE and not pod.has_ended
 
 
-def _stopped(pod: KubePod) -> str:
+def _stop_reason(pod: KubePod) -> str:
+    """Return the reason for which a pod is being stopped or was stopped, or ""."""
     if pod.annotations.get(STOPPED) in _STOP_REQUESTS:
         return str(pod.annotations[STOPPED])
     if pod.status.get("reason") == SUPERSEDED:  # it was failed behind its gate, which no later deletion changes
@@ -410,7 +454,7 @@ def _stopped(pod: KubePod) -> str:
 
 
 def exit_of(pod: KubePod) -> Exit:
-    """Return the last failure of a pod's first container that has one. Sidecars cannot fail a pod."""
+    """Return the last failure of a pod's first container that has one. Native sidecars cannot fail a pod."""
     sidecars = {each.get("name") for each in pod.init_containers if each.get("restartPolicy") == "Always"}
     for each in (*pod.init_statuses, *pod.app_statuses):
         end = (each.get("state") or {}).get("terminated") or (each.get("lastState") or {}).get("terminated") or {}
@@ -421,8 +465,8 @@ def exit_of(pod: KubePod) -> Exit:
 
 
 def is_superseded(pod: KubePod) -> bool:
-    """Tell if `onConflict` has ended the acquire of a pod's annotations, or the work after it."""
-    return _is_superseded(_stopped(pod), exit_of(pod))
+    """Return whether `onConflict` has ended the acquire of a pod's annotations, or the work after that acquire."""
+    return _is_superseded(_stop_reason(pod), exit_of(pod))
 
 
 def _is_superseded(stopped: str, end: Exit) -> bool:
@@ -430,12 +474,13 @@ def _is_superseded(stopped: str, end: Exit) -> bool:
 
 
 def _deleted_ms(pod: KubePod) -> int:
-    """Return when the deletion of a pod was requested, or 0. Its timestamp is the end of the grace period."""
+    """Return when the deletion of a pod was requested, or 0. The `deletionTimestamp` is the end of the grace period."""
     grace_ms = int(pod.metadata.get("deletionGracePeriodSeconds") or 0) * 1000
     return max(0, moment_ms(pod.metadata.get("deletionTimestamp")) - grace_ms)
 
 
 def _ended_ms(pod: KubePod, names: Sequence[str]) -> int:
+    """Return when the last of the containers `names` ended, or else when a condition of the pod last changed."""
     states = [each.get("state") or {} for each in pod.app_statuses if not names or each["name"] in names]
     ends = [moment_ms(state["terminated"].get("finishedAt")) for state in states if "terminated" in state]
     changes = [moment_ms(each.get("lastTransitionTime")) for each in pod.conditions]

@@ -1,4 +1,8 @@
-"""Warns of a new Job whose barrier an earlier run has left open. The webhook and the controller share this rule."""
+"""Words the warning for a new Job whose barrier an earlier run has left open. Does no I/O.
+
+A barrier stays open until it is reset. If the pipeline is applied again, its second stage starts at once, before the
+first has run. The webhook and the controller both warn of that.
+"""
 
 from __future__ import annotations
 
@@ -23,15 +27,16 @@ __all__ = ["BarrierUse", "barrier_uses", "earlier_run_warning"]
 
 
 class BarrierUse(NamedTuple):
-    """A barrier at which a pod arrives, or that ends its hold. The key may be a run, which an unkeyed barrier ignores.
-
-    `arrival_id` is empty unless the pod chooses its own.
-    """
+    """A barrier at which a pod arrives, or whose opening ends the pod's `hold-until` lock."""
 
     ref: ObjectRef
+    """The barrier. Its key may be the pod's run, which a barrier without keys ignores."""
     arrival_id: str = ""
+    """Empty unless the pod chooses its own arrival ID."""
     is_gang: bool = False
+    """True if the pods of a Job meet at the barrier: they arrive when they start, and wait there."""
     is_hold: bool = False
+    """True if the pod does not arrive, and only holds its lock until the barrier opens."""
 
 
 def barrier_uses(pod: Attempt) -> list[BarrierUse]:
@@ -48,9 +53,9 @@ def barrier_uses(pod: Attempt) -> list[BarrierUse]:
 
 
 def earlier_run_warning(job: KubeJob, use: BarrierUse, spec: BarrierSpec, status: Json, created_ms: float = inf) -> str:
-    """Return the warning for a Job whose barrier an earlier run had opened by `created_ms`, or nothing.
+    """Return the warning for a Job whose barrier an earlier run had opened before `created_ms`, or "".
 
-    `status` is the JSON of the barrier, or of its key.
+    `status` is the status of the barrier or of its key, as the custom resource has it.
     """
     # `koncli rerun` continues a run, and so does a JobSet that restarts its gang.
     is_same_run = FIRST_CREATED in job.annotations or (use.is_gang and bool(job.manager))
@@ -69,11 +74,14 @@ def earlier_run_warning(job: KubeJob, use: BarrierUse, spec: BarrierSpec, status
 
 
 def _may_be_late(work: str, spec: BarrierSpec, status: Json, created_ms: float) -> bool:
-    """Tell if a barrier that its quorum had opened still expected arrivals, and had none of this work."""
+    """Return whether a Job may be a latecomer of the run whose quorum has opened the barrier.
+
+    That is so if the barrier still expected arrivals at `created_ms`, and had none of this Job's `work`.
+    """
     arrivals = status.get("arrivals") or []
-    earlier = [arrival["id"] for arrival in arrivals if moment_ms(arrival["at"]) < created_ms]
-    arrived_since = len(arrivals) - len(earlier)
+    earlier_ids = [arrival["id"] for arrival in arrivals if moment_ms(arrival["at"]) < created_ms]
+    arrived_since = len(arrivals) - len(earlier_ids)
     if spec.quorum is None or status.get("arrived", 0) - arrived_since >= spec.expected:
         return False
     # The IDs of an Indexed Job are WORK/INDEX.
-    return not any(work in {arrival_id, arrival_id.rpartition("/")[0]} for arrival_id in earlier)
+    return not any(work in {arrival_id, arrival_id.rpartition("/")[0]} for arrival_id in earlier_ids)

@@ -1,4 +1,8 @@
-"""Jobs as far as arrivals depend on them: the pods that they make, those that they count, and how they have ended."""
+"""Reduces a Job of the API to what arrivals depend on: the pods that it makes, its successes, and its end.
+
+A barrier must know a Job's participants before their pods exist, and after the pods are gone. So a `Job` has
+*templates*: the pods that the Job would make, computed from its pod template. Does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -23,48 +27,56 @@ if TYPE_CHECKING:
 __all__ = ["Job", "is_within", "owes_arrivals", "pod_of", "ranges_of", "ranges_text"]
 
 Ranges = tuple[tuple[int, int], ...]
+"""The first and the last index of each range."""
 
 MAX_TEMPLATES: Final = 1_000
-"""The most indexes that are known without their pods, where each index arrives at another place or under another ID."""
+"""The most templates of a Job whose indexes each arrive at another object or under another ID."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Job:
-    """A Job. `completions` is 0 for a work queue. `outcome` is its final condition, `Complete` or `Failed`.
-
-    `completed` and `failed` are the indexes in its status, and `kept` those that `koncli rerun` does not repeat.
-    `counted` has the uids of pods without an index that it was seen to count as successes. It `is_controlled` if a
-    controller other than a CronJob owns it, which may repair a failure. `onConflict` dates it by `time_ms`.
-
-    `templates` has the pod that it would make, for participants of which no pod is known. With `by_index`, its pods
-    differ in their arrivals, and it has one for each index.
-    """
+    """A Job, as far as arrivals depend on it. Tombstones store these fields under their names."""
 
     namespace: str
     name: str
     uid: str
     work: str
+    """The name that all attempts at the Job's work share; see `rules/schedules.py`."""
     labels: Mapping[str, str] = field(default_factory=dict, hash=False)
     completions: int = 1
+    """0 for a work queue, which sets only `parallelism`."""
     size: int = 1
+    """The number of pods that must succeed: the completions, or the parallelism of a work queue."""
     by_index: bool = False
+    """True if the Job's pods arrive at different objects or under different IDs, depending on their index."""
     cron_job: str = ""
     scheduled: str = ""
+    """The annotation with the time for which a CronJob has scheduled the Job."""
     is_controlled: bool = False
+    """True if a controller other than a CronJob owns the Job, and may replace it after a failure."""
     succeeded: int = 0
     completed: Ranges = ()
+    """The status' `completedIndexes`."""
     failed: Ranges = ()
+    """The status' `failedIndexes`."""
     kept: Ranges = ()
+    """The indexes that an earlier attempt has completed, and that `koncli rerun` does not repeat."""
     counted: tuple[str, ...] = ()
+    """The uids of the pods that the Job was seen to count as successes. That matters for pods without an index."""
     outcome: str = ""
+    """The final condition, `Complete` or `Failed`. Empty until then."""
     reason: str = ""
+    """The reason of the final condition, such as `DeadlineExceeded`."""
     created_ms: int = 0
     time_ms: int = field(default=0, compare=False)
+    """The time by which `onConflict` dates the Job: its scheduled time, else its creation. 0 if unknown."""
     ended_ms: int = 0
     templates: tuple[Attempt, ...] = ()
+    """The pod that the Job would make, or with `by_index` one for each index. They stand in for unknown pods."""
     has_deletion_timestamp: bool = False
     is_suspended: bool = False
     gone: bool = False
+    """True if the API no longer has the Job."""
 
     @property
     def key(self) -> ObjectRef:
@@ -73,16 +85,16 @@ class Job:
 
     @property
     def is_active(self) -> bool:
-        """True while it may still make pods."""
+        """True while the Job may still make pods."""
         return not self.outcome and not self.gone
 
     @property
     def is_deleted(self) -> bool:
-        """True if it was deleted before it finished. `ended_ms` is the time of that, or 0 until it is known."""
+        """True if the Job was deleted before it finished. `ended_ms` is the time of that, or 0 until it is known."""
         return self.gone and not self.outcome
 
     def counts(self, pods: Sequence[Attempt], index: str) -> bool:
-        """Tell if the Job takes the work of an index, or of these pods, for done."""
+        """Return whether the Job's status counts an index as complete, or without an index one of these pods."""
         if index:
             return is_within(index, self.completed)
         if any(pod.is_pool for pod in pods):
@@ -90,7 +102,7 @@ class Job:
         return self.succeeded > 0
 
     def has_failed(self, index: str) -> bool:
-        """Tell if an index has used up its `backoffLimitPerIndex`."""
+        """Return whether an index has used up its `backoffLimitPerIndex`."""
         return is_within(index, self.failed)
 
     def indexes(self, *, with_completed: bool) -> Iterator[str]:
@@ -101,12 +113,13 @@ class Job:
             start = max(start, last + 1)
 
     def after(self, before: Job) -> Job:
-        """Return what is known of a Job that was seen `before`. Its status lists each counted pod for a moment only.
+        """Return this report of a Job, merged with the report `before`, which was received earlier.
 
-        Once its deletion has begun, the successes that it counts may be pods that the deletion has stopped.
+        The status lists each counted pod for a moment only, so the lists are joined. Once the Job's deletion has begun,
+        further successes are ignored: they may be pods that the deletion has stopped.
         """
-        is_older = (before.outcome and not self.outcome) or before.succeeded > self.succeeded
-        latest = replace(before, gone=self.gone) if is_older else self
+        is_outdated = (before.outcome and not self.outcome) or before.succeeded > self.succeeded
+        latest = replace(before, gone=self.gone) if is_outdated else self
         if not latest.outcome:
             latest = replace(latest, ended_ms=(before.ended_ms or self.ended_ms) if self.gone else 0)
         if before.has_deletion_timestamp:
@@ -115,7 +128,7 @@ class Job:
 
     @classmethod
     def progress_of(cls, job: KubeJob) -> Job:
-        """Return a Job with only what tells, together with its pods, whether it was stopped or superseded."""
+        """Return a Job with only the fields that show, together with its pods, whether it was stopped or superseded."""
         return cls(
             namespace=job.namespace,
             name=job.metadata["name"],
@@ -157,7 +170,7 @@ class Job:
 
 
 def owes_arrivals(job: KubeJob) -> bool:
-    """Tell if a Job of the API has work that arrives somewhere, by an annotation or by a command."""
+    """Return whether a Job of the API makes pods that arrive somewhere, by an annotation or by a command."""
     annotations, steps = job.template.annotations, called(job.template.spec, job.namespace)
     arrives = any(name in annotations for name in ARRIVES.values()) or any(step.verb == "arrive" for step in steps)
     return arrives and job.spec.get("completions") != 0
@@ -165,7 +178,10 @@ def owes_arrivals(job: KubeJob) -> bool:
 
 @lru_cache(maxsize=256)
 def _templates(text: str) -> tuple[bool, tuple[Attempt, ...]]:
-    """Return `by_index` and `templates` of a Job in JSON. Only the webhook knows the work of a manually created Job."""
+    """Return the fields `by_index` and `templates` of a Job. `text` is its metadata and spec as JSON, for the cache.
+
+    A Job that was created manually from a CronJob has no templates, because only the webhook knows its work.
+    """
     job = KubeJob(json.loads(text))
     by_index = any(JOB_INDEX in str(value) for value in job.template.annotations.values())
     if is_by_hand(job.metadata):
@@ -186,7 +202,7 @@ def ranges_of(text: str) -> Ranges:
 
 
 def is_within(index: str, ranges: Ranges) -> bool:
-    """Tell if one of the ranges has an index."""
+    """Return whether one of the ranges contains an index."""
     return index.isdecimal() and any(first <= int(index[:10]) <= last for first, last in ranges)
 
 
@@ -197,19 +213,19 @@ def ranges_text(indexes: Iterable[int]) -> str:
 
 
 def pod_of(job: KubeJob, cron_job: Mapping[str, Any] | None = None, index: int = 0) -> dict[str, Any]:
-    """Return a pod as a Job would make it, with values in place of variables. It has the Job's name and uid.
+    """Return a pod as a Job would make it, with values in place of variables. The pod has the Job's name and uid.
 
     Raises `InvalidInput`.
     """
-    added = {JOB_INDEX: str(index)} if job.is_indexed else {}
-    labels = {"job-name": job.name, JOB_NAME: job.name, **job.template.labels, **added}
-    annotations = {**job.template.annotations, **added}
-    names = {"name": job.name, "namespace": job.namespace, "uid": job.uid}
+    index_labels = {JOB_INDEX: str(index)} if job.is_indexed else {}
+    labels = {"job-name": job.name, JOB_NAME: job.name, **job.template.labels, **index_labels}
+    annotations = {**job.template.annotations, **index_labels}
+    identity = {"name": job.name, "namespace": job.namespace, "uid": job.uid}
     return {
         "metadata": {
-            **names,
+            **identity,
             "annotations": Variables(labels, annotations, scheduled_time(job.metadata, cron_job)).replaced(),
-            "ownerReferences": [{**names, "kind": "Job", "controller": True}],
+            "ownerReferences": [{**identity, "kind": "Job", "controller": True}],
         },
         "spec": job.template.spec,
     }

@@ -1,8 +1,8 @@
-"""Decides whether a participant is running, has succeeded, or has finally ended without success.
+"""Decides whether a participant is running, has succeeded, or has finally ended without success. Does no I/O.
 
-A participant is a Job, an index of a Job, or a pod without a Job. For a Job, its own status is the truth; its pods only
-make the answer quicker. docs/arrivals.md has the same rules as a table. `roster` applies them to all participants of
-a barrier or a wait group.
+A *participant* is what a barrier counts: a Job, an index of a Job, or a pod without a Job. For a Job, its own status
+decides; its pods only make the answer quicker. docs/arrivals.md has the same rules as a table. `roster.py` applies them
+to all participants of a barrier or a wait group.
 """
 
 from __future__ import annotations
@@ -44,7 +44,10 @@ class ParticipantOutcome(Enum):
 
 
 def outcome_of(pods: Sequence[Attempt], job: Job | None, index: str, now_ms: int) -> ParticipantOutcome:
-    """Return the outcome of the participant that has had these pods. `job` is None if it has none, or is not known."""
+    """Return the outcome of the participant that has had these pods.
+
+    `job` is None if the participant has no Job, or if that is not known. `index` is empty unless the Job is Indexed.
+    """
     if any(pod.has_succeeded for pod in pods):
         return ParticipantOutcome.SUCCEEDED
     active = [pod for pod in pods if not pod.is_over]
@@ -64,42 +67,47 @@ def outcome_of(pods: Sequence[Attempt], job: Job | None, index: str, now_ms: int
 
 
 def has_ended(job: Job, pods: Sequence[Attempt], now_ms: int) -> bool:
-    """Tell if a Job can do no more work. The orphans of a deleted Job still can."""
+    """Return whether a Job can do no more work. The pods that a deleted Job has left behind still can."""
     if job.is_active or now_ms < replaceable_until(job):
         return False
     return bool(job.outcome) or all(pod.is_over or pod.stopped for pod in pods)
 
 
 def replaceable_until(job: Job) -> float:
-    """Return until when a Job that has ended may still be replaced, as by `kubectl replace --force` or a JobSet."""
+    """Return until when, in ms, an ended Job may still be replaced, as by `kubectl replace --force` or by a JobSet.
+
+    That is 0 if nothing would replace the Job, and infinite as long as the time of its end is unknown.
+    """
     if job.is_deleted or (job.outcome == "Failed" and job.is_controlled):
         return job.ended_ms + REPLACEMENT_MS if job.ended_ms else float("inf")
     return 0
 
 
 def real_successes(job: Job, pods: Sequence[Attempt]) -> int:
-    """Return the successes in a Job's status without those that may be pods which Konductor has stopped."""
-    proven = {pod.index or pod.uid for pod in pods if pod.has_succeeded}
-    doubted = set()
+    """Return the successes in a Job's status, without those that may be pods which Konductor has stopped."""
+    proven_ids = {pod.index or pod.uid for pod in pods if pod.has_succeeded}
+    doubtful_ids = set()
     for pod in pods:
         if pod.is_false_success and (not pod.index or job.counts((), pod.index)):
-            doubted.add(pod.index or pod.uid)
-    return min(job.succeeded, max(job.succeeded - len(doubted - proven), len(proven)))
+            doubtful_ids.add(pod.index or pod.uid)
+    return min(job.succeeded, max(job.succeeded - len(doubtful_ids - proven_ids), len(proven_ids)))
 
 
 def is_job_superseded(job: Job, pods: Sequence[Attempt]) -> bool:
-    """Tell if a pod of a Job was superseded, and no pod that began after that has failed by itself.
+    """Return whether `onConflict` has ended a pod of a Job, and no pod that began after that has failed by itself.
 
     The pods that the Job then stops or never makes share that outcome. An earlier failure no longer matters, unless it
     has used up the retries of its index.
     """
-    losers = [pod for pod in pods if pod.is_superseded]
-    if not losers:
+    superseded_pods = [pod for pod in pods if pod.is_superseded]
+    if not superseded_pods:
         return False
-    lost_ms = max(max(pod.ended_ms, pod.created_ms + 1) for pod in losers)
-    indexes = {pod.index for pod in losers}
+    superseded_ms = max(max(pod.ended_ms, pod.created_ms + 1) for pod in superseded_pods)
+    superseded_indexes = {pod.index for pod in superseded_pods}
     for pod in pods:
-        is_decisive = pod.created_ms >= lost_ms or (job.has_failed(pod.index) and pod.index not in indexes)
+        is_decisive = pod.created_ms >= superseded_ms or (
+            job.has_failed(pod.index) and pod.index not in superseded_indexes
+        )
         if is_decisive and pod.has_failed_by_itself and not pod.exit.ends_wait:
             return False
     return True
@@ -110,24 +118,24 @@ def first_failure(pods: Sequence[Attempt]) -> Attempt | None:
 
     If that pod is gone, prefer one that failed in the same way and still has its log.
     """
-    failed = [pod for pod in pods if pod.has_failed_by_itself and not pod.failed_waits()]
-    failed = [pod for pod in failed if pod.lost_lease or not is_own_container(pod.exit.container)]
-    failed.sort(key=lambda pod: pod.ended_ms or pod.created_ms)
-    alike = [pod for pod in failed if pod.why == failed[0].why]
-    return min(alike, key=lambda pod: pod.gone, default=None)
+    failed_pods = [pod for pod in pods if pod.has_failed_by_itself and not pod.failed_waits()]
+    failed_pods = [pod for pod in failed_pods if pod.lost_lease or not is_own_container(pod.exit.container)]
+    failed_pods.sort(key=lambda pod: pod.ended_ms or pod.created_ms)
+    same_failures = [pod for pod in failed_pods if pod.why == failed_pods[0].why]
+    return min(same_failures, key=lambda pod: pod.gone, default=None)
 
 
 def fatal_waits(pods: Sequence[Attempt]) -> tuple[str, ...]:
-    """Return the objects in whose waits pods may have failed or been deleted.
+    """Return the objects that these pods may have been waiting for when they failed or were deleted.
 
-    Return none if a pod has failed in another way, and was not retried.
+    The result is empty if a pod has failed in another way and was not retried: then a wait is not the only cause.
     """
-    newest = {pod.index: pod for pod in sorted(pods, key=lambda pod: pod.created_ms)}
+    newest_by_index = {pod.index: pod for pod in sorted(pods, key=lambda pod: pod.created_ms)}
     waits = set()
     for pod in pods:
-        own = pod.failed_waits(is_cut_short=not pod.has_failed_by_itself)
-        is_retried = newest[pod.index].created_ms >= max(pod.ended_ms, pod.created_ms + 1)
-        if not own and pod.has_failed_by_itself and not is_retried:
+        pod_waits = pod.failed_waits(is_cut_short=not pod.has_failed_by_itself)
+        is_retried = newest_by_index[pod.index].created_ms >= max(pod.ended_ms, pod.created_ms + 1)
+        if not pod_waits and pod.has_failed_by_itself and not is_retried:
             return ()
-        waits.update(own)
+        waits.update(pod_waits)
     return tuple(sorted(waits))

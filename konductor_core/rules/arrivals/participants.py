@@ -1,4 +1,9 @@
-"""Groups the pods of one Job, or one pod without a Job, into participants, and names the cause of each failure."""
+"""Groups the pods of one Job, or one pod without a Job, into participants, and words the report of each failure.
+
+A *participant* is what a barrier or wait group counts: a Job, an index of a Job, or a single pod. A *pool* is a Job
+with several completions and no indexes, whose pods cannot be told apart. A *template* or *stand-in* is no real pod, and
+takes the place of pods that do not exist yet or were never seen. Does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -20,12 +25,12 @@ if TYPE_CHECKING:
 
 __all__ = ["Entry", "EntryGroup"]
 
-LONGEST_PREFIX: Final = 57
+MAX_POD_PREFIX_CHARS: Final = 57
 """The longest name of a Job that the generated names of its pods contain whole."""
 
 
 class Entry(NamedTuple):
-    """A pod at one object, and the participant that it is there."""
+    """A pod at one barrier or wait group, and the participant that the pod is there."""
 
     pod: Attempt
     target: ArrivalTarget
@@ -33,27 +38,30 @@ class Entry(NamedTuple):
 
     @property
     def is_by_controller(self) -> bool:
-        """True if the pod does not arrive by itself."""
+        """True if the controller arrives for the pod when it ends, and the pod does not arrive by itself."""
         return self.target.on in {"success", "completion"}
 
     @property
     def leaves(self) -> bool:
-        """True if its own arrival ends with the pod: the pod that replaces it arrives again, and would count twice."""
+        """True if the pod's own arrival is withdrawn when the pod fails or is stopped.
+
+        The pod that replaces it arrives again, and both would count.
+        """
         is_by_pod_uid = self.participant.pool or (self.pod.job_uid and not self.pod.work and not self.pod.given)
         return self.target.on == "gang" or (self.target[1:] in {("command", ""), ("start", "")} and bool(is_by_pod_uid))
 
     @property
     def withdraws_earlier(self) -> bool:
-        """True if the pod does the work again that an earlier arrival under its ID stands for.
+        """True if the pod repeats the work of an earlier arrival under its ID, which then no longer counts.
 
-        One that first waits for the same object does not: it works for the next cycle.
+        A pod that first waits for the same object repeats nothing: it works for the next cycle.
         """
         is_later = self.target.on == "start" or (self.target.on != "gang" and self.target.object in self.pod.awaited)
         return not is_later and self.target.arrival != UNKNOWN
 
     @classmethod
     def of(cls, pod: Attempt, target: ArrivalTarget, job: Job | None) -> Entry:
-        """Return the entry of a pod. One that lacks the webhook's annotations has the ID of its release."""
+        """Return the entry of a pod. Without the webhook's annotation `work`, it gets the ID that its release used."""
         if job is not None and not pod.work:
             pod = replace(pod, is_pool=not pod.index and (job.size if pod.is_template else job.completions) != 1)
         participant = participant_of(
@@ -69,10 +77,11 @@ class Entry(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class EntryGroup:
-    """A Job, or a pod without one, at one object. `entries` has its pods, the oldest first, and the Job's templates."""
+    """A Job, or a pod without a Job, at one barrier or wait group."""
 
     job: Job | None
     entries: Sequence[Entry]
+    """The pods, the oldest first, and the Job's templates."""
 
     @property
     def pods(self) -> list[Entry]:
@@ -81,17 +90,17 @@ class EntryGroup:
 
     @property
     def model(self) -> Entry:
-        """The entry that shows where and under which name the Job's other pods arrive."""
+        """The entry that shows where and under which ID the Job's pods arrive: the newest pod, else a template."""
         return next((entry for entry in reversed(self.entries) if not entry.pod.is_template), self.entries[0])
 
     @property
     def created_ms(self) -> int:
-        """The time of its creation."""
+        """When the Job was created, or else the first pod."""
         return (self.job and self.job.created_ms) or self.entries[0].pod.created_ms
 
     @property
     def arrives_on_completion(self) -> bool:
-        """True if its failures count as arrivals, too."""
+        """True if the group's failures count as arrivals too, because of `arrive-on: completion`."""
         if self.model.target.on != "completion":
             return False
         # A superseded pod arrives only on success. It need not be the newest: the Job that it fails stops the others.
@@ -99,17 +108,17 @@ class EntryGroup:
 
     @property
     def is_status_enough(self) -> bool:
-        """True if a success in the Job's status counts without its pod.
+        """True if a success in the Job's status counts although its pod was never seen.
 
-        It does not if Konductor may have stopped that pod, or if Redis may have the pod's arrival under a name that
-        does not show its Job.
+        It does not count if Konductor may have stopped that pod, or if Redis may already have the pod's arrival under a
+        name that does not show its Job.
         """
         pod, _, participant = self.model
-        is_named = not participant.pool or (participant.pool == pod.job and len(pod.job) <= LONGEST_PREFIX)
-        return not pod.stops_on_loss and is_named
+        name_shows_job = not participant.pool or (participant.pool == pod.job and len(pod.job) <= MAX_POD_PREFIX_CHARS)
+        return not pod.stops_on_loss and name_shows_job
 
     def by_participant(self) -> dict[str, list[Entry]]:
-        """Return the pods of each participant that has had one. Each pod of a non-indexed Job is one."""
+        """Return the pods of each participant that has had one, by index. Each pod of a pool is alone, by its uid."""
         groups = defaultdict(list)
         for entry in self.pods:
             groups[entry.pod.uid if entry.pod.is_pool else entry.pod.index].append(entry)
@@ -130,13 +139,13 @@ class EntryGroup:
                 yield Entry.of(self.stand_in(index=index), model.target, job)
 
     def stand_in(self, index: str = "") -> Attempt:
-        """Return a template with the annotations of the Job's pods."""
+        """Return a stand-in for an unknown pod of the Job. It has the annotations of the Job's other pods."""
         pod = self.model.pod
         blank = replace(pod, phase="", finished=False, stopped="", lost_lease=False, exit=Exit(), ended_ms=0, gone=True)
         return replace(blank, name=pod.job, uid=pod.job_uid, index=index)
 
     def failure(self, pod: Attempt, participant: Participant, lost: int) -> Failure:
-        """Return the report of a participant whose failure `pod` shows, and which leaves `lost` arrivals missing."""
+        """Return the report of a failed participant. `pod` shows the cause, and `lost` arrivals are missing."""
         job = self.job
         has_logs = not pod.gone and not pod.is_template
         failure = Failure(
@@ -174,6 +183,7 @@ class EntryGroup:
 
 
 def _ending(job: Job, pod: Attempt) -> str:
+    """Return how a Job has dealt with the failure of its pod, for the reason in a report."""
     if pod.is_false_success:
         return f"job/{job.name} counts that as a success"
     if job.outcome == "Complete":

@@ -1,7 +1,11 @@
-"""The roster of one barrier or wait group: who arrives, whose arrival is withdrawn, who is at work, and who has failed.
+"""Makes the roster of one barrier or wait group: who arrives, whose arrival is withdrawn, who works, who has failed.
 
-`outcomes` decides about each participant. Where several Jobs or pods attempt the same work, the latest one counts. The
-controller and local runs write the roster to Redis.
+The controller and local runs write the roster to Redis. `_GroupCount` makes a roster for each Job, and for each pod
+without a Job, with the rules of `outcomes.py`. `_merged` joins these rosters: where several Jobs or pods attempt the
+same work, the latest one counts. Does no I/O.
+
+A *participant* is a Job, an index of a Job, or a single pod. A *stand-in* takes the place of a pod that was never seen.
+An object's *epoch* begins with its creation or reset.
 """
 
 from __future__ import annotations
@@ -36,28 +40,31 @@ __all__ = ["Roster", "Times", "roster", "work_of"]
 
 
 class Times(NamedTuple):
-    """The present time, the start of the object's epoch, and its last opening or reset, in ms since 1970."""
+    """The times that decide which Jobs and pods still count at an object, in ms since 1970."""
 
     now_ms: int = 0
     epoch_ms: int = 0
+    """The start of the object's epoch."""
     cycle_ms: int = 0
+    """The object's last opening or reset."""
 
 
 @dataclass(slots=True)
 class Roster:
-    """What Redis is told about one object.
-
-    The pods that are `done` arrive. So do the stand-ins `by_status`, listed by their Job's uid, for which no pod is
-    known. Pods that have `left` lose the arrival that they made themselves, and `repeats` withdraw that of an earlier
-    attempt. `expected` are the participants that are at work or have failed, by ID; `unlisted` more are at work.
-    """
+    """What Redis is told about one barrier or wait group."""
 
     done: list[Entry] = field(default_factory=list)
+    """The pods that arrive."""
     by_status: dict[str, list[Entry]] = field(default_factory=dict)
+    """The stand-ins that arrive because of their Job's status alone, by the Job's uid."""
     left: list[Entry] = field(default_factory=list)
+    """The pods that lose the arrival that they made themselves."""
     repeats: dict[str, Repeat] = field(default_factory=dict)
+    """The attempts that withdraw the arrival of an earlier attempt, by the ID of their work."""
     expected: dict[str, Expected] = field(default_factory=dict)
+    """The participants that are at work or have failed, and those to remove from that list, by ID."""
     unlisted: int = 0
+    """How many more participants are at work."""
     is_gang_queued: bool = False
     """True while a Job of a gang is suspended, as in Kueue's queue. The barrier's timeout rests meanwhile."""
     began_ms: int = 0
@@ -67,29 +74,33 @@ class Roster:
 def roster(
     pods: Iterable[tuple[Attempt, ArrivalTarget]], jobs: Mapping[str, Job], times: Times, settled: Container[str] = ()
 ) -> Roster:
-    """Return the roster of the pods at one object. `jobs` are by uid; `settled` ones are left out of `by_status`."""
+    """Return the roster of the pods at one object.
+
+    `jobs` are by uid. `settled` has the uids of the Jobs whose stand-ins have arrived before; `by_status` leaves them
+    out.
+    """
     entries = defaultdict(list)
     for pod, target in sorted(pods, key=lambda pair: (pair[0].created_ms, pair[0].ended_ms)):
         entries[pod.job_uid or pod.uid].append(Entry.of(pod, target, jobs.get(pod.job_uid)))
-    groups = [EntryGroup(jobs.get(uid), own) for uid, own in entries.items()]
-    groups.sort(key=lambda each: (each.created_ms, not (each.job or each.model.pod).gone))
-    parts = []
-    undone: set[str] = set()
+    groups = [EntryGroup(jobs.get(uid), group_entries) for uid, group_entries in entries.items()]
+    groups.sort(key=lambda group: (group.created_ms, not (group.job or group.model.pod).gone))
+    group_rosters = []
+    unfinished_work: set[str] = set()
     for group in groups:
         work = group.job.work if group.job else ""
         # After an attempt without success, the merge needs the stand-ins of a settled Job too. Without them, that
         # earlier attempt would withdraw the arrival of work that is done.
-        part = _Count(group, times, () if work in undone else settled).roster
-        if part.repeats:
-            undone.add(work)
-        parts.append(part)
-    whole = _merged(parts)
-    whole.by_status = {uid: stand_ins for uid, stand_ins in whole.by_status.items() if uid not in settled}
-    return whole
+        group_roster = _GroupCount(group, times, () if work in unfinished_work else settled).roster
+        if group_roster.repeats:
+            unfinished_work.add(work)
+        group_rosters.append(group_roster)
+    merged = _merged(group_rosters)
+    merged.by_status = {uid: stand_ins for uid, stand_ins in merged.by_status.items() if uid not in settled}
+    return merged
 
 
 def _merged(parts: Sequence[Roster]) -> Roster:
-    """Merge the rosters of single Jobs and pods, the oldest first. Work that a later one does again is not done."""
+    """Merge the rosters of single Jobs and pods, given the oldest first. Work that a later one repeats is not done."""
     whole = Roster()
 
     def stands(entry: Entry) -> bool:
@@ -121,8 +132,8 @@ def work_of(entry: Entry) -> str:
     return entry.participant.pool or entry.participant.id
 
 
-class _Count:
-    """Makes the `roster` of one Job, or of one pod without a Job."""
+class _GroupCount:
+    """Makes the `roster` of one Job, or of one pod without a Job, when it is constructed."""
 
     def __init__(self, group: EntryGroup, times: Times, settled: Container[str]) -> None:
         self.roster = Roster(began_ms=group.created_ms)
@@ -130,10 +141,13 @@ class _Count:
         self._pods = [entry.pod for entry in group.pods]
         self._is_superseded = self._job is not None and is_job_superseded(self._job, self._pods)
         self._on_completion = group.arrives_on_completion and not self._is_superseded
+        """True if failures arrive too. Superseded work never does."""
         self._has_ended = self._job is not None and has_ended(self._job, self._pods, times.now_ms)
         self._is_unsettled = self._has_ended and group.model.pod.job_uid not in settled
+        """True if the Job has ended, and its stand-ins have yet to arrive."""
         self._began_in_cycle = group.created_ms >= times.cycle_ms // SECOND * SECOND
-        """If it did not, pods that are gone may have arrived in an earlier cycle."""
+        """True if the group was created in the object's present cycle. Else its unseen pods may have arrived in an
+        earlier one."""
         if self._job is not None and group.model.participant.pool:
             self._count_non_indexed(self._job)
         else:
@@ -155,25 +169,25 @@ class _Count:
         return pods
 
     def _is_in_epoch(self) -> bool:
-        """Tell if it has not ended before the epoch began. Kubernetes has the start of that in seconds."""
+        """Return whether the Job or pod has not ended before the object's epoch began."""
         job, epoch_ms = self._job, self._times.epoch_ms
         if job is not None and job.is_deleted and job.created_ms < epoch_ms:
-            epoch_ms += SECOND
+            epoch_ms += SECOND  # Kubernetes has the start of the epoch in whole seconds
         return not 0 < (job.ended_ms if job else self._group.model.pod.over_ms) < epoch_ms
 
     def _outcome(self, entries: list[Entry]) -> ParticipantOutcome:
-        """Decide about the participant of these pods, and note those of them that arrive or have left."""
+        """Return the outcome of the participant that has had these pods. Add pods to the roster's `done` and `left`."""
         pods = [entry.pod for entry in entries]
         outcome = outcome_of(pods, self._job, pods[-1].index, self._times.now_ms)
         if outcome is ParticipantOutcome.SUCCEEDED:
-            best = max(reversed(entries), key=lambda entry: (entry.pod.has_succeeded, entry.pod.phase != "Failed"))
-            self.roster.done.append(best._replace(pod=replace(best.pod, phase="Succeeded")))
-            entries = [entry for entry in entries if entry is not best]
+            arriving = max(reversed(entries), key=lambda entry: (entry.pod.has_succeeded, entry.pod.phase != "Failed"))
+            self.roster.done.append(arriving._replace(pod=replace(arriving.pod, phase="Succeeded")))
+            entries = [entry for entry in entries if entry is not arriving]
         self.roster.left += [entry for entry in entries if entry.leaves and (entry.pod.is_over or entry.pod.stopped)]
         return outcome
 
     def _count_participants(self) -> None:
-        """Count a pod without a Job, a Job of one pod, or each index."""
+        """Fill the roster for a pod without a Job, for a Job of one pod, or for each index of an Indexed Job."""
         job, roster = self._job, self.roster
         running, failed = list[Entry](), list[Entry]()
         for entries in self._group.by_participant().values():
@@ -202,7 +216,7 @@ class _Count:
             self._count_without_pods(job)
 
     def _count_without_pods(self, job: Job) -> None:
-        """Count the participants of an ended Job of which no pod is known."""
+        """Add the participants of an ended Job of which no pod is known: as arrivals, or else as unconfirmed."""
         group = self._group
         is_trusted = group.is_status_enough or self._on_completion
         if not group.model.is_by_controller or (is_trusted and not self._is_unsettled):
@@ -218,7 +232,7 @@ class _Count:
             self.roster.by_status[job.uid] = arrivals
 
     def _count_non_indexed(self, job: Job) -> None:
-        """Count a Job whose pods cannot be told apart. It is one participant that owes several arrivals."""
+        """Fill the roster for a Job whose pods cannot be told apart. It is one participant with several arrivals."""
         roster, group = self.roster, self._group
         model, pods = group.model, group.pods
         others = [entry for entry in pods if self._outcome([entry]) is not ParticipantOutcome.SUCCEEDED]
@@ -258,11 +272,12 @@ class _Count:
         return entry._replace(pod=replace(entry.pod, phase="Failed", ended_ms=ended_ms))
 
     def _note_repeat(self, entry: Entry, participant: Participant) -> None:
-        """Note an attempt that has not succeeded, unless another pod of the same Job has done its work."""
+        """Note an attempt that has not succeeded, so that an earlier attempt's arrival is withdrawn."""
         if entry.withdraws_earlier and participant.id not in self.roster.repeats:
             self.roster.repeats[participant.id] = Repeat(participant.id, participant.uid, self._group.created_ms)
 
     def _list_running(self, entries: list[Entry], further: int, *, repeats: bool = True) -> None:
+        """List participants as at work, unless a pod has succeeded under their ID. `further` more are only counted."""
         self.roster.unlisted += further + sum(entry.target.arrival == UNKNOWN for entry in entries)
         succeeded = {entry.participant.id for entry in self.roster.done if entry.pod.phase == "Succeeded"}
         for entry in entries:
@@ -273,8 +288,12 @@ class _Count:
                     self._note_repeat(entry, participant)
 
     def _list_failed(self, entries: list[Entry], further: int) -> None:
+        """List participants as failed, unless they are listed already.
+
+        The first one also stands for `further` failed participants, and for those beyond the limit of the list.
+        """
         entries = sorted(
-            (each for each in entries if each.participant.id not in self.roster.expected), key=_causes_first
+            (entry for entry in entries if entry.participant.id not in self.roster.expected), key=_causes_first
         )
         further += len(entries[EXPECTED:])
         for entry in entries[:EXPECTED]:
@@ -284,7 +303,7 @@ class _Count:
                 further = 0
 
     def _list_failure(self, pod: Attempt, participant: Participant, lost: int, pending_arrivals: int) -> None:
-        """List a failure. What a complete Job has left undone is none if the object has opened without it."""
+        """List one failure. What a complete Job has left undone is no failure if the object has opened since."""
         job = self._job
         if job is None or job.outcome != "Complete" or self._began_in_cycle or pod.is_false_success:
             failure = self._group.failure(self._cause_of(pod), participant, lost)
@@ -298,14 +317,14 @@ class _Count:
             )
 
     def _cause_of(self, last: Attempt) -> Attempt:
-        """Return the pod whose end explains the failure of the participant that has had this `last` pod."""
+        """Return the pod whose end explains a participant's failure. `last` is the participant's newest pod."""
         job = self._job
         if job is None or self._is_superseded or not (job.outcome == "Failed" or job.has_failed(last.index)):
             return last  # something other than its failures has ended it
         return first_failure(self._pods_by_index[last.index]) or last
 
     def _list_unconfirmed(self, participant: Participant, lost: int, pending_arrivals: int) -> None:
-        """List work that the Job counts as done, and whose pods nobody has seen. It fails no object."""
+        """List work that the Job counts as done, but whose pods no controller has seen. That fails no object."""
         failure = self._group.failure(self._group.stand_in(), participant, lost)
         reason = f"job/{failure.job} counts it as done, but its pod is gone and no controller saw how it ended"
         self.roster.expected[participant.id] = Expected(
@@ -314,6 +333,6 @@ class _Count:
 
 
 def _causes_first(entry: Entry) -> tuple[bool, bool, bool]:
-    """Sort superseded pods and those whose own work has failed before other failed pods, and those before the rest."""
+    """Return a sort key: superseded pods and those whose own work has failed, then other ended pods, then the rest."""
     pod = entry.pod
     return not (pod.is_superseded or first_failure([pod])), not pod.finished, not pod.why

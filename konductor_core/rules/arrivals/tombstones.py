@@ -1,7 +1,11 @@
-"""Tombstones: the last state of a deleted pod or Job, as the data of a ConfigMap in Konductor's namespace.
+"""Reads and writes tombstones: ConfigMaps in Konductor's namespace with the last state of a deleted pod or Job.
 
-The webhook writes one while the API server deletes the object. The controller deletes it when Redis has its outcome.
-Unlike a finalizer, a tombstone blocks no deletion, drain or uninstallation.
+A pod may succeed and be deleted while Redis or the controller is down, and its arrival must still count. So the webhook
+writes a tombstone while the API server deletes the object. The controller deletes the tombstone when Redis has the
+outcome. Unlike a finalizer, a tombstone blocks no deletion, drain or uninstallation.
+
+The data has the fields of an `Attempt` or a `Job` as JSON, spread over three keys so that older controllers can read
+it: `pod` or `job`, `MORE`, and `OPTIONAL`.
 """
 
 from __future__ import annotations
@@ -27,8 +31,9 @@ NAMESPACE_LABEL: Final = f"{PREFIX}tombstone-namespace"
 """The label with the namespace of the pod or Job. Tombstones of earlier releases lack it."""
 
 LIMIT: Final = 1_000
-UNIT: Final = 10_000
-"""The most tombstones of one namespace. A large one counts once for each `UNIT` of characters."""
+"""The most tombstones of one namespace, each counted with its weight."""
+CHARS_PER_WEIGHT: Final = 10_000
+"""A large tombstone counts once more for each so many characters."""
 
 MORE: Final = "more"
 """The key of the data with the fields that format 3 lacks. A controller of that release refuses unknown fields."""
@@ -45,19 +50,26 @@ _LATER_FIELDS: Final = {
         "is_suspended",
     ),
 }
+"""The fields that are stored under `MORE`."""
 OPTIONAL: Final = "optional"
 """The key of the data with the fields that 0.2.0 would refuse in `MORE`. Readers ignore unknown ones here."""
 _OPTIONAL_FIELDS: Final = ("hold", "locks", "time_ms", "is_last_try", "deleted_ms", "gated_for", "labels")
+"""The fields that are stored under `OPTIONAL`."""
 MAX_TEMPLATES: Final = 100
+"""The most of a Job's `templates` that a tombstone stores."""
 
 
 class Tombstone(NamedTuple):
-    """A ConfigMap with its uid, and the pod or Job in it; None if this release cannot read it."""
+    """A tombstone as the API has it."""
 
     key: ObjectRef
+    """The ConfigMap."""
     uid: str
+    """The uid of the ConfigMap."""
     deleted: Attempt | Job | None
+    """The pod or Job. None if this release cannot read it."""
     weight: int = 1
+    """How many times the tombstone counts towards `LIMIT`."""
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Tombstone:
@@ -75,7 +87,7 @@ class Tombstone(NamedTuple):
 
 def weight_of(data: Mapping[str, str] | None) -> int:
     """Return how many times a tombstone with this data counts for the limit."""
-    return 1 + sum(map(len, (data or {}).values())) // UNIT
+    return 1 + sum(map(len, (data or {}).values())) // CHARS_PER_WEIGHT
 
 
 def limit_reached() -> str:
@@ -87,7 +99,7 @@ def limit_reached() -> str:
 
 
 def data_of(deleted: Attempt | Job) -> dict[str, str]:
-    """Return the data of the ConfigMap."""
+    """Return the `data` of the ConfigMap for a deleted pod or Job."""
     if isinstance(deleted, Job):
         templates = list(map(_fields_of, deleted.templates[:MAX_TEMPLATES]))
         fields = asdict(replace(deleted, templates=())) | {"templates": templates, "stand_in": None}
@@ -99,10 +111,12 @@ def data_of(deleted: Attempt | Job) -> dict[str, str]:
 
 
 def _pop_optional(fields: dict[str, Any]) -> dict[str, Any]:
+    """Remove the optional fields from `fields`, and return them."""
     return {name: fields.pop(name) for name in _OPTIONAL_FIELDS if name in fields}
 
 
 def _with_optional(deleted: Attempt | Job, optional: dict[str, Any]) -> Attempt | Job:
+    """Return a pod or Job with the fields that its tombstone has under `OPTIONAL`."""
     if isinstance(deleted, Attempt):
         return _with_pod_fields(deleted, optional)
     templates = tuple(map(_with_pod_fields, deleted.templates, optional["templates"]))
@@ -115,16 +129,19 @@ def _with_pod_fields(pod: Attempt, optional: dict[str, Any]) -> Attempt:
 
 
 def _fields_of(pod: Attempt) -> dict[str, Any]:
+    """Return the fields of a pod under their stored names."""
     return {"goals" if name == "targets" else name: value for name, value in asdict(pod).items()}
 
 
 def _attempt(fields: dict[str, Any]) -> Attempt:
-    targets = tuple(ArrivalTarget(*each) for each in fields.pop("goals"))
+    targets = tuple(ArrivalTarget(*target) for target in fields.pop("goals"))
     pod = Attempt(**fields, targets=targets)
     return replace(pod, awaited=tuple(pod.awaited), called_waits=tuple(pod.called_waits), exit=Exit(*pod.exit))
 
 
 def _job(fields: dict[str, Any], deleted_ms: int) -> Job:
+    """Return the Job with these stored fields. An unfinished Job has ended at `deleted_ms`."""
+    # Older tombstones have a single template, under `stand_in`, and no `size`.
     stand_in = fields.pop("stand_in")
     templates = tuple(map(_attempt, fields.pop("templates", [stand_in] if stand_in else [])))
     ranges = {name: tuple(map(tuple, fields.get(name, ()))) for name in ("completed", "failed", "kept")}

@@ -1,1 +1,1 @@
-"""How far a pod has come, and when Konductor stops it."""
+"""Tells how far a pod has come and why it cannot start, and decides when Konductor stops it. Does no I/O."""

@@ -18,7 +18,7 @@ def crash_before_readiness(pod: KubePod) -> str:
     statuses = [*pod.app_statuses, *(status for status in pod.init_statuses if status["name"] in sidecars)]
     unready = [status for status in statuses if not status.get("ready")]
     for status in unready:
-        # It may crash only because another container has not migrated yet, and needs time for a retry after that.
+        # This container may crash only because another one has not migrated yet. It needs time for a retry after that.
         if working - {status["name"]}:
             continue
         present_end = mapping(status, "state").get("terminated")

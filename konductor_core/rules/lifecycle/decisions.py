@@ -1,7 +1,10 @@
-"""Decides when Konductor stops a pod or gives its permits back, and when the hold of a Job ends. Pure.
+"""Decides when Konductor stops a pod or gives its permits back, and when the hold of a Job ends. Does no I/O.
 
-The controller and the local runner gather the facts, and ask here. `controller.pods.stopping` carries out a
-`Stop` in a cluster, and `koncli.local.pods.pod.Pod.evict` in a local run.
+Konductor stops a pod that has lost a lease, that `onConflict: Replace` or `maxHold` asks to stop, or that holds permits
+which others need and does not start. A *hold* is a lock that several pods keep between them, with `hold-until`.
+
+The controller and the local runner read the state, and call these functions. `controller.pods.stopping` carries out a
+`Stop` in a cluster, and `koncli.local.pods.pod.Pod.evict` does so in a local run.
 """
 
 from __future__ import annotations
@@ -22,22 +25,23 @@ if TYPE_CHECKING:
 
 
 class Stop(NamedTuple):
-    """The decision to stop a pod.
-
-    A pod that `is_marked` first gets the reason as its annotation `stopped`. Its app may exit with 0 on SIGTERM, and
-    its Job would take that for a success. A `cause` continues a sentence that begins with the pod.
-
-    A stop that `keeps_pod` uses the pod's deadline in place of a deletion, so that the log stays.
-    """
+    """The decision to stop a pod."""
 
     reason: str
+    """One word, such as `Superseded`."""
     is_marked: bool
+    """True if the pod first gets the reason as its annotation `stopped`.
+
+    The app may exit with 0 on SIGTERM, which its Job takes for a success. The annotation shows that it was none.
+    """
     cause: str = ""
+    """The rest of a sentence that begins with the pod: `is superseded at mutex/deploy by …`."""
     keeps_pod: bool = False
+    """True if the pod is stopped by its `activeDeadlineSeconds` in place of a deletion, so that its log stays."""
 
 
 def stop_after_loss(pod: Pod) -> Stop | None:
-    """Decide about a pod that has lost a lease. With None it works on, or a signal is enough, as `on-lost` asks."""
+    """Decide about a pod that has lost a lease. With None the pod works on, or its sidecar's signal is enough."""
     on_lost, containers = pod.requested.on_lost, pod.containers
     if pod.is_bound and pod.lease_use.has_released:  # it has become ready since, and needs no lease
         return None
@@ -51,9 +55,10 @@ def stop_after_loss(pod: Pod) -> Stop | None:
 
 
 def stop_if_asked(pod: Pod, status: PermitStatus, spec: Mapping[str, object]) -> Stop | None:
-    """Decide about a pod that `Replace` or `maxHold` may have asked to stop. A program that acquires stops by itself.
+    """Decide about a pod that `onConflict: Replace` or `maxHold` may have asked to stop at the object of `status`.
 
-    In a cluster, `spec` must be that of the custom resource: any pod of the namespace can write to Redis.
+    Only the leases of annotations count: a program that acquires by itself also stops by itself. In a cluster, `spec`
+    must come from the custom resource, because any pod of the namespace can write to Redis.
     """
     if not pod.is_active or pod.lease_use.has_released or status.ref not in pod.acquires:
         return None
@@ -70,46 +75,57 @@ def stop_if_asked(pod: Pod, status: PermitStatus, spec: Mapping[str, object]) ->
 
 
 def _has_log_to_keep(pod: Pod) -> bool:
-    """Tell if a Job's pod has worked under its lease. Other owners may never replace or remove a failed pod."""
+    """Return whether a pod belongs to a Job, and has worked under its lease.
+
+    Other pods are deleted, because their owners may never replace or remove a failed pod.
+    """
     works_in_init = bool(pod.lease_use.init) and pod.containers.has_sandbox
     return bool(pod.job_uid) and (pod.containers.has_begun or works_in_init)
 
 
 def held_by(pod: Pod, statuses: Iterable[PermitStatus]) -> list[PermitStatus]:
-    """Return the objects that a pod's annotations acquire, and of which the pod has a lease."""
+    """Return the statuses of the objects that a pod's annotations acquire, and of which the pod has a lease."""
     if pod.lease_use.has_released:
         return []
-    named = [status for status in statuses if status.ref in pod.acquires]
-    return [status for status in named if any(user.uid == pod.uid for lease in status.holders for user in lease.users)]
+    requested = [status for status in statuses if status.ref in pod.acquires]
+    return [
+        status for status in requested if any(user.uid == pod.uid for lease in status.holders for user in lease.users)
+    ]
 
 
 START_TIMED_OUT: Final = Stop("StartTimedOut", is_marked=False)
 
 
 class FailedStart(NamedTuple):
-    """Since when a `container` fails to start, in seconds of any clock. Without one, the pod lacks a node or a sandbox.
-
-    `refusals` is the number of requests that the pod's objects had refused when it was first seen to hold them.
-    `has_pulled` is true once an Event has shown a pull of one of its images.
-    """
+    """A pod that fails to start, as it is remembered from one decision to the next."""
 
     pod: Pod
     container: str
+    """The container that fails to start. Empty if the pod still lacks a node or a sandbox."""
     since: float
+    """When the failure began, in seconds of any clock."""
     refusals: int | None = None
+    """How many requests the pod's objects had refused when the pod was first seen to hold them."""
     has_pulled: bool = False
+    """True once an Event has shown a pull of one of the pod's images."""
 
 
 class StartVerdict(NamedTuple):
-    """A `cause` continues a sentence that begins with the pod. `left` is the time to its timeout, in seconds."""
+    """What to do with a pod that has permits and does not start."""
 
     action: Literal["keep", "give back", "delete"]
+    """`give back` releases the permits, and lets the pod live to ask again."""
     cause: str = ""
+    """The rest of a sentence that begins with the pod: `was not scheduled within 1m`."""
     left: float | None = None
+    """Seconds until the pod's timeout. None if no timeout runs."""
 
 
 def follow_start(known: FailedStart | None, pod: Pod, now: float) -> FailedStart | None:
-    """Return what is known after a change of a pod. Each container has the whole `start-timeout`."""
+    """Return a pod's failed start after a change of the pod, or None if it has none. `known` is the last result.
+
+    When another container gets stuck, the time begins anew: each container has the whole `start-timeout`.
+    """
     if not pod.is_active or pod.containers.has_started:
         return None
     container = pod.containers.stuck
@@ -121,10 +137,11 @@ def follow_start(known: FailedStart | None, pod: Pod, now: float) -> FailedStart
 def judge_start(
     start: FailedStart, held: Sequence[PermitStatus], now: float, *, is_node_ready: bool = True
 ) -> tuple[FailedStart, StartVerdict]:
-    """Decide about a pod that has the `held` objects. Also return `start` for the next decision.
+    """Decide about a pod that holds the objects `held` and does not start. Also return `start` for the next decision.
 
-    The kubelet starts a container as soon as it can, whatever has become of the lease. So permits can go to others
-    only if an acquire container would still hold the pod back. Otherwise the pod must end first.
+    The kubelet starts a container as soon as it can, whatever has become of the lease. So the permits can go to others
+    only if the init container `konductor-acquire` would still hold the pod back. Otherwise the pod must be deleted
+    first.
     """
     pod, (start, is_needed) = start.pod, _note_demand(start, held)
     can_give_back = pod.plan.custody is Custody.PARKED and not start.container
@@ -148,6 +165,7 @@ def _makes_progress(start: FailedStart) -> bool:
 
 
 def _cause(start: FailedStart, timeout: str) -> str:
+    """Return the `cause` of the verdict on a pod that has exceeded its `timeout`."""
     if start.container:
         return f"has not started within {timeout} ({Annotation.START_TIMEOUT})"
     if start.pod.node:
@@ -158,7 +176,7 @@ def _cause(start: FailedStart, timeout: str) -> str:
 
 
 def _note_demand(start: FailedStart, held: Sequence[PermitStatus]) -> tuple[FailedStart, bool]:
-    """Tell if others wait for the `held` objects, or were refused them. Also return `start` for the next call."""
+    """Return `start` for the next call, and whether others wait for the objects `held` or were refused them since."""
     if not held:
         return start, False
     refusals = sum(status.counters.get("refusals", 0) for status in held)
@@ -168,21 +186,24 @@ def _note_demand(start: FailedStart, held: Sequence[PermitStatus]) -> tuple[Fail
 
 
 def has_never_run(pod: Pod) -> bool:
-    """Tell if a pod of a hold fails to start, and has run no container of its app."""
+    """Return whether a pod of a hold fails to start, and has run no container of its app."""
     return bool(pod.hold and pod.containers.stuck and not pod.containers.has_begun)
 
 
 def goes_with(stopped: Pod, other: Pod) -> bool:
-    """Tell if a pod is deleted when one is `stopped` for its `start-timeout`.
+    """Return whether the pod `other` is deleted when the pod `stopped` is deleted for its `start-timeout`.
 
-    The pods of a hold that cannot start go together. One at a time, each would leave the hold to the next.
+    The pods of a hold that cannot start go together. If they went one at a time, each would leave the hold to the next.
     """
-    is_partner = (other.key.namespace, other.hold) == (stopped.key.namespace, stopped.hold)
-    return other.uid == stopped.uid or (is_partner and has_never_run(stopped) and has_never_run(other))
+    is_same_hold = (other.key.namespace, other.hold) == (stopped.key.namespace, stopped.hold)
+    return other.uid == stopped.uid or (is_same_hold and has_never_run(stopped) and has_never_run(other))
 
 
 def keeps_hold(job: Job | None, end: HoldEnd) -> bool:
-    """Tell if a Job is that of a hold, and may still make pods. `flows.holds.judge_barrier` judges other holds."""
+    """Return whether `job` is the Job that ends a hold, and may still make pods.
+
+    `flows.holds.judge_barrier` judges the holds that a barrier ends.
+    """
     if job is None or not job.uid.startswith(end.uid):
         return False
     return job.is_active and not job.is_suspended and not job.has_deletion_timestamp

@@ -1,4 +1,7 @@
-"""Finds the pods behind a Job, a workload or a Service, and says what is wrong with each. Pure."""
+"""Finds the pods behind a Job, a workload or a Service, and says why each is not ready. Does no I/O.
+
+If `web` waits for the Service `db`, `koncli explain` uses this to show that a pod of `db` has crashed.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +23,10 @@ if TYPE_CHECKING:
 __all__ = ["NamespacePods"]
 
 _SET_UP_FAILURES: Final = frozenset({"FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"})
-"""Reasons of Events. The status of such a pod says only ContainerCreating, also if a mounted Secret is missing."""
+"""Reasons of Events. The status of such a pod says only `ContainerCreating`, even if a mounted Secret is missing."""
 _PROBE_FAILURE: Final = "Unhealthy"
 MOST_PODS: Final = 20
-"""Of one target. A diagnosis compares these pods for each waiter, and shows one."""
+"""The most pods that are returned for one target. A diagnosis compares them for each waiter, and shows one."""
 
 
 class NamespacePods:
@@ -33,18 +36,20 @@ class NamespacePods:
         present = [pod for pod in map(KubePod, pods) if not pod.is_deleting and pod.phase != "Succeeded"]
         self._pods = sorted(present, key=lambda pod: (-pod.created_ms, pod.name))
         self._by_id: defaultdict[str, list[KubePod]] = defaultdict(list)
+        """The pods, the newest first, under the IDs of the pod itself, of its Job, and of its other owners."""
         for pod in self._pods:
             workloads = () if pod.has_ended else owners_of(pod)
             for name in (f"pod/{pod.name}", f"job/{pod.controlling_job.name}", *workloads):
                 self._by_id[name].append(pod)
         self._services = {service.name: service for service in map(KubeObject, services)}
         self._warnings: dict[str, Json] = {}
+        """The latest Event about a failed set-up or probe, by the uid of the pod."""
         for event in sorted(events, key=lambda event: event.get("lastTimestamp") or ""):
             if event.get("reason") in {*_SET_UP_FAILURES, _PROBE_FAILURE}:
                 self._warnings[mapping(event, "involvedObject").get("uid", "")] = event
 
     def behind(self, target: ObjectRef) -> tuple[AwaitedPod, ...]:
-        """Return the pods of a target that are not ready: the most telling first, and of those the newest."""
+        """Return the pods of a target that are not ready: in the order of `PodProblem`, and then the newest first."""
         pods = self._by_id.get(target.id, [])
         service = self._services.get(target.name) if target.kind == "Service" else None
         if service:
@@ -54,19 +59,19 @@ class NamespacePods:
             return (AwaitedPod("", "missing", f"no pod has the labels {labels}"),)
         # A pod that has failed matters only until it is replaced.
         pods = [pod for pod in pods if not pod.has_ended] or pods
-        troubled = [_diagnose(pod, self._warnings.get(pod.uid, {})) for pod in pods if not pod.condition("Ready")]
-        troubled.sort(key=lambda pod: get_args(PodProblem).index(pod.problem))
-        return tuple(pod._replace(text=f"pod {pod.name} {pod.text}") for pod in troubled[:MOST_PODS])
+        unready_pods = [_diagnose(pod, self._warnings.get(pod.uid, {})) for pod in pods if not pod.condition("Ready")]
+        unready_pods.sort(key=lambda pod: get_args(PodProblem).index(pod.problem))
+        return tuple(pod._replace(text=f"pod {pod.name} {pod.text}") for pod in unready_pods[:MOST_PODS])
 
 
 def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:
-    """Return the problem of a pod that is not ready. Its text lacks the subject."""
+    """Return the problem of a pod that is not ready. The text continues a sentence that begins with the pod."""
     if body.has_ended:
-        end = exit_of(body)
-        why = body.status.get("message") or end.description or body.status.get("reason") or "no reason is recorded"
-        return AwaitedPod(body.name, "failed", f"has failed: {why}", end.container)
-    if crash := _crash(body):
-        return crash
+        failure = exit_of(body)
+        why = body.status.get("message") or failure.description or body.status.get("reason") or "no reason is recorded"
+        return AwaitedPod(body.name, "failed", f"has failed: {why}", failure.container)
+    if crashed_pod := _crash(body):
+        return crashed_pod
     pod = Pod.of(body.body)
     if pod.gates:
         return AwaitedPod(body.name, "gated", f"waits behind the scheduling gate {', '.join(pod.gates)}")
@@ -84,15 +89,15 @@ def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:
 
 
 def _crash(pod: KubePod) -> AwaitedPod | None:
-    """Return the first container that has exited, and has not become ready since."""
+    """Return the problem of a pod with a container that has crashed and is not ready again, or None."""
     for status in (*pod.init_statuses, *pod.app_statuses):
         state = mapping(status, "state")
         end = state.get("terminated") or mapping(status, "lastState").get("terminated")
-        waits_for_more = mapping(state, "waiting").get("reason", "CrashLoopBackOff") != "CrashLoopBackOff"
-        if not end or status.get("ready") or waits_for_more:
+        has_other_problem = mapping(state, "waiting").get("reason", "CrashLoopBackOff") != "CrashLoopBackOff"
+        if not end or status.get("ready") or has_other_problem:
             continue
         must_keep_running = status in pod.app_statuses and pod.spec.get("restartPolicy", "Always") == "Always"
         if end["exitCode"] or must_keep_running:
-            how = Exit(status["name"], end["exitCode"], end.get("reason", "")).description
-            return AwaitedPod(pod.name, "crashing", f"has crashed: {how}", status["name"], "running" in state)
+            description = Exit(status["name"], end["exitCode"], end.get("reason", "")).description
+            return AwaitedPod(pod.name, "crashing", f"has crashed: {description}", status["name"], "running" in state)
     return None

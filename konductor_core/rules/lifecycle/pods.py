@@ -1,4 +1,9 @@
-"""Pods as Konductor's decisions need them: what they ask for, whether their containers run, and why one cannot."""
+"""Reduces a pod of the API to what Konductor's decisions need. Does no I/O.
+
+A `Pod` says what its annotations ask for, whether its containers run, and why one cannot start. The controller caches
+these in place of the API's objects. A pod's *app* is its `containers`, without its init containers. Its *keeper* is the
+sidecar that renews its leases.
+"""
 
 from __future__ import annotations
 
@@ -30,33 +35,38 @@ if TYPE_CHECKING:
 
     from konductor_core.values.shapes import Json
 
-SHORT_COMMAND: Final = 2_000
-UNDER_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
-"""Reasons of a waiting container for which the kubelet is at work, as in a slow pull. Any other one is a failure."""
-LONGEST_MESSAGE: Final = 200
+MAX_COMMAND_CHARS: Final = 2_000
+"""The longest command that is searched for other programs than koncli."""
+STARTING_REASONS: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+"""Reasons of a waiting container that the kubelet is starting, as in a slow pull. Any other reason is a failure."""
+MAX_MESSAGE_CHARS: Final = 200
 CRASHING: Final = "*"
-"""Stands for all containers that crash before the pod is ready. With a timeout for each, two could take turns."""
+"""Stands in `Containers.stuck` for all containers that crash before the pod is ready.
+
+If each had a timeout of its own, two crashing containers could take turns, and restart the clock for ever.
+"""
 _JOBSET: Final = "jobset.sigs.k8s.io/jobset-name"
 _REVISION_LABELS: Final = {"pod-template-hash": "deployment", "rollouts-pod-template-hash": "rollout"}
 _SANDBOX: Final = "PodReadyToStartContainers"
 
 
 class Containers(NamedTuple):
-    """The app is the pod's own containers, without its init containers.
-
-    The pod `has_sandbox` once its volumes and its network are set up. Until every container of the app `has_started`,
-    `stuck` is the container that fails to start, if one does, and `reason` says why. A pod that holds its leases
-    until it is ready has not started before that.
-    """
+    """The state of a pod's containers."""
 
     is_initialized: bool = False
+    """True once all init containers have succeeded."""
     has_sandbox: bool = False
+    """True once the pod's volumes and its network are set up."""
     has_started: bool = False
+    """True once every container of the app has started. False while a pod with `early-release: ready` is not ready."""
     app_runs: bool = False
+    """True if any container of the app runs."""
     keeper_runs: bool = False
     keeper_has_restarted: bool = False
     stuck: str = ""
+    """The name of the container that fails to start, or `CRASHING`. Empty if there is none."""
     reason: str = ""
+    """Why the container in `stuck` fails to start."""
     has_begun: bool = False
     """True once any container of the app has started."""
     works_towards_readiness: bool = False
@@ -69,7 +79,7 @@ class Containers(NamedTuple):
 
     @classmethod
     def of(cls, pod: KubePod, holding_init: str = "") -> Containers:
-        """Return the state in the status of a pod. `holding_init` is the `init` of its `LeaseUse`."""
+        """Return the state in a pod's status. `holding_init` is the init container that now works under the leases."""
         init, own = pod.init_statuses, pod.app_statuses
         unstarted = [container for container in own if not _has_started(container)]
         has_begun = len(unstarted) < len(own)
@@ -96,14 +106,15 @@ class Containers(NamedTuple):
             waiting = _state(container).get("waiting") or {}
             if waiting.get("reason") == "CrashLoopBackOff" and (end := exit_of(pod)).ends_wait and end.message:
                 return containers._replace(stuck=name, reason=end.description)
-            if waiting.get("reason", "") not in UNDER_WAY:
-                message = shortened(waiting.get("message", ""), LONGEST_MESSAGE)
+            if waiting.get("reason", "") not in STARTING_REASONS:
+                message = shortened(waiting.get("message", ""), MAX_MESSAGE_CHARS)
                 why = ": ".join(filter(None, (waiting["reason"], message)))
                 return containers._replace(stuck=name, reason=f"container {name}: {why}")
         return containers
 
 
 def _containers(pod: KubePod, use: LeaseUse) -> Containers:
+    """Return the state of a pod's containers. With `early-release: ready`, an early crash is a failed start."""
     containers = Containers.of(pod, use.init)
     if not use.awaits_readiness:
         return containers
@@ -113,7 +124,7 @@ def _containers(pod: KubePod, use: LeaseUse) -> Containers:
 
 
 def _has_started(container: Json) -> bool:
-    """Tell if the program of a container has ever run. One that the runtime cannot execute has not."""
+    """Return whether the program of a container has ever run. One that the runtime cannot execute has not."""
     state = _state(container)
     if "waiting" in state and (last := (container.get("lastState") or {}).get("terminated")):
         return bool(last.get("reason") != "StartError")
@@ -132,70 +143,86 @@ def _runs(container: Json) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """The parts of a pod that the controller uses, with Konductor's annotations only.
-
-    It is an `attempt` if it arrives somewhere, or if Konductor has ended it.
-
-    `gates` are its scheduling gates, and `node` is empty until it is scheduled.
-    `connected_ms` is when a pod was created that has the connection of its namespace, or 0 for any
-    other. `labelled` is true if the webhook has changed the pod, and false if a release before the label has.
-    """
+    """The parts of a pod that the controller uses."""
 
     key: ObjectRef
     uid: str
     version: str
+    """The `resourceVersion`."""
     phase: str
     deleting: bool
+    """True if the pod has a `deletionTimestamp`."""
     annotations: Mapping[str, str]
+    """Only the annotations that begin with `konductor.io/`."""
     job: str
+    """The name of the Job that controls the pod. Empty if there is none."""
     job_uid: str
     gates: tuple[str, ...]
+    """The names of the pod's scheduling gates."""
     origin: Origin
+    """The pod's workload, times and result, as `koncli explain` and the histories get them."""
     connected_ms: int = 0
+    """The pod's creation time if it has its namespace's connection to Redis, else 0."""
     created_ms: int = 0
     node: str = ""
+    """Empty until the pod is scheduled."""
     labelled: bool = True
+    """True if the pod has the webhook's label. Releases from before that label changed pods without it."""
     can_fail: bool = False
+    """True if the `restartPolicy` is not `Always`, as in a Job."""
     restarts: bool = False
+    """True if the kubelet may restart a container of the app."""
     containers: Containers = field(default_factory=Containers)
     attempt: Attempt | None = None
+    """The pod as an attempt at some work. None unless it arrives somewhere, or Konductor has ended it."""
     failed_wait: Exit = field(default_factory=Exit)
+    """The failure of an init container whose exit codes are Konductor's."""
     stamp: JobStamp = field(default_factory=JobStamp)
+    """The age of the pod's Job, by which `onConflict` compares requests."""
     role: PodRole = field(default_factory=PodRole)
+    """The part that the pod has in its hold."""
     unschedulable: str = ""
-    """Why the scheduler finds no node for it."""
+    """Why the scheduler finds no node for the pod."""
     exit_code_warning: str = ""
+    """The warning for a pod of a tool whose failed tasks exit with 0."""
     lingering: tuple[str, ...] = ()
-    """The containers that run on after its main containers have ended."""
+    """The containers that still run after the pod's main containers have ended."""
     revision: RevisionRef | None = None
-    """Of a pod with `wait-for`."""
+    """The revision of the pod's workload. None for a pod without `wait-for`."""
     first_container: str = ""
+    """The name of the app's first container."""
     has_stopped: bool = False
+    """True if it is certain that no container of the pod runs, or ever will."""
     grace_ms: int = 0
-    """Both as `KubePod` has them."""
+    """The time between SIGTERM and SIGKILL for the pod's containers."""
     is_expiring: bool = False
-    """True while the kubelet stops it for a deadline that Konductor has set."""
+    """True while the kubelet stops the pod for an `activeDeadlineSeconds` that Konductor has set."""
     lease_use: LeaseUse = field(default_factory=LeaseUse)
     bound_leases: tuple[BoundLease, ...] = ()
     """The leases with which a pod without a sidecar has passed its scheduling gate, in the order of `acquires`."""
 
     @property
     def ended(self) -> bool:
-        """Tell if all containers of the pod have stopped for good."""
+        """True if the pod's phase is `Succeeded` or `Failed`."""
         return self.phase in ENDED_PHASES
 
     @property
     def names(self) -> dict[str, str]:
-        """The name of the pod in each namespace where others may wait for it."""
+        """The pod's name as a holder, by namespace: in its own, and in the namespace of its locks."""
         home, name = self.key.namespace, self.key.name
         return {home: name, self.lock_namespace: holder_in(self.lock_namespace, home, name)}
 
     def origin_in(self, namespace: str) -> Origin:
-        """Return the origin as one of those namespaces knows it. A guest arrives and waits in its own namespace."""
+        """Return the pod's origin as it is shown in the pod's own namespace, or in the namespace of its locks.
+
+        Another namespace learns nothing of the pod's arrivals and waits, which happen in the pod's own.
+        """
         home = self.key.namespace
         if namespace == home:
             return self.origin
-        name, *owners = (holder_in(namespace, home, each) for each in (self.origin.name, *self.origin.owners))
+        name, *owners = (
+            holder_in(namespace, home, local_name) for local_name in (self.origin.name, *self.origin.owners)
+        )
         return self.origin._replace(name=name, owners=tuple(owners), arrivals=(), awaits=(), waited=())
 
     @property
@@ -205,7 +232,7 @@ class Pod:
 
     @property
     def is_active(self) -> bool:
-        """Tell if the pod has neither ended nor is being stopped, by a deletion or by Konductor's deadline."""
+        """True if the pod has neither ended nor is being stopped, by a deletion or by Konductor's deadline."""
         return not self.ended and not self.deleting and not self.is_expiring
 
     @property
@@ -220,7 +247,7 @@ class Pod:
 
     @property
     def is_bound(self) -> bool:
-        """Tell if the pod's custody is `BOUND`: it acquires, and has no sidecar."""
+        """True if the pod acquires and has no sidecar, so that its leases have no TTL."""
         return self.plan.custody is Custody.BOUND
 
     @property
@@ -230,25 +257,31 @@ class Pod:
 
     @property
     def lock_namespace(self) -> str:
-        """The namespace of those objects."""
+        """The namespace of the objects that the pod's annotations acquire."""
         return self.requested.acquire_namespace or self.key.namespace
 
     @property
     def relies_on_leases(self) -> bool:
-        """Tell if containers may run on the leases of the pod's annotations. Until then, it would acquire anew."""
+        """True if containers may be running under the leases of the pod's annotations.
+
+        Before that, a pod that has lost its leases just acquires them again.
+        """
         if self.lease_use.has_released or self.lease_use.is_acquiring:
             return False
         return self.is_bound or self.containers.is_initialized or bool(self.lease_use.init)
 
     def records_release(self, ref: ObjectRef, uid: str, token: int) -> bool:
-        """Tell if the pod records the release of this very lease. Its app may have acquired the object again."""
+        """Return whether the pod records the release of the lease that has this object, pod uid and token.
+
+        The token matters, because the app may have acquired the same object again.
+        """
         if uid != self.uid or not self.lease_use.is_release_recorded:
             return False
         return (ref, token) in zip(self.acquires, (lease.token for lease in self.bound_leases), strict=False)
 
     @property
     def hold(self) -> str:
-        """The holder of the pod's hold, as the namespace of its objects knows it; empty if it has none."""
+        """The holder name that the pods of a `hold-until` lock share, in the lock's namespace. Empty without a hold."""
         requested, home = self.requested, self.key.namespace
         if not requested.hold_until or (requested.hold_until == "job" and not self.job_uid):
             return ""
@@ -307,6 +340,7 @@ class Pod:
 
 @lru_cache(maxsize=100)
 def _plan(annotations: tuple[tuple[str, str], ...]) -> Plan:
+    """Return the plan of these annotations, or an empty plan if they are malformed."""
     try:
         return Plan.of(parse_annotations(annotations))
     except InvalidInput:
@@ -314,10 +348,12 @@ def _plan(annotations: tuple[tuple[str, str], ...]) -> Plan:
 
 
 def _awaited(requested: ParsedAnnotations, namespace: str) -> tuple[str, ...]:
+    """Return the objects that a pod's `wait-for` names, such as `job/migrate`."""
     return tuple(reference_of(condition, namespace).relative_to(namespace) for condition in requested.conditions)
 
 
 def _lingering(pod: KubePod, requested: ParsedAnnotations) -> tuple[str, ...]:
+    """Return the containers that keep a pod from ending after its main containers have ended."""
     if pod.has_ended or main_phase(pod, requested.main_containers) not in ENDED_PHASES:
         return ()
     return tuple(container["name"] for container in pod.app_statuses if _runs(container))
@@ -326,31 +362,31 @@ def _lingering(pod: KubePod, requested: ParsedAnnotations) -> tuple[str, ...]:
 def _unschedulable(pod: KubePod) -> str:
     for condition in pod.conditions:
         if (condition.get("type"), condition.get("reason")) == ("PodScheduled", "Unschedulable"):
-            return str(condition.get("message") or "no node fits")[:LONGEST_MESSAGE]
+            return str(condition.get("message") or "no node fits")[:MAX_MESSAGE_CHARS]
     return ""
 
 
 def _failed_wait(pod: KubePod) -> Exit:
-    """Return the failure of an init container that is Konductor's or runs koncli alone, whose exit codes are known."""
-    found = exit_of(pod)
-    for each in pod.init_containers if found.code else ():
-        words = command_of(each)
+    """Return the failure of an init container that is Konductor's or runs only koncli, whose exit codes are known."""
+    failure = exit_of(pod)
+    for container in pod.init_containers if failure.code else ():
+        words = command_of(container)
         line = " ".join(words)
-        if each["name"] == found.container and (
-            "konductor-sidecar" in words or ("koncli" in line and len(line) < SHORT_COMMAND and not unseen(words))
+        if container["name"] == failure.container and (
+            "konductor-sidecar" in words or ("koncli" in line and len(line) < MAX_COMMAND_CHARS and not unseen(words))
         ):
-            return found
+            return failure
     return Exit()
 
 
 def _variable(containers: list[Json], name: str) -> str | None:
-    """Return the value of a variable in the first of these containers that has it."""
-    variables = (each for container in containers for each in container.get("env") or ())
-    return next((each.get("value") for each in variables if each.get("name") == name), None)
+    """Return the value of an environment variable in the first of these containers that has it."""
+    variables = (variable for container in containers for variable in container.get("env") or ())
+    return next((variable.get("value") for variable in variables if variable.get("name") == name), None)
 
 
 def _is_connected(pod: KubePod) -> bool:
-    """Tell if a container has a variable from the Secret with the connection to Redis."""
+    """Return whether a container has a variable from the Secret with the connection to Redis."""
     return any(
         ((variable.get("valueFrom") or {}).get("secretKeyRef") or {}).get("name") == CONNECTION_SECRET
         for container in (*pod.init_containers, *pod.app_containers)
@@ -359,7 +395,7 @@ def _is_connected(pod: KubePod) -> bool:
 
 
 def _origin(pod: KubePod, attempt: Attempt | None) -> Origin:
-    """Return the origin of a pod, which is an `attempt` if it arrives somewhere."""
+    """Return the workload that a pod belongs to, with the pod's owners and the arrival IDs that it has chosen."""
     kind, name = pod.controller.get("kind", ""), pod.controller.get("name", "")
     if pod.job.name:
         kind, name = "Job", pod.job.name
@@ -372,7 +408,10 @@ def _origin(pod: KubePod, attempt: Attempt | None) -> Origin:
 
 
 def owners_of(pod: KubePod) -> tuple[str, ...]:
-    """Return the controller of a pod unless that is a Job, and the owners above it that the pod's labels name."""
+    """Return the owners of a pod, such as `replicaset/web-5d4f` and `deployment/web`. A Job is left out.
+
+    The owner references name only the pod's controller. The owners above that follow from the pod's labels.
+    """
     kind, name = pod.controller.get("kind", ""), pod.controller.get("name", "")
     owners = [f"{kind.lower()}/{name}"] if kind not in {"", "Job"} else []
     for label, owner in _REVISION_LABELS.items():
@@ -384,6 +423,7 @@ def owners_of(pod: KubePod) -> tuple[str, ...]:
 
 
 def _chosen_arrivals(attempt: Attempt) -> tuple[str, ...]:
+    """Return the arrivals for which a pod names its own ID, by an annotation or in a command."""
     arrivals = set()
     for target in attempt.targets:
         if arrival_id := attempt.chosen_id(target):

@@ -1,4 +1,8 @@
-"""How far a pod has come: its init containers with the leases that cover them, and its app with its result. Pure."""
+"""Reads from a pod's status how far the pod has come. Does no I/O.
+
+`lease_use` tells whether the pod has yet to acquire, works under its leases, or has released them. `with_progress` adds
+the times and the result of its app to what the history shows of the pod.
+"""
 
 from typing import NamedTuple
 
@@ -16,31 +20,33 @@ __all__ = ["LeaseUse", "lease_use", "with_progress"]
 
 
 class LeaseUse(NamedTuple):
-    """`init` is the init container whose turn it is, if that runs under the leases.
-
-    A pod that `has_released` is no holder any more. One that `is_acquiring` may have run before its node's reboot.
-
-    A pod with `early-release: ready` `awaits_readiness` from the removal of its gate on. It has released as soon as it
-    is ready, so that nothing stops it any more. Its leases stay in Redis until `is_release_recorded` on the pod.
-    """
+    """Where a pod stands between the acquire and the release of the leases in its annotations."""
 
     init: str = ""
+    """The init container whose turn it is, if that container runs under the leases."""
     has_released: bool = False
+    """True if the pod has released early, and is no holder any more.
+
+    With `early-release: ready` that is true as soon as the pod is ready, so that nothing stops the pod any more.
+    """
     is_acquiring: bool = False
+    """True if the pod has yet to acquire. It may have run before, if its node has rebooted."""
     awaits_readiness: bool = False
+    """True for a pod with `early-release: ready`, from the removal of its scheduling gate until it is ready."""
     is_release_recorded: bool = False
+    """True once an annotation of the pod records that it was ready. Until then its leases stay in Redis."""
 
 
 def lease_use(pod: KubePod, plan: Plan) -> LeaseUse:
-    """Return the state of a pod. It says nothing about a pod whose leases cover no init containers."""
+    """Return where a pod stands. The result is empty for a pod whose leases cover no init containers."""
     if not plan.acquire_for:
         return LeaseUse()
-    steps = [container["name"] for container in pod.init_containers if not is_sidecar(container)]
-    done = steps[: _progress(pod, steps)]
-    if RELEASER in done:
+    init_names = [container["name"] for container in pod.init_containers if not is_sidecar(container)]
+    succeeded = init_names[: _count_succeeded(pod, init_names)]
+    if RELEASER in succeeded:
         return LeaseUse(has_released=True)
     is_gated = {"name": SCHEDULING_GATE} in (pod.spec.get("schedulingGates") or ())
-    if is_gated or (plan.custody is not Custody.BOUND and ACQUIRER not in done):
+    if is_gated or (plan.custody is not Custody.BOUND and ACQUIRER not in succeeded):
         return LeaseUse(is_acquiring=True)
     if plan.requested.releases_when_ready:
         if RELEASED in pod.annotations:
@@ -48,18 +54,22 @@ def lease_use(pod: KubePod, plan: Plan) -> LeaseUse:
         # A pod that is stopped before it is ready may be cleaning up, whatever its probes say then.
         if pod.condition("Ready") and not (pod.is_deleting or pod.has_ended or is_expiring(pod)):
             return LeaseUse(has_released=True)
-    return LeaseUse(init=steps[len(done)] if done != steps else "", awaits_readiness=plan.requested.releases_when_ready)
+    return LeaseUse(
+        init=init_names[len(succeeded)] if succeeded != init_names else "",
+        awaits_readiness=plan.requested.releases_when_ready,
+    )
 
 
-def _progress(pod: KubePod, steps: list[str]) -> int:
-    """Return how many of these init containers have succeeded.
+def _count_succeeded(pod: KubePod, init_names: list[str]) -> int:
+    """Return how many of these init containers have succeeded, counted from the first without a gap.
 
-    After a reboot they all run again, and each shows its earlier success until its turn. So count from the first.
+    After a reboot they all run again, and each shows its earlier success until its turn. So a success behind an
+    unfinished container does not count.
     """
     if any("running" in (status.get("state") or {}) for status in pod.app_statuses):
-        return len(steps)
+        return len(init_names)
     succeeded = {status["name"] for status in pod.init_statuses if _has_succeeded(status)}
-    return next((place for place, name in enumerate(steps) if name not in succeeded), len(steps))
+    return next((position for position, name in enumerate(init_names) if name not in succeeded), len(init_names))
 
 
 def _has_succeeded(status: Json) -> bool:
@@ -68,7 +78,10 @@ def _has_succeeded(status: Json) -> bool:
 
 
 def with_progress(origin: Origin, pod: KubePod, requested: ParsedAnnotations, use: LeaseUse) -> Origin:
-    """Return the origin of a pod with the times and the result that its status has. Histories outlast the pod."""
+    """Return the origin of a pod with the times and the result that the pod's status shows.
+
+    An *origin* is the note in Redis on where a pod comes from. Histories read it, because they outlast the pod.
+    """
     origin = origin._replace(started_ms=_started_ms(pod), awaits_readiness=use.awaits_readiness)
     if use.has_released:
         origin = origin._replace(released_early=tuple(acquire.ref(pod.namespace).id for acquire in requested.acquires))
@@ -92,6 +105,7 @@ def _result(attempt: Attempt) -> Result:
 
 
 def _started_ms(pod: KubePod) -> int:
+    """Return when the first container of a pod's app started, or 0 if none has."""
     starts = []
     for container in pod.app_statuses:
         for state in (container.get("state") or {}, container.get("lastState") or {}):

@@ -1,4 +1,8 @@
-"""Workloads that cannot create their pods, because of a ResourceQuota or of Konductor's webhook. Pure."""
+"""Finds the workloads that cannot create pods, because of a ResourceQuota or of Konductor's webhook. Does no I/O.
+
+Such a workload has no pod that could show the problem. The only trace is an Event `FailedCreate`, in which the
+workload's controller quotes the API server's refusal.
+"""
 
 from __future__ import annotations
 
@@ -17,24 +21,29 @@ if TYPE_CHECKING:
 __all__ = ["EVENTS", "Refusal", "lacks_pods", "latest_refusals", "workload_id"]
 
 EVENTS: Final = "reason=FailedCreate"
-"""Selects the Events in which Kubernetes' controllers quote a refusal. Only the message tells who has refused."""
+"""The field selector of those Events. Only an Event's message tells who has refused the pod."""
 
 _KINDS: Final = frozenset({"Job", "ReplicaSet", "StatefulSet", "DaemonSet"})
 _QUOTA: Final = re.compile(r"exceeded quota.*", re.DOTALL)
-_OURS: Final = rf'webhook "[-\w.]+\.{re.escape(GROUP)}"'
-_DENIED: Final = re.compile(rf"admission {_OURS} denied the request: (.*)", re.DOTALL)
-_UNANSWERED: Final = re.compile(rf"failed calling {_OURS}: (?:failed to call webhook: )?(.*)", re.DOTALL)
+_OWN_WEBHOOK: Final = rf'webhook "[-\w.]+\.{re.escape(GROUP)}"'
+_DENIED: Final = re.compile(rf"admission {_OWN_WEBHOOK} denied the request: (.*)", re.DOTALL)
+_UNANSWERED: Final = re.compile(rf"failed calling {_OWN_WEBHOOK}: (?:failed to call webhook: )?(.*)", re.DOTALL)
 
 
 class Refusal(NamedTuple):
-    """An Event about a `workload`. `text` is the reason; it is empty unless a quota or the `webhook` is the cause."""
+    """An Event `FailedCreate` about a workload."""
 
     key: ObjectRef
+    """The Event."""
     workload: ObjectRef
     uid: str
+    """The uid of the workload."""
     at_ms: int
+    """The Event's `lastTimestamp`."""
     text: str = ""
+    """The reason of the refusal. Empty unless a quota or Konductor's webhook is the cause."""
     webhook: Literal["", "refuses", "is-down"] = ""
+    """What Konductor's webhook does. Empty if the webhook is not the cause."""
 
     @classmethod
     def of(cls, body: Json) -> Refusal:
@@ -53,13 +62,13 @@ class Refusal(NamedTuple):
 
 
 def latest_refusals(refusals: Iterable[Refusal]) -> list[Refusal]:
-    """Return the last refusal of each workload, the newest last."""
+    """Return the last refusal by a quota or the webhook for each workload, the newest last."""
     latest = {refusal.uid: refusal for refusal in sorted(refusals, key=lambda refusal: refusal.at_ms) if refusal.text}
     return sorted(latest.values(), key=lambda refusal: refusal.at_ms)
 
 
 def lacks_pods(refusal: Refusal, body: Json) -> bool:
-    """Tell if the workload of a refusal, which the API has as `body`, still tries to create pods."""
+    """Return whether the workload of a refusal still tries to create pods. `body` is empty if the workload is gone."""
     workload = KubeObject(body)
     if not body or workload.uid != refusal.uid or workload.is_deleting:
         return False
@@ -68,18 +77,19 @@ def lacks_pods(refusal: Refusal, body: Json) -> bool:
             return _job_lacks_pods(KubeJob(body))
         case "DaemonSet":
             return workload.count("currentNumberScheduled") < workload.count("desiredNumberScheduled")
-        case "StatefulSet" if workload.spec.get("podManagementPolicy") != "Parallel":  # it waits for each pod
+        case "StatefulSet" if workload.spec.get("podManagementPolicy") != "Parallel":
+            # Such a StatefulSet creates the next pod only once all of its pods are ready.
             return workload.count("readyReplicas") == workload.count("replicas") < workload.replicas
     return workload.count("replicas") < workload.replicas
 
 
 def _job_lacks_pods(job: KubeJob) -> bool:
-    wanted = int(job.spec.get("parallelism", 1))
+    wanted_pods = int(job.spec.get("parallelism", 1))
     if (completions := job.spec.get("completions")) is not None:
-        wanted = min(wanted, completions - job.succeeded)
+        wanted_pods = min(wanted_pods, completions - job.succeeded)
     elif job.succeeded:  # a work queue gets no more pods after its first success
         return False
-    return not job.is_suspended and not job.outcome and job.status.get("active", 0) < wanted
+    return not job.is_suspended and not job.outcome and job.status.get("active", 0) < wanted_pods
 
 
 def workload_id(refusal: Refusal, body: Json) -> str:

@@ -1,7 +1,7 @@
-"""Estimates whether a pod has room on a node. Pure.
+"""Estimates whether the scheduler could place a pod on a node. Does no I/O.
 
-It knows node selectors and affinities, taints, requests, host ports, and anti-affinity within the node. The scheduler
-knows more, such as volumes, so what rests on this estimate is only likely.
+The estimate covers node selectors and affinities, taints, resource requests, host ports, and anti-affinity within the
+node. The scheduler checks more, such as volumes, so a conclusion from this estimate is only likely.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def has_room(pod: KubePod, node: KubeObject, others: Sequence[KubePod]) -> bool:
-    """Tell if a pod could run on a node beside these pods. Raises `InvalidInput` for an odd quantity."""
+    """Return whether a pod could run on a node beside the pods `others`. Raises `InvalidInput` for an odd quantity."""
     if not _may_use(pod, node):
         return False
     free = _amounts(node.status.get("allocatable"))
@@ -35,6 +35,7 @@ def has_room(pod: KubePod, node: KubeObject, others: Sequence[KubePod]) -> bool:
 
 
 def _may_use(pod: KubePod, node: KubeObject) -> bool:
+    """Return whether a node's taints and labels allow a pod, whatever else runs there."""
     for taint in node.spec.get("taints") or ():
         is_tolerated = any(_tolerates(toleration, taint) for toleration in pod.spec.get("tolerations") or ())
         if taint["effect"] != "PreferNoSchedule" and not is_tolerated:
@@ -46,12 +47,14 @@ def _may_use(pod: KubePod, node: KubeObject) -> bool:
 
 
 def _tolerates(toleration: Json, taint: Json) -> bool:
+    """Return whether a toleration matches a taint. An empty `key` or `effect` matches any."""
     if any(toleration.get(field) and toleration[field] != taint[field] for field in ("key", "effect")):
         return False
     return bool(toleration.get("operator") == "Exists" or toleration.get("value") == taint.get("value"))
 
 
 def _avoids(pod: KubePod, other: KubePod) -> bool:
+    """Return whether the required anti-affinity of `pod` selects the pod `other`."""
     for term in _affinity(pod, "podAntiAffinity").get(_REQUIRED, ()):
         is_in_scope = "namespaceSelector" in term or other.namespace in term.get("namespaces", [pod.namespace])
         if is_in_scope and "labelSelector" in term and _selects(term["labelSelector"], other.labels):
@@ -64,20 +67,24 @@ def _affinity(pod: KubePod, kind: str) -> Json:
 
 
 def _selects(selector: Json, labels: Mapping[str, str]) -> bool:
-    for rule in selector.get("matchExpressions") or ():
-        exists, is_listed = rule["key"] in labels, labels.get(rule["key"]) in rule.get("values", ())
-        if not {"In": is_listed, "NotIn": not is_listed, "DoesNotExist": not exists}.get(rule["operator"], exists):
+    """Return whether a label selector or a node selector term matches these labels."""
+    for expression in selector.get("matchExpressions") or ():
+        exists, is_listed = expression["key"] in labels, labels.get(expression["key"]) in expression.get("values", ())
+        if not {"In": is_listed, "NotIn": not is_listed, "DoesNotExist": not exists}.get(
+            expression["operator"], exists
+        ):
             return False
     return all(labels.get(name) == value for name, value in (selector.get("matchLabels") or {}).items())
 
 
 def _host_ports(pod: KubePod) -> set[tuple[str, int]]:
+    """Return the protocol and the number of each port of the node that a pod's app uses."""
     ports = [port for container in pod.app_containers for port in container.get("ports") or ()]
     return {(port.get("protocol", "TCP"), port["hostPort"]) for port in ports if port.get("hostPort")}
 
 
 def _requests(pod: KubePod) -> Counter[str]:
-    """Return the most that a pod's containers request at a time. Sidecars run beside all later containers."""
+    """Return the most that a pod requests at any time, by resource. Native sidecars run beside all later containers."""
     running, peak = _amounts({"pods": "1"}), _requested_by(pod.spec)
     for container in pod.init_containers:
         peak |= running + _requested_by(container)
@@ -89,8 +96,10 @@ def _requests(pod: KubePod) -> Counter[str]:
 
 
 def _requested_by(spec: Json) -> Counter[str]:
+    """Return the `resources.requests` of a container, or those that a pod's spec has for the whole pod."""
     return _amounts((spec.get("resources") or {}).get("requests"))
 
 
 def _amounts(quantities: Json | None) -> Counter[str]:
+    """Return Kubernetes quantities in thousandths, by resource."""
     return Counter({name: milli(str(text), name, may_be_zero=True) for name, text in (quantities or {}).items()})
