@@ -2,7 +2,7 @@
 
 import pytest
 
-from koncli.local.manifests.documents import split_documents
+from koncli.local.manifests.documents import read_documents
 
 MUTEX = "{apiVersion: konductor.io/v1, kind: Mutex, metadata: {name: m}, spec: {}}"
 POD = "{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c, image: x, command: [sh]}]}}"
@@ -26,7 +26,7 @@ def test_check_apply_and_delete_skip_it(cli, folder):
 
 def test_a_local_run_skips_it(folder):
     (folder / "pod.yaml").write_text(POD)
-    assert len(split_documents([folder]).pods) == 1
+    assert len(read_documents([folder]).pods) == 1
 
 
 @pytest.mark.parametrize("text", EMPTY)

@@ -19,7 +19,7 @@ def plan_of(annotations, init="", **options):
 
 def word(step):
     if isinstance(step, AwaitedLatch | Arrive):
-        return f"{type(step).__name__.lower()}:{step.name}"
+        return f"{'wait' if isinstance(step, AwaitedLatch) else 'arrive'}:{step.name}"
     return step.name if isinstance(step, LeaseStep) else step["name"]
 
 
