@@ -56,22 +56,33 @@ def repeated_work(pod: Json, created: datetime, cron_job: Json, jobs: Iterable[J
     schedule's last or next time in that run. `pod` and `jobs` are the `metadata` of one of the Job's pods, and of the
     namespace's Jobs.
     """
-    name = cron_job["metadata"]["name"]
-    known = [
-        scheduled_time(each, cron_job)
-        for each in jobs
-        if cron_job_of(each) == name
-        and SCHEDULED in mapping(each, "annotations")
-        and (first_created(each) or created) <= created
-    ]
-    before, after = _adjacent_time(cron_job, created, step=-1), _adjacent_time(cron_job, created, step=1)
-    if last := mapping(cron_job, "status").get("lastScheduleTime"):
-        moment = datetime.fromisoformat(last)
-        known += [in_zone(moment, cron_job)] if moment <= created else before  # it has scheduled more since
-    latest = sorted((each for each in known if isinstance(each, datetime)), reverse=True)
-    run = _annotations_at(pod, created)
-    found = (scheduled_work(cron_job, at) for at in (*latest, *before, *after) if _annotations_at(pod, at) == run)
-    return next(found, f"{name}-by-hand")
+    cron_job_name = cron_job["metadata"]["name"]
+
+    # The times of the Jobs that the CronJob had scheduled by then, as far as those Jobs still exist.
+    earlier_times = []
+    for job in jobs:
+        is_scheduled = cron_job_of(job) == cron_job_name and SCHEDULED in mapping(job, "annotations")
+        if is_scheduled and (first_created(job) or created) <= created:
+            earlier_times.append(scheduled_time(job, cron_job))
+
+    # The CronJob's status also knows the time of its last Job if that Job was deleted.
+    due_before = _adjacent_time(cron_job, created, step=-1)
+    due_after = _adjacent_time(cron_job, created, step=1)
+    last_schedule_time = mapping(cron_job, "status").get("lastScheduleTime")
+    if last_schedule_time:
+        last_scheduled = datetime.fromisoformat(last_schedule_time)
+        if last_scheduled <= created:
+            earlier_times.append(in_zone(last_scheduled, cron_job))
+        else:  # the CronJob has scheduled more since, so only its schedule has the time before
+            earlier_times += due_before
+
+    # Two times are of the same run if the pod's annotations, such as `run: $(date)`, are equal for both.
+    newest_first = sorted((time for time in earlier_times if isinstance(time, datetime)), reverse=True)
+    own_annotations = _annotations_at(pod, created)
+    for candidate in (*newest_first, *due_before, *due_after):
+        if _annotations_at(pod, candidate) == own_annotations:
+            return scheduled_work(cron_job, candidate)
+    return f"{cron_job_name}-by-hand"
 
 
 def scheduled_work(cron_job: Json, scheduled: datetime) -> str:
@@ -82,8 +93,9 @@ def scheduled_work(cron_job: Json, scheduled: datetime) -> str:
     """
     local = in_zone(scheduled.astimezone(UTC), cron_job)
     schedule = _schedule(cron_job)
-    if isinstance(local, datetime) and schedule is not None and len(schedule.fields.hours) < 24:
-        scheduled = local.replace(fold=0)
+    skips_some_hours = schedule is not None and len(schedule.fields.hours) < 24
+    if isinstance(local, datetime) and skips_some_hours:
+        scheduled = local.replace(fold=0)  # the first of the two moments with this local time
     return job_name(cron_job["metadata"]["name"], scheduled)
 
 

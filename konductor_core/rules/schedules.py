@@ -44,17 +44,19 @@ FIRST_CREATED: Final = "arrival.konductor.io/first-created"
 
 def first_created(metadata: Mapping[str, Any]) -> datetime | None:
     """Return when the first attempt of a Job was created, or None if the Job has no creation time yet."""
-    for text in ((metadata.get("annotations") or {}).get(FIRST_CREATED), metadata.get("creationTimestamp")):
+    annotations = metadata.get("annotations") or {}
+    for timestamp in (annotations.get(FIRST_CREATED), metadata.get("creationTimestamp")):
         with suppress(TypeError, ValueError, OverflowError):
-            return datetime.fromisoformat(text or "").astimezone(UTC)
+            return datetime.fromisoformat(timestamp or "").astimezone(UTC)
     return None
 
 
 def cron_job_of(metadata: Mapping[str, Any]) -> str:
     """Return the name of the CronJob that owns a Job, or "" if there is none."""
-    return next(
-        (str(owner["name"]) for owner in metadata.get("ownerReferences") or () if owner["kind"] == "CronJob"), ""
-    )
+    for owner in metadata.get("ownerReferences") or ():
+        if owner["kind"] == "CronJob":
+            return str(owner["name"])
+    return ""
 
 
 def job_name(cron_job: str, scheduled: datetime) -> str:
@@ -74,9 +76,13 @@ def is_by_hand(metadata: Mapping[str, Any]) -> bool:
 
 def work_of(metadata: Mapping[str, Any], cron_job: Mapping[str, Any] | None = None) -> str:
     """Return the name that all attempts of a Job share: its own, or that of its CronJob's Job of the same time."""
-    owner = cron_job_of(metadata) if SCHEDULED in (metadata.get("annotations") or {}) else ""
-    scheduled = scheduled_time(metadata, cron_job) if owner else ""
-    return str(metadata["name"]) if isinstance(scheduled, str) else job_name(owner, scheduled)
+    has_scheduled_time = SCHEDULED in (metadata.get("annotations") or {})
+    cron_job_name = cron_job_of(metadata) if has_scheduled_time else ""
+    if cron_job_name:
+        scheduled = scheduled_time(metadata, cron_job)
+        if isinstance(scheduled, datetime):
+            return job_name(cron_job_name, scheduled)
+    return str(metadata["name"])
 
 
 def scheduled_time(metadata: Mapping[str, Any], cron_job: Mapping[str, Any] | None) -> datetime | str:
@@ -84,14 +90,16 @@ def scheduled_time(metadata: Mapping[str, Any], cron_job: Mapping[str, Any] | No
 
     A Job without the annotation `SCHEDULED` counts as scheduled for the creation of its first attempt.
     """
-    if timestamp := (metadata.get("annotations") or {}).get(SCHEDULED):
+    timestamp = (metadata.get("annotations") or {}).get(SCHEDULED)
+    if timestamp:
         try:
             return in_zone(datetime.fromisoformat(timestamp), cron_job)
         except ValueError:
             return f"its Job's annotation {SCHEDULED} {quoted(timestamp)} is no time like 2026-12-17T23:30:00+01:00"
     if any(owner["kind"] == "JobSet" for owner in metadata.get("ownerReferences") or ()):
         return "the Jobs of a JobSet start at different times: use $(label:jobset.sigs.k8s.io/jobset-uid)"
-    if cron_job is None and (cron_job_name := cron_job_of(metadata)):
+    cron_job_name = cron_job_of(metadata)
+    if cron_job is None and cron_job_name:
         return f"CronJob {cron_job_name}, whose time zone counts, does not exist any more"
     created = first_created(metadata)
     return in_zone(created, cron_job) if created else "its Job was not created yet"
@@ -103,9 +111,8 @@ def in_zone(moment: datetime, cron_job: Mapping[str, Any] | None) -> datetime | 
     A time without an offset is taken as a time of that zone. Without a CronJob or a `timeZone`, a time keeps its
     offset, or else is UTC.
     """
-    cron_job_name, zone_name = (
-        (cron_job["metadata"]["name"], cron_job["spec"].get("timeZone")) if cron_job else ("", "")
-    )
+    cron_job_name = cron_job["metadata"]["name"] if cron_job else ""
+    zone_name = cron_job["spec"].get("timeZone") if cron_job else ""
     try:
         zone = ZoneInfo(zone_name) if zone_name else moment.tzinfo or UTC
         return moment.astimezone(zone) if moment.tzinfo else moment.replace(tzinfo=zone)

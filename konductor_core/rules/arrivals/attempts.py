@@ -30,6 +30,7 @@ from konductor_core.pods.annotations import (
     WORK,
 )
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
+from konductor_core.pods.plan import is_sidecar
 from konductor_core.values import legacy
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of, is_own_container, moment_ms
@@ -241,8 +242,12 @@ class Attempt:
         """The cause of the pod's failure: `container main exited with code 137 (OOMKilled)`. Empty if none is known."""
         is_killed_in_wait = self.stopped and is_own_container(self.exit.container) and not self.exit.ends_wait
         exited = "" if is_killed_in_wait else self.exit.description
-        stopped = self.stop_reason
-        return ", ".join(filter(None, (stopped and f"the pod was stopped ({stopped})", exited)))
+        causes = []
+        if self.stop_reason:
+            causes.append(f"the pod was stopped ({self.stop_reason})")
+        if exited:
+            causes.append(exited)
+        return ", ".join(causes)
 
     def failed_waits(self, *, is_cut_short: bool = False) -> list[str]:
         """Return the objects that the pod may have been waiting for when it failed, with its run as their default key.
@@ -250,19 +255,28 @@ class Attempt:
         The caller must still check which of them were closed. With `is_cut_short`, something outside the pod has ended
         it, such as its Job's deadline.
         """
-        container, code, _, message = self.exit
-        is_own, has_given_up = is_own_container(container), code in {WaitTimeout.exit_code, Failed.exit_code}
-        if has_given_up and is_own and (named := legacy.object_in(message)):
-            return [named]
+        is_own = is_own_container(self.exit.container)
+        has_given_up = self.exit.code in {WaitTimeout.exit_code, Failed.exit_code}
+
+        # Konductor's own container names the object in its termination message.
+        if has_given_up and is_own:
+            named_object = legacy.object_in(self.exit.message)
+            if named_object:
+                return [named_object]
+
         waits: tuple[str, ...] = ()
         conditions: tuple[str, ...] = ()
         if is_cut_short or self.stopped in {"DeadlineExceeded", "WaitFailed", "WaitTimedOut"}:
-            waits = self.awaited if is_own or not container else ()
+            # If one of the user's containers has failed, the waits of the annotations were over.
+            if is_own or not self.exit.container:
+                waits = self.awaited
             conditions = self.gated_for
         elif has_given_up:
             waits = self.awaited if is_own else self.called_waits
+
         refs = [ObjectRef.parse(wait, self.namespace) for wait in waits]
-        return [*(ref._replace(key=ref.key or self.run).id for ref in refs), *conditions]
+        wait_ids = [ref._replace(key=ref.key or self.run).id for ref in refs]
+        return [*wait_ids, *conditions]
 
     def chosen_id(self, target: ArrivalTarget) -> str:
         """Return the arrival ID that the pod's command or annotation names for a target, or ""."""
@@ -278,8 +292,10 @@ class Attempt:
         A later deletion does not change how the pod has ended.
         """
         latest = self if self.exit.code else replace(self, exit=before.exit)
+        # A container had given up its wait, and was stopped during its restart. The first exit is the cause.
         if self.stopped and before.exit.ends_wait and self.exit.container == before.exit.container:
-            latest = replace(self, exit=before.exit, targets=before.targets)  # the deletion has hit a restart
+            latest = replace(self, exit=before.exit, targets=before.targets)
+        # An end that was seen stays as it was.
         if before.finished or (before.ended and not self.ended):
             latest = replace(before, gone=self.gone)
         awaits_keeper = self.awaits_keeper and before.awaits_keeper
@@ -296,7 +312,8 @@ class Attempt:
         """Return any pod of the API as an attempt; None if it does not use Konductor, or has invalid annotations."""
         pod = KubePod(body)
         try:
-            requested = parse_annotations(tuple(each for each in pod.annotations.items() if each[0].startswith(PREFIX)))
+            own_annotations = tuple((name, text) for name, text in pod.annotations.items() if name.startswith(PREFIX))
+            requested = parse_annotations(own_annotations)
         except InvalidInput:
             return None
         return cls.from_pod(pod, requested) if requested.inject else None
@@ -304,9 +321,11 @@ class Attempt:
     @classmethod
     def from_pod(cls, pod: KubePod, requested: ParsedAnnotations) -> Attempt:
         """Return a pod as an attempt, given what its annotations ask for."""
-        annotations, targets = pod.annotations, _targets(requested, pod)
-        if is_superseded(pod) or not requested.is_last_try:  # its failure does not complete its work
-            targets = tuple(each._replace(on="success") if each.on == "completion" else each for each in targets)
+        annotations = pod.annotations
+        targets = _targets(requested, pod)
+        if is_superseded(pod) or not requested.is_last_try:  # the failure of such a pod does not complete its work
+            targets = tuple(_without_completion(target) for target in targets)
+        lacks_job_of_hold = requested.hold_until == "job" and not pod.job.uid
         phase = main_phase(pod, requested.main_containers)
         ended = phase in ENDED_PHASES
         return cls(
@@ -318,9 +337,7 @@ class Attempt:
             called_waits=tuple(step.ref.id for step in called(pod.spec, pod.namespace) if step.verb == "wait"),
             gated_for=_gated_for(requested, pod),
             locks=tuple(acquire.ref(pod.namespace).relative_to(pod.namespace) for acquire in requested.acquires),
-            hold=requested.hold_holder(pod.job.name, pod.job.uid)
-            if pod.job.uid or requested.hold_until != "job"
-            else "",
+            hold="" if lacks_job_of_hold else requested.hold_holder(pod.job.name, pod.job.uid),
             run=requested.run,
             job=pod.job.name,
             job_uid=pod.job.uid,
@@ -352,6 +369,11 @@ def parse_annotations(annotations: tuple[tuple[str, str], ...]) -> ParsedAnnotat
     return ParsedAnnotations.from_annotations(dict(annotations))
 
 
+def _without_completion(target: ArrivalTarget) -> ArrivalTarget:
+    """Return a target with `arrive-on: success` in place of `arrive-on: completion`."""
+    return target._replace(on="success") if target.on == "completion" else target
+
+
 def _gated_for(requested: ParsedAnnotations, pod: KubePod) -> tuple[str, ...]:
     """Return the Jobs, selectors and latches of a pod's own namespace that it waits for behind its scheduling gate."""
     if {"name": SCHEDULING_GATE} not in (pod.spec.get("schedulingGates") or ()):
@@ -370,18 +392,21 @@ def _gated_for(requested: ParsedAnnotations, pod: KubePod) -> tuple[str, ...]:
 
 def _targets(requested: ParsedAnnotations, pod: KubePod) -> tuple[ArrivalTarget, ...]:
     """Return where a pod arrives. If a command and an annotation name the same object, the annotation counts."""
-    found = {}
-    variables = (each.get("name") for container in pod.app_containers for each in container.get("env") or ())
-    has_id = VARIABLES["attempt"] in variables
+    targets = {}
+    # At a barrier, koncli uses the pod's usual ID only if the webhook has put that ID into the environment.
+    has_injected_id = any(_has_variable(container, VARIABLES["attempt"]) for container in pod.app_containers)
     for step in called(pod.spec, pod.namespace):
         if step.verb == "arrive" and step.ref.kind in ARRIVES:
-            arrival = step.arrival or ("" if has_id and step.ref.kind == "Barrier" else UNKNOWN)
-            found[step.ref.id] = ArrivalTarget(step.ref.id, "command", arrival)
-    for each in requested.arrives:
-        found[each.id] = ArrivalTarget(
-            each.id, "gang" if pod.job.uid and requested.meets_at(each) else requested.arrive_on
-        )
-    return tuple(found.values())
+            default_id = "" if has_injected_id and step.ref.kind == "Barrier" else UNKNOWN
+            targets[step.ref.id] = ArrivalTarget(step.ref.id, "command", step.arrival or default_id)
+    for arrival in requested.arrives:
+        is_gang = pod.job.uid and requested.meets_at(arrival)
+        targets[arrival.id] = ArrivalTarget(arrival.id, "gang" if is_gang else requested.arrive_on)
+    return tuple(targets.values())
+
+
+def _has_variable(container: Mapping[str, Any], name: str) -> bool:
+    return any(variable.get("name") == name for variable in container.get("env") or ())
 
 
 def called(spec: Mapping[str, Any], namespace: str) -> Iterator[PodStep]:
@@ -391,23 +416,27 @@ def called(spec: Mapping[str, Any], namespace: str) -> Iterator[PodStep]:
     """
     for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
         words = command_of(container)
-        is_copy = any(each.get("name") == COPY for each in container.get("env") or ())
-        if not is_copy and sum(map(len, words)) <= COMMAND_LENGTH and any(PROGRAM in each for each in words):
+        if _has_variable(container, COPY) or sum(map(len, words)) > COMMAND_LENGTH:
+            continue
+        if any(PROGRAM in word for word in words):
             yield from _called(words, namespace)
 
 
 @lru_cache(maxsize=100)
 def _called(words: tuple[str, ...], namespace: str) -> tuple[PodStep, ...]:
     """Return the waits and arrivals of one command, if their object is in this namespace and known beforehand."""
-    if any("KONDUCTOR_RUN=" in each for each in words):
+    if any("KONDUCTOR_RUN=" in word for word in words):  # the command chooses another run, and so another key
         return ()
     try:
-        steps = [each for each in steps_of(words, namespace) if each.verb in {"wait", "arrive"}]
-    except (RecursionError, ValueError):  # no command of a user may end a watch
+        steps = [step for step in steps_of(words, namespace) if step.verb in {"wait", "arrive"}]
+    except (RecursionError, ValueError):  # an odd command of a user must not end the controller's watch of pods
         return ()
-    return tuple(
-        each for each in steps if each.ref.namespace == namespace and not (each.run or {"$", "`"} & set(each.ref.key))
-    )
+    return tuple(step for step in steps if step.ref.namespace == namespace and _has_certain_key(step))
+
+
+def _has_certain_key(step: PodStep) -> bool:
+    """Return whether a call neither names a run of its own, nor has a key that the shell computes."""
+    return not step.run and "$" not in step.ref.key and "`" not in step.ref.key
 
 
 def main_phase(pod: KubePod, names: Sequence[str]) -> str:
@@ -416,15 +445,17 @@ def main_phase(pod: KubePod, names: Sequence[str]) -> str:
     That is the pod's own phase if it lacks one of them, or if one of them may still run.
     """
     containers = [container for container in pod.app_containers if container.get("name") in names]
-    if not names or len(containers) < len(set(names)) or (pod.phase == "Failed" and pod.status.get("reason")):
+    if not names or len(containers) < len(set(names)):
         return pod.phase
-    states = {each["name"]: each.get("state") or {} for each in pod.app_statuses}
+    if pod.phase == "Failed" and pod.status.get("reason"):  # the whole pod was failed, as by an eviction
+        return pod.phase
+
+    states = {status["name"]: status.get("state") or {} for status in pod.app_statuses}
     codes = [(states.get(container["name"], {}).get("terminated") or {}).get("exitCode") for container in containers]
     for container, code in zip(containers, codes, strict=True):
         policy = container.get("restartPolicy") or pod.spec.get("restartPolicy")
-        may_restart = container.get("restartPolicyRules") or not (
-            policy == "Never" or (policy, code) == ("OnFailure", 0)
-        )
+        is_final_exit = policy == "Never" or (policy == "OnFailure" and code == 0)
+        may_restart = container.get("restartPolicyRules") or not is_final_exit
         if code is None or (may_restart and not pod.has_ended):
             return pod.phase
     return "Failed" if any(codes) else "Succeeded"
@@ -432,9 +463,14 @@ def main_phase(pod: KubePod, names: Sequence[str]) -> str:
 
 def _has_signalled(pod: KubePod) -> bool:
     """Return whether the termination message of the pod's sidecar says that it has signalled the app."""
-    keepers = (status for status in pod.init_statuses if status["name"] == KEEPER)
-    ends = ((keeper.get(state) or {}).get("terminated") or {} for keeper in keepers for state in ("state", "lastState"))
-    return any(end.get("message", "").startswith(LEASE_LOST) for end in ends)
+    for status in pod.init_statuses:
+        if status["name"] != KEEPER:
+            continue
+        for state in ("state", "lastState"):
+            end = (status.get(state) or {}).get("terminated") or {}
+            if end.get("message", "").startswith(LEASE_LOST):
+                return True
+    return False
 
 
 def is_expiring(pod: KubePod) -> bool:
@@ -455,10 +491,12 @@ def _stop_reason(pod: KubePod) -> str:
 
 def exit_of(pod: KubePod) -> Exit:
     """Return the last failure of a pod's first container that has one. Native sidecars cannot fail a pod."""
-    sidecars = {each.get("name") for each in pod.init_containers if each.get("restartPolicy") == "Always"}
-    for each in (*pod.init_statuses, *pod.app_statuses):
-        end = (each.get("state") or {}).get("terminated") or (each.get("lastState") or {}).get("terminated") or {}
-        if end.get("exitCode") and (name := each["name"]) not in sidecars:
+    sidecars = {container.get("name") for container in pod.init_containers if is_sidecar(container)}
+    for status in (*pod.init_statuses, *pod.app_statuses):
+        present_end = (status.get("state") or {}).get("terminated")
+        end = present_end or (status.get("lastState") or {}).get("terminated") or {}
+        if end.get("exitCode") and status["name"] not in sidecars:
+            name = status["name"]
             message = legacy.last_error(end.get("message", "")) if is_own_container(name) else ""
             return Exit(name, end["exitCode"], end.get("reason", ""), message[:MESSAGE_LENGTH])
     return Exit()
@@ -470,7 +508,8 @@ def is_superseded(pod: KubePod) -> bool:
 
 
 def _is_superseded(stopped: str, end: Exit) -> bool:
-    return stopped == SUPERSEDED or end[:2] == (ACQUIRER, Superseded.exit_code)
+    has_lost_in_acquire = end.container == ACQUIRER and end.code == Superseded.exit_code
+    return stopped == SUPERSEDED or has_lost_in_acquire
 
 
 def _deleted_ms(pod: KubePod) -> int:
@@ -481,7 +520,7 @@ def _deleted_ms(pod: KubePod) -> int:
 
 def _ended_ms(pod: KubePod, names: Sequence[str]) -> int:
     """Return when the last of the containers `names` ended, or else when a condition of the pod last changed."""
-    states = [each.get("state") or {} for each in pod.app_statuses if not names or each["name"] in names]
+    states = [status.get("state") or {} for status in pod.app_statuses if not names or status["name"] in names]
     ends = [moment_ms(state["terminated"].get("finishedAt")) for state in states if "terminated" in state]
-    changes = [moment_ms(each.get("lastTransitionTime")) for each in pod.conditions]
+    changes = [moment_ms(condition.get("lastTransitionTime")) for condition in pod.conditions]
     return max(ends, default=0) or max(changes, default=0)

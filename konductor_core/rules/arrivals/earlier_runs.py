@@ -42,9 +42,12 @@ class BarrierUse(NamedTuple):
 def barrier_uses(pod: Attempt) -> list[BarrierUse]:
     """Return one use for each barrier that a pod expects to be closed."""
     uses = {}
-    end = HoldEnd.of(pod.hold, pod.namespace)
-    if end and not {end.ref.id, end.ref.parent.id} & set(pod.awaited):  # else the pod is meant to follow the hold
-        uses[end.ref] = BarrierUse(end.ref, is_hold=True)
+    hold_end = HoldEnd.of(pod.hold, pod.namespace)
+    if hold_end:
+        # A pod that waits for the barrier of its hold is meant to run after that barrier has opened.
+        waits_for_barrier = hold_end.ref.id in pod.awaited or hold_end.ref.parent.id in pod.awaited
+        if not waits_for_barrier:
+            uses[hold_end.ref] = BarrierUse(hold_end.ref, is_hold=True)
     for target in pod.targets:
         named = pod.object_of(target)
         ref = named._replace(key=named.key or pod.run)

@@ -10,7 +10,6 @@ import json
 import re
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput
@@ -107,8 +106,10 @@ class Job:
 
     def indexes(self, *, with_completed: bool) -> Iterator[str]:
         """Yield the indexes that the Job has to do, with or without those that are complete."""
+        skipped = self.kept if with_completed else self.kept + self.completed
         start = 0
-        for first, last in (*sorted(self.kept if with_completed else self.kept + self.completed), (self.size, 0)):
+        # Yield the gap before each skipped range. The range at the end adds the gap after the last one.
+        for first, last in (*sorted(skipped), (self.size, 0)):
             yield from map(str, range(start, min(first, self.size)))
             start = max(start, last + 1)
 
@@ -120,8 +121,9 @@ class Job:
         """
         is_outdated = (before.outcome and not self.outcome) or before.succeeded > self.succeeded
         latest = replace(before, gone=self.gone) if is_outdated else self
-        if not latest.outcome:
-            latest = replace(latest, ended_ms=(before.ended_ms or self.ended_ms) if self.gone else 0)
+        if not latest.outcome:  # an unfinished Job ends only by its deletion, whose first time counts
+            deleted_ms = before.ended_ms or self.ended_ms
+            latest = replace(latest, ended_ms=deleted_ms if self.gone else 0)
         if before.has_deletion_timestamp:
             return replace(latest, succeeded=before.succeeded, completed=before.completed, counted=before.counted)
         return replace(latest, counted=tuple(dict.fromkeys((*before.counted, *self.counted))))
@@ -145,8 +147,9 @@ class Job:
         """Return the Job in an answer of the API."""
         job = KubeJob(body)
         metadata, spec, status = job.metadata, job.spec, job.status
-        known = {name: value for name, value in metadata.items() if name not in {"resourceVersion", "managedFields"}}
-        by_index, templates = _templates(json.dumps({"metadata": known, "spec": spec}))
+        # These two fields change with each status, and would defeat the cache of templates.
+        stable = {name: value for name, value in metadata.items() if name not in {"resourceVersion", "managedFields"}}
+        by_index, templates = _templates(json.dumps({"metadata": stable, "spec": spec}))
         moment = scheduled_time(metadata, None)
         return replace(
             cls.progress_of(job),
@@ -171,7 +174,8 @@ class Job:
 
 def owes_arrivals(job: KubeJob) -> bool:
     """Return whether a Job of the API makes pods that arrive somewhere, by an annotation or by a command."""
-    annotations, steps = job.template.annotations, called(job.template.spec, job.namespace)
+    annotations = job.template.annotations
+    steps = called(job.template.spec, job.namespace)
     arrives = any(name in annotations for name in ARRIVES.values()) or any(step.verb == "arrive" for step in steps)
     return arrives and job.spec.get("completions") != 0
 
@@ -188,8 +192,11 @@ def _templates(text: str) -> tuple[bool, tuple[Attempt, ...]]:
         return by_index, ()
     try:
         first = Attempt.of(pod_of(job))
-        if first is None or not by_index or Attempt.of(pod_of(job, index=1)) == replace(first, index="1"):
-            return False, () if first is None else (first,)
+        if first is None:
+            return False, ()
+        # An annotation may use the index without an effect on arrivals. One template is then enough.
+        if not by_index or Attempt.of(pod_of(job, index=1)) == replace(first, index="1"):
+            return False, (first,)
         pods = (Attempt.of(pod_of(job, index=index)) for index in range(min(job.size, MAX_TEMPLATES)))
         return True, tuple(replace(pod, uid=f"{pod.uid}/{pod.index}") for pod in pods if pod)
     except InvalidInput:  # the webhook refuses its pods, or something else gives them a label that they need
@@ -198,7 +205,8 @@ def _templates(text: str) -> tuple[bool, tuple[Attempt, ...]]:
 
 def ranges_of(text: str) -> Ranges:
     """Return the first and last index of each range in `0,2-4`."""
-    return tuple((int(first), int(last or first)) for first, last in re.findall(r"(\d{1,10})(?:-(\d{1,10}))?", text))
+    bounds = re.findall(r"(\d{1,10})(?:-(\d{1,10}))?", text)
+    return tuple((int(first), int(last or first)) for first, last in bounds)
 
 
 def is_within(index: str, ranges: Ranges) -> bool:
@@ -208,8 +216,14 @@ def is_within(index: str, ranges: Ranges) -> bool:
 
 def ranges_text(indexes: Iterable[int]) -> str:
     """Return indexes as `0,2-4`."""
-    runs = ([index for _, index in run] for _, run in groupby(enumerate(sorted(indexes)), lambda at: at[1] - at[0]))
-    return ",".join(f"{run[0]}-{run[-1]}" if run[1:] else str(run[0]) for run in runs)
+    ranges: list[tuple[int, int]] = []
+    for index in sorted(indexes):
+        if ranges and ranges[-1][1] == index - 1:
+            first, _ = ranges.pop()
+            ranges.append((first, index))
+        else:
+            ranges.append((index, index))
+    return ",".join(str(first) if first == last else f"{first}-{last}" for first, last in ranges)
 
 
 def pod_of(job: KubeJob, cron_job: Mapping[str, Any] | None = None, index: int = 0) -> dict[str, Any]:

@@ -48,22 +48,27 @@ def outcome_of(pods: Sequence[Attempt], job: Job | None, index: str, now_ms: int
 
     `job` is None if the participant has no Job, or if that is not known. `index` is empty unless the Job is Indexed.
     """
+    # A pod has succeeded while nothing was stopping it.
     if any(pod.has_succeeded for pod in pods):
         return ParticipantOutcome.SUCCEEDED
+
+    # Without a Job, only the pods can tell. A pod whose Job is not known yet may still be retried.
     active = [pod for pod in pods if not pod.is_over]
     if job is None:
         is_retried = any(pod.job_uid or (pod.restarts and not pod.ended) for pod in pods)
         return ParticipantOutcome.RUNNING if active or is_retried else ParticipantOutcome.FAILED
+
+    # The Job counts a success, which may be a pod that Konductor has stopped.
     if job.counts(pods, index):
-        if active:  # only its last status tells whether Konductor has stopped it
+        if active:  # only the pod's last status tells whether Konductor has stopped it
             return ParticipantOutcome.RUNNING
         is_trusted = not any(pod.stops_on_loss for pod in pods) or any(pod.has_exited_cleanly for pod in pods)
         return ParticipantOutcome.SUCCEEDED if is_trusted else ParticipantOutcome.FAILED
-    return (
-        ParticipantOutcome.FAILED
-        if job.has_failed(index) or has_ended(job, pods, now_ms)
-        else ParticipantOutcome.RUNNING
-    )
+
+    # The Job counts no success, and has given up.
+    if job.has_failed(index) or has_ended(job, pods, now_ms):
+        return ParticipantOutcome.FAILED
+    return ParticipantOutcome.RUNNING
 
 
 def has_ended(job: Job, pods: Sequence[Attempt], now_ms: int) -> bool:
@@ -90,7 +95,9 @@ def real_successes(job: Job, pods: Sequence[Attempt]) -> int:
     for pod in pods:
         if pod.is_false_success and (not pod.index or job.counts((), pod.index)):
             doubtful_ids.add(pod.index or pod.uid)
-    return min(job.succeeded, max(job.succeeded - len(doubtful_ids - proven_ids), len(proven_ids)))
+    undoubted = job.succeeded - len(doubtful_ids - proven_ids)
+    # The Job may not have counted a doubtful pod at all. So keep at least the successes that pods have shown.
+    return min(job.succeeded, max(undoubted, len(proven_ids)))
 
 
 def is_job_superseded(job: Job, pods: Sequence[Attempt]) -> bool:
@@ -102,7 +109,7 @@ def is_job_superseded(job: Job, pods: Sequence[Attempt]) -> bool:
     superseded_pods = [pod for pod in pods if pod.is_superseded]
     if not superseded_pods:
         return False
-    superseded_ms = max(max(pod.ended_ms, pod.created_ms + 1) for pod in superseded_pods)
+    superseded_ms = max(_earliest_retry_ms(pod) for pod in superseded_pods)
     superseded_indexes = {pod.index for pod in superseded_pods}
     for pod in pods:
         is_decisive = pod.created_ms >= superseded_ms or (
@@ -111,6 +118,11 @@ def is_job_superseded(job: Job, pods: Sequence[Attempt]) -> bool:
         if is_decisive and pod.has_failed_by_itself and not pod.exit.ends_wait:
             return False
     return True
+
+
+def _earliest_retry_ms(pod: Attempt) -> int:
+    """Return the creation time from which on another pod counts as a successor of this one. No pod is its own."""
+    return max(pod.ended_ms, pod.created_ms + 1)
 
 
 def first_failure(pods: Sequence[Attempt]) -> Attempt | None:
@@ -134,7 +146,7 @@ def fatal_waits(pods: Sequence[Attempt]) -> tuple[str, ...]:
     waits = set()
     for pod in pods:
         pod_waits = pod.failed_waits(is_cut_short=not pod.has_failed_by_itself)
-        is_retried = newest_by_index[pod.index].created_ms >= max(pod.ended_ms, pod.created_ms + 1)
+        is_retried = newest_by_index[pod.index].created_ms >= _earliest_retry_ms(pod)
         if not pod_waits and pod.has_failed_by_itself and not is_retried:
             return ()
         waits.update(pod_waits)

@@ -47,8 +47,12 @@ class Entry(NamedTuple):
 
         The pod that replaces it arrives again, and both would count.
         """
-        is_by_pod_uid = self.participant.pool or (self.pod.job_uid and not self.pod.work and not self.pod.given)
-        return self.target.on == "gang" or (self.target[1:] in {("command", ""), ("start", "")} and bool(is_by_pod_uid))
+        if self.target.on == "gang":
+            return True
+        arrives_by_itself = self.target.on in {"command", "start"} and not self.target.arrival
+        is_of_earlier_release = self.pod.job_uid and not self.pod.work and not self.pod.given
+        arrives_under_pod_uid = self.participant.pool or is_of_earlier_release
+        return arrives_by_itself and bool(arrives_under_pod_uid)
 
     @property
     def withdraws_earlier(self) -> bool:
@@ -56,14 +60,16 @@ class Entry(NamedTuple):
 
         A pod that first waits for the same object repeats nothing: it works for the next cycle.
         """
-        is_later = self.target.on == "start" or (self.target.on != "gang" and self.target.object in self.pod.awaited)
-        return not is_later and self.target.arrival != UNKNOWN
+        if self.target.on == "start" or self.target.arrival == UNKNOWN:
+            return False
+        return self.target.on == "gang" or self.target.object not in self.pod.awaited
 
     @classmethod
     def of(cls, pod: Attempt, target: ArrivalTarget, job: Job | None) -> Entry:
         """Return the entry of a pod. Without the webhook's annotation `work`, it gets the ID that its release used."""
         if job is not None and not pod.work:
-            pod = replace(pod, is_pool=not pod.index and (job.size if pod.is_template else job.completions) != 1)
+            completions = job.size if pod.is_template else job.completions
+            pod = replace(pod, is_pool=not pod.index and completions != 1)
         participant = participant_of(
             (pod.name, pod.uid),
             (pod.job, pod.job_uid),
@@ -126,14 +132,20 @@ class EntryGroup:
 
     def without_pods(self, *, with_completed: bool) -> Iterator[Entry]:
         """Yield a stand-in for each index of which no pod is known, or for the Job if it has no indexes and no pod."""
-        job, known, model = self.job, {entry.pod.index for entry in self.pods}, self.model
+        job = self.job
+        known_indexes = {entry.pod.index for entry in self.pods}
+        model = self.model
         if job is None or not model.pod.index:
-            yield from () if known else (model,)
-        elif job.by_index:
+            if not known_indexes:
+                yield model
+        elif job.by_index:  # each index has a template of its own
             left_out = job.kept if with_completed else job.kept + job.completed
-            yield from (e for e in self.entries if e.pod.index not in known and not is_within(e.pod.index, left_out))
+            for entry in self.entries:
+                if entry.pod.index not in known_indexes and not is_within(entry.pod.index, left_out):
+                    yield entry
         else:
-            indexes = (index for index in job.indexes(with_completed=with_completed) if index not in known)
+            indexes = (index for index in job.indexes(with_completed=with_completed) if index not in known_indexes)
+            # If all indexes arrive under one ID, they are one participant.
             has_one_id = bool(model.pod.given) or model.target.arrival not in {"", UNKNOWN}
             for index in islice(indexes, 1 if has_one_id else None):
                 yield Entry.of(self.stand_in(index=index), model.target, job)
@@ -148,6 +160,7 @@ class EntryGroup:
         """Return the report of a failed participant. `pod` shows the cause, and `lost` arrivals are missing."""
         job = self.job
         has_logs = not pod.gone and not pod.is_template
+        is_past_deadline = bool(job and job.reason == "DeadlineExceeded")
         failure = Failure(
             id=participant.id,
             name=participant.name,
@@ -158,7 +171,7 @@ class EntryGroup:
             exit_code=pod.exit.code,
             is_superseded=pod.is_superseded,
             has_tries_left=not pod.is_last_try,
-            waited_for=" ".join(pod.failed_waits(is_cut_short=bool(job and job.reason == "DeadlineExceeded"))),
+            waited_for=" ".join(pod.failed_waits(is_cut_short=is_past_deadline)),
             locks=" ".join(pod.locks),
             hold=pod.hold,
             step=(pod.work or job.work) if job else (pod.given or pod.work),
@@ -169,17 +182,24 @@ class EntryGroup:
             return replace(failure, is_pod_gone=pod.gone)
         return replace(
             failure,
-            reason=", ".join(filter(None, (pod.why, _ending(job, pod)))),
+            reason=f"{pod.why}, {_ending(job, pod)}" if pod.why else _ending(job, pod),
             at_ms=job.ended_ms or pod.ended_ms or job.created_ms,
             short_reason=pod.why if job.outcome == "Failed" and not pod.is_false_success else "",
             lost=lost if pod.is_last_try else 0,
             job=job.name,
-            job_state="deleted" if job.gone else "complete" if job.outcome == "Complete" else "",
+            job_state=_job_state(job),
             is_managed=job.is_controlled,
             job_time_ms=job.time_ms,
             cron_job=job.cron_job,
             scheduled=job.scheduled,
         )
+
+
+def _job_state(job: Job) -> str:
+    """Return the `job_state` of a `Failure`, which is empty for a Job that exists and is not complete."""
+    if job.gone:
+        return "deleted"
+    return "complete" if job.outcome == "Complete" else ""
 
 
 def _ending(job: Job, pod: Attempt) -> str:

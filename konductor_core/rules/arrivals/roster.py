@@ -83,7 +83,8 @@ def roster(
     for pod, target in sorted(pods, key=lambda pair: (pair[0].created_ms, pair[0].ended_ms)):
         entries[pod.job_uid or pod.uid].append(Entry.of(pod, target, jobs.get(pod.job_uid)))
     groups = [EntryGroup(jobs.get(uid), group_entries) for uid, group_entries in entries.items()]
-    groups.sort(key=lambda group: (group.created_ms, not (group.job or group.model.pod).gone))
+    groups.sort(key=_oldest_first)
+
     group_rosters = []
     unfinished_work: set[str] = set()
     for group in groups:
@@ -99,32 +100,50 @@ def roster(
     return merged
 
 
+def _oldest_first(group: EntryGroup) -> tuple[int, bool]:
+    """Return a sort key. Creation times have whole seconds, so within one second a deleted group counts as older."""
+    job_or_pod = group.job or group.model.pod
+    return group.created_ms, not job_or_pod.gone
+
+
 def _merged(parts: Sequence[Roster]) -> Roster:
     """Merge the rosters of single Jobs and pods, given the oldest first. Work that a later one repeats is not done."""
-    whole = Roster()
+    merged = Roster()
 
-    def stands(entry: Entry) -> bool:
-        repeat = whole.repeats.get(work_of(entry))
+    def still_counts(entry: Entry) -> bool:
+        """Return whether no repeat of the entry's work was created after the entry had ended."""
+        repeat = merged.repeats.get(work_of(entry))
         return repeat is None or repeat.created_ms < entry.pod.ended_ms
 
+    # From the newest to the oldest, drop the arrivals whose work is being repeated. A repeat withdraws nothing if a
+    # still newer attempt has done the work.
     done_later: set[str] = set()
     for part in reversed(parts):
-        part.done = list(filter(stands, part.done))
-        part.by_status = {uid: list(filter(stands, stand_ins)) for uid, stand_ins in part.by_status.items()}
+        part.done = list(filter(still_counts, part.done))
+        part.by_status = {uid: list(filter(still_counts, stand_ins)) for uid, stand_ins in part.by_status.items()}
         for work in part.repeats.keys() - done_later:
-            whole.repeats.setdefault(work, part.repeats[work])
-        done_later.update(map(work_of, chain(part.done, *part.by_status.values())))
-    at_work = {work: each for part in parts for work, each in part.expected.items() if each.is_at_work}
+            merged.repeats.setdefault(work, part.repeats[work])
+        done_later.update(work_of(entry) for entry in chain(part.done, *part.by_status.values()))
+
+    # Another attempt may still do the work at which one has failed. The failure then neither arrives nor is listed.
+    at_work = {
+        participant_id: expected
+        for part in parts
+        for participant_id, expected in part.expected.items()
+        if expected.is_at_work
+    }
     for part in parts:
-        whole.done += (each for each in part.done if each.pod.phase != "Failed" or each.participant.id not in at_work)
-        whole.by_status |= part.by_status
-        whole.left += part.left
-        whole.expected |= part.expected
-        whole.unlisted += part.unlisted
-        whole.began_ms = whole.began_ms or part.began_ms
-        whole.is_gang_queued |= part.is_gang_queued
-    whole.expected |= at_work  # another attempt may still do the work at which one has failed
-    return whole
+        for entry in part.done:
+            if entry.pod.phase != "Failed" or entry.participant.id not in at_work:
+                merged.done.append(entry)
+        merged.by_status |= part.by_status
+        merged.left += part.left
+        merged.expected |= part.expected
+        merged.unlisted += part.unlisted
+        merged.began_ms = merged.began_ms or part.began_ms
+        merged.is_gang_queued |= part.is_gang_queued
+    merged.expected |= at_work
+    return merged
 
 
 def work_of(entry: Entry) -> str:
@@ -137,7 +156,9 @@ class _GroupCount:
 
     def __init__(self, group: EntryGroup, times: Times, settled: Container[str]) -> None:
         self.roster = Roster(began_ms=group.created_ms)
-        self._group, self._job, self._times = group, group.job, times
+        self._group = group
+        self._job = group.job
+        self._times = times
         self._pods = [entry.pod for entry in group.pods]
         self._is_superseded = self._job is not None and is_job_superseded(self._job, self._pods)
         self._on_completion = group.arrives_on_completion and not self._is_superseded
@@ -148,6 +169,7 @@ class _GroupCount:
         self._began_in_cycle = group.created_ms >= times.cycle_ms // SECOND * SECOND
         """True if the group was created in the object's present cycle. Else its unseen pods may have arrived in an
         earlier one."""
+
         if self._job is not None and group.model.participant.pool:
             self._count_non_indexed(self._job)
         else:
@@ -170,28 +192,35 @@ class _GroupCount:
 
     def _is_in_epoch(self) -> bool:
         """Return whether the Job or pod has not ended before the object's epoch began."""
-        job, epoch_ms = self._job, self._times.epoch_ms
+        job = self._job
+        epoch_ms = self._times.epoch_ms
         if job is not None and job.is_deleted and job.created_ms < epoch_ms:
             epoch_ms += SECOND  # Kubernetes has the start of the epoch in whole seconds
-        return not 0 < (job.ended_ms if job else self._group.model.pod.over_ms) < epoch_ms
+        ended_ms = job.ended_ms if job else self._group.model.pod.over_ms
+        has_ended_before = 0 < ended_ms < epoch_ms
+        return not has_ended_before
 
     def _outcome(self, entries: list[Entry]) -> ParticipantOutcome:
         """Return the outcome of the participant that has had these pods. Add pods to the roster's `done` and `left`."""
         pods = [entry.pod for entry in entries]
         outcome = outcome_of(pods, self._job, pods[-1].index, self._times.now_ms)
         if outcome is ParticipantOutcome.SUCCEEDED:
+            # One pod arrives for the participant: the newest that shows the success best.
             arriving = max(reversed(entries), key=lambda entry: (entry.pod.has_succeeded, entry.pod.phase != "Failed"))
             self.roster.done.append(arriving._replace(pod=replace(arriving.pod, phase="Succeeded")))
             entries = [entry for entry in entries if entry is not arriving]
         self.roster.left += [entry for entry in entries if entry.leaves and (entry.pod.is_over or entry.pod.stopped)]
         return outcome
 
-    def _count_participants(self) -> None:
-        """Fill the roster for a pod without a Job, for a Job of one pod, or for each index of an Indexed Job."""
-        job, roster = self._job, self.roster
-        running, failed = list[Entry](), list[Entry]()
+    def _sort_participants_with_pods(self) -> tuple[list[Entry], list[Entry]]:
+        """Add the arrivals of the participants that have had a pod. Return the running and the failed participants."""
+        job = self._job
+        roster = self.roster
+        running: list[Entry] = []
+        failed: list[Entry] = []
         for entries in self._group.by_participant().values():
-            outcome, last = self._outcome(entries), entries[-1]
+            outcome = self._outcome(entries)
+            last = entries[-1]
             is_over = all(entry.pod.is_over for entry in entries)
             if outcome is ParticipantOutcome.SUCCEEDED:
                 roster.expected[last.participant.id] = Expected(last.participant.id, is_listed=False)
@@ -199,19 +228,37 @@ class _GroupCount:
                 roster.done.append(self._ended(last))
             elif outcome is ParticipantOutcome.FAILED and not self._on_completion:
                 is_end_known = last.pod.ended or last.pod.is_gone_unstarted
-                failed += [last] if job or (is_end_known and not last.pod.restarts) else []
+                if job or (is_end_known and not last.pod.restarts):
+                    failed.append(last)
             elif job or not is_over:
                 running.append(last)
-        succeeded = len(roster.done)
+        return running, failed
+
+    def _count_participants(self) -> None:
+        """Fill the roster for a pod without a Job, for a Job of one pod, or for each index of an Indexed Job."""
+        job = self._job
+        running, failed = self._sort_participants_with_pods()
+        succeeded = len(self.roster.done)
+
+        # The participants without a known pod, up to the limit of the list. Those that arrive are added at the end.
+        all_arrive = self._on_completion and self._has_ended
         for entry in islice(self._group.without_pods(with_completed=False), EXPECTED):
             outcome = outcome_of((), job, entry.pod.index, self._times.now_ms)
-            if outcome is not ParticipantOutcome.SUCCEEDED and not (self._on_completion and self._has_ended):
-                (running if outcome is ParticipantOutcome.RUNNING or self._on_completion else failed).append(entry)
+            if outcome is ParticipantOutcome.SUCCEEDED or all_arrive:
+                continue
+            if outcome is ParticipantOutcome.RUNNING or self._on_completion:
+                running.append(entry)
+            else:
+                failed.append(entry)
+
+        # The indexes beyond that limit are only counted.
         further = 0
-        if job and self._group.model.pod.index and not job.by_index and len(running) + len(failed) >= EXPECTED:
-            further = max(0, job.size - max(job.succeeded, succeeded) - len(running) - len(failed))
+        listed = len(running) + len(failed)
+        if job and self._group.model.pod.index and not job.by_index and listed >= EXPECTED:
+            further = max(0, job.size - max(job.succeeded, succeeded) - listed)
         self._list_running(running, 0 if self._has_ended else further)
         self._list_failed(failed, further if self._has_ended and not self._on_completion else 0)
+
         if job and self._has_ended:
             self._count_without_pods(job)
 
@@ -224,7 +271,9 @@ class _GroupCount:
         arrivals = []
         for entry in group.without_pods(with_completed=True):
             is_counted = job.counts((), entry.pod.index)
-            if is_trusted and (self._began_in_cycle if is_counted else self._on_completion):
+            # A success may have arrived in an earlier cycle. A failure arrives only with `arrive-on: completion`.
+            is_due = self._began_in_cycle if is_counted else self._on_completion
+            if is_trusted and is_due:
                 arrivals.append(self._ended(entry))
             elif is_counted and self._began_in_cycle and len(self.roster.expected) < EXPECTED:
                 self._list_unconfirmed(entry.participant, 1, 1)
@@ -233,35 +282,45 @@ class _GroupCount:
 
     def _count_non_indexed(self, job: Job) -> None:
         """Fill the roster for a Job whose pods cannot be told apart. It is one participant with several arrivals."""
-        roster, group = self.roster, self._group
-        model, pods = group.model, group.pods
-        others = [entry for entry in pods if self._outcome([entry]) is not ParticipantOutcome.SUCCEEDED]
-        active = [entry for entry in others if not entry.pod.is_over]
-        false = sum(pod.is_false_success and (pod.finished or job.counts([pod], "")) for pod in self._pods)
-        succeeded = max(job.succeeded - false, len(roster.done))
+        roster = self.roster
+        group = self._group
+        model = group.model
+        unsuccessful = [entry for entry in group.pods if self._outcome([entry]) is not ParticipantOutcome.SUCCEEDED]
+        active = [entry for entry in unsuccessful if not entry.pod.is_over]
+        false_successes = sum(pod.is_false_success and (pod.finished or job.counts([pod], "")) for pod in self._pods)
+        succeeded = max(job.succeeded - false_successes, len(roster.done))
         participant = Participant(model.participant.pool, job.name, job.uid)
         roster.expected[participant.id] = Expected(participant.id, is_listed=False)
         if len(roster.done) < job.size and (succeeded < job.size or not self._has_ended):
             self._note_repeat(model, participant)
-        if not self._has_ended or (active and (self._on_completion or succeeded == job.size)):
+
+        # The Job is at work, or the end of its last pods can still bring arrivals.
+        awaits_last_pods = active and (self._on_completion or succeeded == job.size)
+        if not self._has_ended or awaits_last_pods:
             self._list_running(active, max(0, job.size - succeeded - len(active)), repeats=False)
             return
-        owed = job.size - succeeded
-        if owed > 0 and not self._on_completion:
-            causes = [entry for entry in others if entry.pod.is_superseded == self._is_superseded]
-            cause = min(causes or others or [model], key=_causes_first).pod
-            self._list_failure(cause if others else group.stand_in(), participant, owed, job.size)
+
+        # The Job has ended with too few successes.
+        missing = job.size - succeeded
+        if missing > 0 and not self._on_completion:
+            causes = [entry for entry in unsuccessful if entry.pod.is_superseded == self._is_superseded]
+            cause = min(causes or unsuccessful or [model], key=_causes_first).pod
+            self._list_failure(cause if unsuccessful else group.stand_in(), participant, missing, job.size)
+
+        # The Job's status has more arrivals than its known pods have made.
         due = max(job.size, succeeded) if self._on_completion else succeeded
         if due <= len(roster.done) or not model.is_by_controller or not self._began_in_cycle:
             return
         if not (group.is_status_enough or self._on_completion):
-            if owed <= 0:
+            if missing <= 0:
                 self._list_unconfirmed(participant, due - len(roster.done), due)
         elif self._is_unsettled:
-            pod = self._ended(model._replace(pod=group.stand_in())).pod
-            numbered = (f"{job.uid}/{number}" for number in range(due))
-            participants = (Participant(each, job.name, f"{job.uid}/status", participant.id) for each in numbered)
-            roster.by_status[job.uid] = [Entry(pod, model.target, each) for each in participants]
+            stand_in = self._ended(model._replace(pod=group.stand_in())).pod
+            arrivals = []
+            for number in range(due):
+                numbered = Participant(f"{job.uid}/{number}", job.name, f"{job.uid}/status", participant.id)
+                arrivals.append(Entry(stand_in, model.target, numbered))
+            roster.by_status[job.uid] = arrivals
 
     def _ended(self, entry: Entry) -> Entry:
         """Return the entry of a participant that arrives when its Job ends, whatever its pods have done."""
@@ -281,7 +340,8 @@ class _GroupCount:
         self.roster.unlisted += further + sum(entry.target.arrival == UNKNOWN for entry in entries)
         succeeded = {entry.participant.id for entry in self.roster.done if entry.pod.phase == "Succeeded"}
         for entry in entries:
-            participant, is_listed = entry.participant, entry.target.arrival != UNKNOWN
+            participant = entry.participant
+            is_listed = entry.target.arrival != UNKNOWN
             if participant.id not in succeeded:
                 self.roster.expected[participant.id] = Expected(participant.id, participant.name, is_listed=is_listed)
                 if repeats:
@@ -305,16 +365,24 @@ class _GroupCount:
     def _list_failure(self, pod: Attempt, participant: Participant, lost: int, pending_arrivals: int) -> None:
         """List one failure. What a complete Job has left undone is no failure if the object has opened since."""
         job = self._job
-        if job is None or job.outcome != "Complete" or self._began_in_cycle or pod.is_false_success:
-            failure = self._group.failure(self._cause_of(pod), participant, lost)
-            if self._is_superseded:
-                failure = replace(failure, is_superseded=True)
-            pending_arrivals, is_final = (pending_arrivals, not job.is_controlled) if job else (0, True)
-            if failure.has_tries_left:  # the next try may still bring its arrivals
-                pending_arrivals, is_final = 0, False
-            self.roster.expected[participant.id] = Expected(
-                participant.id, participant.name, failure, pending_arrivals, is_final, fatal_waits=self._fatal_waits
-            )
+        is_complete = job is not None and job.outcome == "Complete"
+        if is_complete and not self._began_in_cycle and not pod.is_false_success:
+            return
+
+        failure = self._group.failure(self._cause_of(pod), participant, lost)
+        if self._is_superseded:
+            failure = replace(failure, is_superseded=True)
+        if failure.has_tries_left:  # the next try may still bring its arrivals
+            pending_arrivals = 0
+            is_final = False
+        elif job:
+            is_final = not job.is_controlled  # its controller may replace the Job
+        else:
+            pending_arrivals = 0
+            is_final = True
+        self.roster.expected[participant.id] = Expected(
+            participant.id, participant.name, failure, pending_arrivals, is_final, fatal_waits=self._fatal_waits
+        )
 
     def _cause_of(self, last: Attempt) -> Attempt:
         """Return the pod whose end explains a participant's failure. `last` is the participant's newest pod."""

@@ -74,7 +74,8 @@ class Tombstone(NamedTuple):
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Tombstone:
         """Return the tombstone in an answer of the API."""
-        config_map, data = KubeObject(body), body.get("data") or {}
+        config_map = KubeObject(body)
+        data = body.get("data") or {}
         try:
             fields = json.loads(data.get("job") or data["pod"]) | json.loads(data.get(MORE, "{}"))
             deleted = _job(fields, config_map.created_ms) if "job" in data else _attempt(fields)
@@ -101,12 +102,15 @@ def limit_reached() -> str:
 def data_of(deleted: Attempt | Job) -> dict[str, str]:
     """Return the `data` of the ConfigMap for a deleted pod or Job."""
     if isinstance(deleted, Job):
-        templates = list(map(_fields_of, deleted.templates[:MAX_TEMPLATES]))
+        templates = [_fields_of(template) for template in deleted.templates[:MAX_TEMPLATES]]
         fields = asdict(replace(deleted, templates=())) | {"templates": templates, "stand_in": None}
     else:
         fields = _fields_of(deleted)
+
+    # Move the fields that older controllers would refuse to the keys that those controllers do not read.
     more = {name: fields.pop(name) for name in _LATER_FIELDS[type(deleted)]}
-    optional = _pop_optional(fields) | {"templates": list(map(_pop_optional, more.get("templates") or ()))}
+    optional = _pop_optional(fields)
+    optional["templates"] = [_pop_optional(template) for template in more.get("templates") or ()]
     return {deleted.key.kind.lower(): json.dumps(fields), MORE: json.dumps(more), OPTIONAL: json.dumps(optional)}
 
 

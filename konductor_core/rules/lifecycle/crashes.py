@@ -14,7 +14,8 @@ __all__ = ["crash_before_readiness", "working_containers"]
 
 def crash_before_readiness(pod: KubePod) -> str:
     """Describe a container that has crashed and is not ready. Return "" if no crash counts."""
-    sidecars, working = _sidecar_names(pod), working_containers(pod)
+    sidecars = _sidecar_names(pod)
+    working = working_containers(pod)
     statuses = [*pod.app_statuses, *(status for status in pod.init_statuses if status["name"] in sidecars)]
     unready = [status for status in statuses if not status.get("ready")]
     for status in unready:
@@ -25,7 +26,8 @@ def crash_before_readiness(pod: KubePod) -> str:
         may_complete = status["name"] not in sidecars and pod.spec.get("restartPolicy", "Always") != "Always"
         if present_end and not present_end["exitCode"] and may_complete:
             continue
-        if end := present_end or mapping(status, "lastState").get("terminated"):
+        end = present_end or mapping(status, "lastState").get("terminated")
+        if end:
             return Exit(status["name"], end["exitCode"], end.get("reason", "")).description
         if status.get("restartCount"):
             return f"container {status['name']} has restarted"

@@ -18,7 +18,7 @@ from konductor_core.values.durations import SECOND, about, to_text
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from konductor_core.models import PermitStatus
+    from konductor_core.models import Holder, PermitStatus
     from konductor_core.rules.arrivals.jobs import Job
     from konductor_core.rules.lifecycle.pods import Pod
     from konductor_core.values.holds import HoldEnd
@@ -42,15 +42,21 @@ class Stop(NamedTuple):
 
 def stop_after_loss(pod: Pod) -> Stop | None:
     """Decide about a pod that has lost a lease. With None the pod works on, or its sidecar's signal is enough."""
-    on_lost, containers = pod.requested.on_lost, pod.containers
+    containers = pod.containers
     if pod.is_bound and pod.lease_use.has_released:  # it has become ready since, and needs no lease
         return None
     if pod.is_bound and not containers.has_sandbox:  # it has no work to continue, and would start without permits
         return Stop(LEASE_LOST, is_marked=True)
-    # A keeper that has restarted may know of no lease: the reboot of a node empties its volume.
-    is_unsignalled = containers.app_runs and (containers.keeper_has_restarted or not containers.keeper_runs)
-    if on_lost == "delete-pod" or (on_lost == "signal" and (pod.restarts or is_unsignalled or pod.lease_use.init)):
+
+    on_lost = pod.requested.on_lost
+    if on_lost == "delete-pod":
         return Stop(LEASE_LOST, is_marked=True)
+    if on_lost == "signal":
+        # A sidecar that has restarted may know of no lease: the reboot of a node empties its volume.
+        is_unsignalled = containers.app_runs and (containers.keeper_has_restarted or not containers.keeper_runs)
+        # A signal also does not end the work if the kubelet restarts the app, or if an init container is at work.
+        if is_unsignalled or pod.restarts or pod.lease_use.init:
+            return Stop(LEASE_LOST, is_marked=True)
     return None
 
 
@@ -64,7 +70,7 @@ def stop_if_asked(pod: Pod, status: PermitStatus, spec: Mapping[str, object]) ->
         return None
     name = status.ref.relative_to(pod.key.namespace)
     for lease in status.holders:
-        if not any(user.uid == pod.uid for user in lease.users):
+        if not _is_user(pod, lease):
             continue
         if lease.superseded_by and spec.get("onConflict") == "Replace":
             return Stop(SUPERSEDED, is_marked=True, cause=f"is superseded at {name} by {lease.superseded_by}")
@@ -88,9 +94,12 @@ def held_by(pod: Pod, statuses: Iterable[PermitStatus]) -> list[PermitStatus]:
     if pod.lease_use.has_released:
         return []
     requested = [status for status in statuses if status.ref in pod.acquires]
-    return [
-        status for status in requested if any(user.uid == pod.uid for lease in status.holders for user in lease.users)
-    ]
+    return [status for status in requested if any(_is_user(pod, lease) for lease in status.holders)]
+
+
+def _is_user(pod: Pod, lease: Holder) -> bool:
+    """Return whether a pod is among the pods that share a lease."""
+    return any(user.uid == pod.uid for user in lease.users)
 
 
 START_TIMED_OUT: Final = Stop("StartTimedOut", is_marked=False)
@@ -129,7 +138,8 @@ def follow_start(known: FailedStart | None, pod: Pod, now: float) -> FailedStart
     if not pod.is_active or pod.containers.has_started:
         return None
     container = pod.containers.stuck
-    if known and known.pod.uid == pod.uid and container in {"", known.container}:  # none is stuck during an attempt
+    # While the kubelet makes another attempt, no container is stuck. That must not restart the clock.
+    if known and known.pod.uid == pod.uid and container in {"", known.container}:
         return known._replace(pod=pod)
     return FailedStart(pod, container, now) if container else None
 
@@ -143,20 +153,30 @@ def judge_start(
     only if the init container `konductor-acquire` would still hold the pod back. Otherwise the pod must be deleted
     first.
     """
-    pod, (start, is_needed) = start.pod, _note_demand(start, held)
+    pod = start.pod
+    start, is_needed = _note_demand(start, held)
     can_give_back = pod.plan.custody is Custody.PARKED and not start.container
     if can_give_back and not is_node_ready:
         return start, StartVerdict("give back", f"is on node {pod.node}, which is not ready")
     if _makes_progress(start):
         return start, StartVerdict("keep")
-    timeout_ms = pod.requested.start_timeout_ms if pod.node or start.container else pod.requested.schedule_timeout_ms
+
+    is_scheduled = bool(pod.node or start.container)
+    timeout_ms = pod.requested.start_timeout_ms if is_scheduled else pod.requested.schedule_timeout_ms
     left = max(0.0, timeout_ms / SECOND - (now - start.since))
-    if left or not (can_give_back or is_needed):
+    if left:
         return start, StartVerdict("keep", left=left)
-    return start, StartVerdict("give back" if can_give_back else "delete", _cause(start, about(timeout_ms)), left)
+
+    # The timeout has passed. The permits go back in any case, but a pod is deleted only if others need them.
+    if can_give_back:
+        return start, StartVerdict("give back", _cause(start, about(timeout_ms)), left)
+    if is_needed:
+        return start, StartVerdict("delete", _cause(start, about(timeout_ms)), left)
+    return start, StartVerdict("keep", left=left)
 
 
 def _makes_progress(start: FailedStart) -> bool:
+    """Return whether the kubelet or a container is at work for a pod's start, so that no timeout applies now."""
     if start.pod.containers.works_towards_readiness:  # a migration that is cut off can leave half a schema
         return True
     if start.container:

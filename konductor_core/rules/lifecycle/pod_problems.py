@@ -54,9 +54,11 @@ class NamespacePods:
         service = self._services.get(target.name) if target.kind == "Service" else None
         if service:
             pods = [pod for pod in self._pods if service.selects(pod.labels) and not pod.has_ended]
-        if service and not pods and (selector := mapping(service.spec, "selector")):
-            labels = ",".join(f"{name}={value}" for name, value in selector.items())
-            return (AwaitedPod("", "missing", f"no pod has the labels {labels}"),)
+            selector = mapping(service.spec, "selector")
+            if selector and not pods:
+                labels = ",".join(f"{name}={value}" for name, value in selector.items())
+                return (AwaitedPod("", "missing", f"no pod has the labels {labels}"),)
+
         # A pod that has failed matters only until it is replaced.
         pods = [pod for pod in pods if not pod.has_ended] or pods
         unready_pods = [_diagnose(pod, self._warnings.get(pod.uid, {})) for pod in pods if not pod.condition("Ready")]

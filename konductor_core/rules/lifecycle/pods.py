@@ -80,37 +80,54 @@ class Containers(NamedTuple):
     @classmethod
     def of(cls, pod: KubePod, holding_init: str = "") -> Containers:
         """Return the state in a pod's status. `holding_init` is the init container that now works under the leases."""
-        init, own = pod.init_statuses, pod.app_statuses
-        unstarted = [container for container in own if not _has_started(container)]
-        has_begun = len(unstarted) < len(own)
-        is_initialized = has_begun or pod.phase == "Running" or bool(pod.condition("Initialized"))
-        keeper: Json = next((container for container in init if container.get("name") == KEEPER), {})
+        init_statuses = pod.init_statuses
+        app_statuses = pod.app_statuses
+        unstarted = [status for status in app_statuses if not _has_started(status)]
+        has_begun = len(unstarted) < len(app_statuses)
+        keeper: Json = next((status for status in init_statuses if status.get("name") == KEEPER), {})
         containers = cls(
-            is_initialized=is_initialized,
-            has_sandbox=has_begun or any(map(_has_started, init)) or bool(pod.condition(_SANDBOX)),
+            is_initialized=has_begun or pod.phase == "Running" or bool(pod.condition("Initialized")),
+            has_sandbox=has_begun or any(map(_has_started, init_statuses)) or bool(pod.condition(_SANDBOX)),
             has_started=has_begun and not unstarted,
             has_begun=has_begun,
-            app_runs=any(map(_runs, own)),
+            app_runs=any(map(_runs, app_statuses)),
             keeper_runs=_runs(keeper),
             keeper_has_restarted=bool(keeper.get("restartCount")),
         )
         if holding_init:  # an app that has run before a reboot must start again
             containers = containers._replace(has_started=False)
-        for container in unstarted if has_begun and not holding_init else (*init, *own):
-            # Between two attempts, the kubelet shows the last exit for a while instead of CrashLoopBackOff.
-            code = (_state(container).get("terminated") or {}).get("exitCode")
-            name = container["name"]
-            is_retried_init = container in init and container.get("restartCount") and not is_own_container(name)
-            if code and (name == holding_init or is_retried_init):
-                return containers._replace(stuck=name, reason=f"container {name}: exit code {code}")
-            waiting = _state(container).get("waiting") or {}
-            if waiting.get("reason") == "CrashLoopBackOff" and (end := exit_of(pod)).ends_wait and end.message:
-                return containers._replace(stuck=name, reason=end.description)
-            if waiting.get("reason", "") not in STARTING_REASONS:
-                message = shortened(waiting.get("message", ""), MAX_MESSAGE_CHARS)
-                why = ": ".join(filter(None, (waiting["reason"], message)))
-                return containers._replace(stuck=name, reason=f"container {name}: {why}")
+
+        is_past_init = has_begun and not holding_init
+        candidates = unstarted if is_past_init else [*init_statuses, *app_statuses]
+        for status in candidates:
+            reason = _start_failure(pod, status, holding_init, is_init=status in init_statuses)
+            if reason is not None:
+                return containers._replace(stuck=status["name"], reason=reason)
         return containers
+
+
+def _start_failure(pod: KubePod, status: Json, holding_init: str, *, is_init: bool) -> str | None:
+    """Return why the container with this status fails to start, or None if it does not fail."""
+    name = status["name"]
+
+    # Between two attempts, the kubelet shows the last exit for a while instead of CrashLoopBackOff.
+    exit_code = (_state(status).get("terminated") or {}).get("exitCode")
+    is_retried_init = is_init and status.get("restartCount") and not is_own_container(name)
+    if exit_code and (name == holding_init or is_retried_init):
+        return f"container {name}: exit code {exit_code}"
+
+    # If one of Konductor's containers has given up its wait, its own message says more than the kubelet's.
+    waiting = _state(status).get("waiting") or {}
+    if waiting.get("reason") == "CrashLoopBackOff":
+        failure = exit_of(pod)
+        if failure.ends_wait and failure.message:
+            return failure.description
+
+    if waiting.get("reason", "") in STARTING_REASONS:
+        return None
+    message = shortened(waiting.get("message", ""), MAX_MESSAGE_CHARS)
+    cause = ": ".join(part for part in (waiting["reason"], message) if part)
+    return f"container {name}: {cause}"
 
 
 def _containers(pod: KubePod, use: LeaseUse) -> Containers:
@@ -118,16 +135,19 @@ def _containers(pod: KubePod, use: LeaseUse) -> Containers:
     containers = Containers.of(pod, use.init)
     if not use.awaits_readiness:
         return containers
-    if containers.has_begun and not containers.stuck and (crash := crash_before_readiness(pod)):
-        containers = containers._replace(stuck=CRASHING, reason=crash)
+    if containers.has_begun and not containers.stuck:
+        crash = crash_before_readiness(pod)
+        if crash:
+            containers = containers._replace(stuck=CRASHING, reason=crash)
     return containers._replace(has_started=False, works_towards_readiness=bool(working_containers(pod)))
 
 
 def _has_started(container: Json) -> bool:
     """Return whether the program of a container has ever run. One that the runtime cannot execute has not."""
     state = _state(container)
-    if "waiting" in state and (last := (container.get("lastState") or {}).get("terminated")):
-        return bool(last.get("reason") != "StartError")
+    last_end = (container.get("lastState") or {}).get("terminated")
+    if "waiting" in state and last_end:
+        return bool(last_end.get("reason") != "StartError")
     if (state.get("terminated") or {}).get("reason") == "StartError":
         return False
     return _runs(container) or "terminated" in state or bool(container.get("restartCount"))
@@ -209,7 +229,8 @@ class Pod:
     @property
     def names(self) -> dict[str, str]:
         """The pod's name as a holder, by namespace: in its own, and in the namespace of its locks."""
-        home, name = self.key.namespace, self.key.name
+        home = self.key.namespace
+        name = self.key.name
         return {home: name, self.lock_namespace: holder_in(self.lock_namespace, home, name)}
 
     def origin_in(self, namespace: str) -> Origin:
@@ -220,10 +241,9 @@ class Pod:
         home = self.key.namespace
         if namespace == home:
             return self.origin
-        name, *owners = (
-            holder_in(namespace, home, local_name) for local_name in (self.origin.name, *self.origin.owners)
-        )
-        return self.origin._replace(name=name, owners=tuple(owners), arrivals=(), awaits=(), waited=())
+        name = holder_in(namespace, home, self.origin.name)
+        owners = tuple(holder_in(namespace, home, owner) for owner in self.origin.owners)
+        return self.origin._replace(name=name, owners=owners, arrivals=(), awaits=(), waited=())
 
     @property
     def parsed_annotations(self) -> ParsedAnnotations:
@@ -277,32 +297,43 @@ class Pod:
         """
         if uid != self.uid or not self.lease_use.is_release_recorded:
             return False
-        return (ref, token) in zip(self.acquires, (lease.token for lease in self.bound_leases), strict=False)
+        tokens = (lease.token for lease in self.bound_leases)
+        return (ref, token) in zip(self.acquires, tokens, strict=False)
 
     @property
     def hold(self) -> str:
         """The holder name that the pods of a `hold-until` lock share, in the lock's namespace. Empty without a hold."""
-        requested, home = self.requested, self.key.namespace
-        if not requested.hold_until or (requested.hold_until == "job" and not self.job_uid):
+        requested = self.requested
+        if not requested.hold_until:
             return ""
-        return holder_in(self.lock_namespace, home, requested.hold_holder(self.job, self.job_uid))
+        if requested.hold_until == "job" and not self.job_uid:
+            return ""
+        return holder_in(self.lock_namespace, self.key.namespace, requested.hold_holder(self.job, self.job_uid))
 
     @classmethod
     def of(cls, body: Json) -> Pod:
         """Return the pod in an answer of the API."""
-        pod, attempt = KubePod(body), Attempt.of(body)
+        pod = KubePod(body)
+        attempt = Attempt.of(body)
         annotations = {name: text for name, text in pod.annotations.items() if name.startswith(f"{GROUP}/")}
         plan = _plan(tuple(annotations.items()))
-        requested, use = plan.requested, lease_use(pod, plan)
-        leases: tuple[BoundLease, ...] = ()
+        requested = plan.requested
+        use = lease_use(pod, plan)
+
         locks = tuple(acquire.ref(pod.namespace).relative_to(pod.namespace) for acquire in requested.acquires)
         origin = _origin(pod, attempt)._replace(
             run=requested.run, awaits=_awaited(requested, pod.namespace), locks=locks
         )
+
+        # The webhook gives the Job's stamp and the pod's role to the container that acquires, as variables. A pod
+        # with bound leases has no such container, so there all containers have the variables.
         acquirers = [container for container in pod.init_containers if container.get("name") == ACQUIRER]
+        leases: tuple[BoundLease, ...] = ()
         if plan.custody is Custody.BOUND:
-            acquirers = pod.app_containers  # all containers have the stamp
-            leases = () if use.is_acquiring else read_grants(pod.annotations, len(requested.acquires))
+            acquirers = pod.app_containers
+            if not use.is_acquiring:
+                leases = read_grants(pod.annotations, len(requested.acquires))
+
         return cls(
             key=pod.ref("Pod"),
             uid=pod.uid,
@@ -369,14 +400,20 @@ def _unschedulable(pod: KubePod) -> str:
 def _failed_wait(pod: KubePod) -> Exit:
     """Return the failure of an init container that is Konductor's or runs only koncli, whose exit codes are known."""
     failure = exit_of(pod)
-    for container in pod.init_containers if failure.code else ():
-        words = command_of(container)
-        line = " ".join(words)
-        if container["name"] == failure.container and (
-            "konductor-sidecar" in words or ("koncli" in line and len(line) < MAX_COMMAND_CHARS and not unseen(words))
-        ):
+    if not failure.code:
+        return Exit()
+    for container in pod.init_containers:
+        if container["name"] == failure.container and _runs_only_konductor(command_of(container)):
             return failure
     return Exit()
+
+
+def _runs_only_konductor(command: tuple[str, ...]) -> bool:
+    """Return whether a command runs Konductor's sidecar, or koncli and no other program that could fail."""
+    if "konductor-sidecar" in command:
+        return True
+    line = " ".join(command)
+    return "koncli" in line and len(line) < MAX_COMMAND_CHARS and not unseen(command)
 
 
 def _variable(containers: list[Json], name: str) -> str | None:
@@ -387,19 +424,21 @@ def _variable(containers: list[Json], name: str) -> str | None:
 
 def _is_connected(pod: KubePod) -> bool:
     """Return whether a container has a variable from the Secret with the connection to Redis."""
-    return any(
-        ((variable.get("valueFrom") or {}).get("secretKeyRef") or {}).get("name") == CONNECTION_SECRET
-        for container in (*pod.init_containers, *pod.app_containers)
-        for variable in container.get("env") or []
-    )
+    for container in (*pod.init_containers, *pod.app_containers):
+        for variable in container.get("env") or []:
+            secret = (variable.get("valueFrom") or {}).get("secretKeyRef") or {}
+            if secret.get("name") == CONNECTION_SECRET:
+                return True
+    return False
 
 
 def _origin(pod: KubePod, attempt: Attempt | None) -> Origin:
     """Return the workload that a pod belongs to, with the pod's owners and the arrival IDs that it has chosen."""
     kind, name = pod.controller.get("kind", ""), pod.controller.get("name", "")
+    template_hash = pod.labels.get("pod-template-hash")
     if pod.job.name:
         kind, name = "Job", pod.job.name
-    elif kind == "ReplicaSet" and (template_hash := pod.labels.get("pod-template-hash")):
+    elif kind == "ReplicaSet" and template_hash:
         kind, name = "Deployment", name.removesuffix(f"-{template_hash}")
     elif kind not in {"Deployment", "ReplicaSet", "ReplicationController", "DaemonSet"}:
         kind, name = "Pod", pod.name  # the pods of a StatefulSet or a workflow do not replace each other
@@ -414,9 +453,10 @@ def owners_of(pod: KubePod) -> tuple[str, ...]:
     """
     kind, name = pod.controller.get("kind", ""), pod.controller.get("name", "")
     owners = [f"{kind.lower()}/{name}"] if kind not in {"", "Job"} else []
-    for label, owner in _REVISION_LABELS.items():
+    for label, owner_kind in _REVISION_LABELS.items():
         if kind == "ReplicaSet" and label in pod.labels:
-            owners.append(f"{owner}/{name.removesuffix(f'-{pod.labels[label]}')}")
+            owner_name = name.removesuffix(f"-{pod.labels[label]}")  # a ReplicaSet is named OWNER-HASH
+            owners.append(f"{owner_kind}/{owner_name}")
     if _JOBSET in pod.labels:
         owners.append(f"jobset/{pod.labels[_JOBSET]}")
     return tuple(owners)

@@ -52,12 +52,11 @@ def lease_use(pod: KubePod, plan: Plan) -> LeaseUse:
         if RELEASED in pod.annotations:
             return LeaseUse(has_released=True, is_release_recorded=True)
         # A pod that is stopped before it is ready may be cleaning up, whatever its probes say then.
-        if pod.condition("Ready") and not (pod.is_deleting or pod.has_ended or is_expiring(pod)):
+        is_stopping = pod.is_deleting or pod.has_ended or is_expiring(pod)
+        if pod.condition("Ready") and not is_stopping:
             return LeaseUse(has_released=True)
-    return LeaseUse(
-        init=init_names[len(succeeded)] if succeeded != init_names else "",
-        awaits_readiness=plan.requested.releases_when_ready,
-    )
+    pending = init_names[len(succeeded) :]
+    return LeaseUse(init=pending[0] if pending else "", awaits_readiness=plan.requested.releases_when_ready)
 
 
 def _count_succeeded(pod: KubePod, init_names: list[str]) -> int:
@@ -69,7 +68,10 @@ def _count_succeeded(pod: KubePod, init_names: list[str]) -> int:
     if any("running" in (status.get("state") or {}) for status in pod.app_statuses):
         return len(init_names)
     succeeded = {status["name"] for status in pod.init_statuses if _has_succeeded(status)}
-    return next((position for position, name in enumerate(init_names) if name not in succeeded), len(init_names))
+    for position, name in enumerate(init_names):
+        if name not in succeeded:
+            return position
+    return len(init_names)
 
 
 def _has_succeeded(status: Json) -> bool:
@@ -110,7 +112,7 @@ def _started_ms(pod: KubePod) -> int:
     for container in pod.app_statuses:
         for state in (container.get("state") or {}, container.get("lastState") or {}):
             run = state.get("running") or state.get("terminated") or {}
-            # A container that the runtime could not start has the year 1970.
-            if (started_ms := moment_ms(run.get("startedAt"))) > 0:
+            started_ms = moment_ms(run.get("startedAt"))
+            if started_ms > 0:  # a container that the runtime could not start has the year 1970
                 starts.append(started_ms)
     return min(starts, default=0)

@@ -48,22 +48,27 @@ class Refusal(NamedTuple):
     @classmethod
     def of(cls, body: Json) -> Refusal:
         """Return the refusal in an Event."""
-        event, about, message = KubeObject(body), mapping(body, "involvedObject"), str(body.get("message"))
-        workload = ObjectRef(about.get("kind", ""), event.namespace, about.get("name", ""))
-        refusal = cls(event.ref("Event"), workload, about.get("uid", ""), moment_ms(body.get("lastTimestamp")))
+        event = KubeObject(body)
+        involved = mapping(body, "involvedObject")
+        workload = ObjectRef(involved.get("kind", ""), event.namespace, involved.get("name", ""))
+        refusal = cls(event.ref("Event"), workload, involved.get("uid", ""), moment_ms(body.get("lastTimestamp")))
         if workload.kind not in _KINDS:
             return refusal
-        if found := _DENIED.search(message):
-            return refusal._replace(text=found[1], webhook="refuses")
-        if found := _UNANSWERED.search(message):
-            return refusal._replace(text=found[1], webhook="is-down")
-        found = _QUOTA.search(message)
-        return refusal._replace(text=found[0]) if found else refusal
+
+        message = str(body.get("message"))
+        if denial := _DENIED.search(message):
+            return refusal._replace(text=denial[1], webhook="refuses")
+        if failed_call := _UNANSWERED.search(message):
+            return refusal._replace(text=failed_call[1], webhook="is-down")
+        if exceeded_quota := _QUOTA.search(message):
+            return refusal._replace(text=exceeded_quota[0])
+        return refusal
 
 
 def latest_refusals(refusals: Iterable[Refusal]) -> list[Refusal]:
     """Return the last refusal by a quota or the webhook for each workload, the newest last."""
-    latest = {refusal.uid: refusal for refusal in sorted(refusals, key=lambda refusal: refusal.at_ms) if refusal.text}
+    oldest_first = sorted(refusals, key=lambda refusal: refusal.at_ms)
+    latest = {refusal.uid: refusal for refusal in oldest_first if refusal.text}
     return sorted(latest.values(), key=lambda refusal: refusal.at_ms)
 
 
@@ -85,7 +90,8 @@ def lacks_pods(refusal: Refusal, body: Json) -> bool:
 
 def _job_lacks_pods(job: KubeJob) -> bool:
     wanted_pods = int(job.spec.get("parallelism", 1))
-    if (completions := job.spec.get("completions")) is not None:
+    completions = job.spec.get("completions")
+    if completions is not None:
         wanted_pods = min(wanted_pods, completions - job.succeeded)
     elif job.succeeded:  # a work queue gets no more pods after its first success
         return False

@@ -69,10 +69,10 @@ def _affinity(pod: KubePod, kind: str) -> Json:
 def _selects(selector: Json, labels: Mapping[str, str]) -> bool:
     """Return whether a label selector or a node selector term matches these labels."""
     for expression in selector.get("matchExpressions") or ():
-        exists, is_listed = expression["key"] in labels, labels.get(expression["key"]) in expression.get("values", ())
-        if not {"In": is_listed, "NotIn": not is_listed, "DoesNotExist": not exists}.get(
-            expression["operator"], exists
-        ):
+        exists = expression["key"] in labels
+        is_listed = labels.get(expression["key"]) in expression.get("values", ())
+        result_by_operator = {"In": is_listed, "NotIn": not is_listed, "DoesNotExist": not exists}
+        if not result_by_operator.get(expression["operator"], exists):  # `Gt` and `Lt` are taken for `Exists`
             return False
     return all(labels.get(name) == value for name, value in (selector.get("matchLabels") or {}).items())
 
@@ -85,7 +85,8 @@ def _host_ports(pod: KubePod) -> set[tuple[str, int]]:
 
 def _requests(pod: KubePod) -> Counter[str]:
     """Return the most that a pod requests at any time, by resource. Native sidecars run beside all later containers."""
-    running, peak = _amounts({"pods": "1"}), _requested_by(pod.spec)
+    running = _amounts({"pods": "1"})  # a node also limits the number of its pods
+    peak = _requested_by(pod.spec)  # for Counters, `|` is the maximum of each resource
     for container in pod.init_containers:
         peak |= running + _requested_by(container)
         if container.get("restartPolicy") == "Always":
