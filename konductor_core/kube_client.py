@@ -1,7 +1,7 @@
-"""Kubernetes API client of the controller and the webhook: JSON documents, and an exception class for each refusal.
+"""The Kubernetes API client of the controller and the webhook. It returns JSON, and has an exception for each refusal.
 
-RBAC must grant every call. A client gets its rules when it is made and refuses all other calls, so a call without a
-grant fails in the first test and not in a cluster.
+RBAC must grant every call. A client gets its RBAC rules when it is made,
+and refuses all other calls. A call without a grant then fails in its first test, and not in a cluster.
 """
 
 from __future__ import annotations
@@ -59,7 +59,9 @@ T = TypeVar("T")
 PAGE: Final = 100
 """Items in one page of a list. Whole pods are often 10 KB of JSON, and take ten times that in memory."""
 TIMEOUT: Final = 20.0
+"""Seconds for one attempt of a call."""
 CONNECT_TIMEOUT: Final = 5.0
+"""Seconds to open a connection."""
 WATCH_TIMEOUT: Final = 120.0
 """Seconds after which the server ends a watch. A connection that broke without a sign is noticed that soon."""
 BACKOFF: Final = (0.1, 0.4, 1.0)
@@ -68,12 +70,16 @@ OK: Final = 200
 GONE: Final = 410
 """HTTP status for a version, or a position in a list, that the server no longer has."""
 UNAVAILABLE: Final = frozenset({401, 429, 500, 502, 503, 504})
-"""HTTP statuses that pass. An API server that has just started may refuse a valid token."""
+"""HTTP statuses after which a retry may help. An API server that has just started may refuse a valid token."""
 LONGEST_RETRY_AFTER: Final = 20.0
-"""Seconds. With more, the attempts of one call would take longer than the health check allows."""
+"""The most seconds of a `Retry-After` that are obeyed. With more, one call would outlast the health check's limit."""
 BUFFER: Final = 2**24
-"""Half of the longest line of a watch, in bytes. An object has up to 3 MB, and JSON can take six bytes for one."""
+"""The size of the read buffer in bytes. A line of a watch may be twice as long.
+
+An object has up to 3 MB, and JSON can take six bytes for one.
+"""
 METHODS: Final = {"list": "GET", "watch": "GET", "get": "GET", "create": "POST", "patch": "PATCH", "delete": "DELETE"}
+"""RBAC verb → HTTP method."""
 
 _ADMISSION: Final = "admissionregistration.k8s.io"
 RESOURCES: Final[Mapping[str, tuple[str, str]]] = {
@@ -100,9 +106,13 @@ RESOURCES: Final[Mapping[str, tuple[str, str]]] = {
     "WaitRecord": (GROUP, "waitrecords"),
     **{kind: (GROUP, kind.plural) for kind in Kind},
 }
-"""API group and plural name of each kind, all of the version v1. Any other kind is called `PLURAL.VERSION.GROUP`."""
+"""The API group and the plural name of each known kind; all have the version v1.
+
+Callers name any other kind as `PLURAL.VERSION.GROUP`.
+"""
 _NO_CACHE: Final = f"{os.devnull}/none"
-"""The discovery of the `kubernetes` package has no option to do without its file, but ignores one that cannot exist."""
+"""A path that cannot exist. The discovery of the `kubernetes` package cannot do without a cache file, but ignores this
+one."""
 
 
 class ApiError(KonductorError):
@@ -116,7 +126,7 @@ class ApiError(KonductorError):
 
     @property
     def is_refusal(self) -> bool:
-        """False for an outage of the API. An admission webhook that cannot be called makes it answer with 500."""
+        """False for an outage of the API. A 500 is a refusal: that is the answer if an admission webhook is down."""
         return not isinstance(self, ApiUnavailable) or self.status == HTTPStatus.INTERNAL_SERVER_ERROR
 
 
@@ -169,6 +179,7 @@ def api_version(kind: str) -> str:
 
 
 def _resource(kind: str) -> ApiKind:
+    """Return the plural name, the version and the API group of a kind."""
     if kind not in RESOURCES:
         return ApiKind.parse(kind)
     group, plural = RESOURCES[kind]
@@ -181,26 +192,30 @@ def _rule(verb: str, kind: str, part: str = "") -> RbacRule:
 
 
 class ServedKind(NamedTuple):
-    """One version of a kind that the API serves. `names` are all that kubectl takes for it, in lower case."""
+    """One version of a kind that the API serves."""
 
     resource: ApiKind
     names: frozenset[str]
+    """All names that kubectl takes for the kind, in lower case."""
     is_namespaced: bool
 
 
 class Scope(NamedTuple):
-    """The objects of a kind in one namespace, or in all. `labels` and `fields` are selectors in the form of kubectl."""
+    """The objects that a list or a watch covers."""
 
     kind: str
     namespace: str = ""
+    """Empty for all namespaces."""
     labels: str = ""
+    """A label selector, as kubectl takes it."""
     fields: str = ""
+    """A field selector, as kubectl takes it."""
 
     @property
     def query(self) -> dict[str, str]:
         """The selectors as parameters of a request."""
         selectors = {"labelSelector": self.labels, "fieldSelector": self.fields}
-        return {name: each for name, each in selectors.items() if each}
+        return {name: selector for name, selector in selectors.items() if selector}
 
 
 def in_cluster() -> Configuration:
@@ -214,11 +229,11 @@ def in_cluster() -> Configuration:
 
 
 class KubernetesClient:
-    """Calls of the Kubernetes API. Every method raises `ApiError`.
+    """Makes calls of the Kubernetes API. Every method raises `ApiError`.
 
-    `agent` is the program's name, as user agent and field manager. A call that finds the API unavailable is retried
-    after each of the `backoff` seconds. `observe` is called for each attempt with its rule and HTTP status, or 0
-    without an answer.
+    `agent` is the program's name, as user agent and field manager, and `granted` has the calls that its RBAC allows. A
+    call that finds the API unavailable is retried after each of the `backoff` seconds. `observe` is called after each
+    attempt with the rule and the HTTP status, or 0 without an answer.
     """
 
     def __init__(
@@ -230,7 +245,8 @@ class KubernetesClient:
         backoff: Sequence[float] = BACKOFF,
         observe: Callable[[RbacRule, int], None] | None = None,
     ) -> None:
-        # Else aiohttp looks for a proxy and for ~/.netrc before each call, in a thread: a third of what a call costs.
+        # With `trust_env`, aiohttp looks for a proxy and for ~/.netrc before each call, in a thread. That is a third of
+        # what a call costs, so the proxy is looked up once instead.
         configuration.client_session_kwargs = {"trust_env": False, "read_bufsize": BUFFER}
         configuration.proxy = configuration.proxy or _proxy(configuration.host)
         self._client = ApiClient(configuration)
@@ -272,7 +288,7 @@ class KubernetesClient:
         }
 
     async def has_any(self, kind: str) -> bool:
-        """Tell if the API has any object of a kind."""
+        """Return whether the API has any object of a kind."""
         return bool((await self._call("list", kind, query={"limit": "1"})).get("items"))
 
     async def list(self, kind: str, make: Callable[[Mapping[str, Any]], T]) -> list[T]:
@@ -280,29 +296,29 @@ class KubernetesClient:
         return list((await self.snapshot(Scope(kind), make))[0])
 
     async def snapshot(self, scope: Scope, make: Callable[[Mapping[str, Any]], T]) -> tuple[Sequence[T], str]:
-        """Return `make(object)` for every object of a scope, and the version from which a watch continues.
+        """Return `make(object)` for every object of a scope, and the `resourceVersion` from which a watch continues.
 
         Lists are read in pages, so that thousands of whole objects are never in memory together.
         """
-        found: list[T] = []
-        token = ""
+        items: list[T] = []
+        continue_token = ""
         while True:
-            query = {**scope.query, "limit": str(PAGE)} | ({"continue": token} if token else {})
+            query = {**scope.query, "limit": str(PAGE)} | ({"continue": continue_token} if continue_token else {})
             try:
                 page = await self._call("list", scope.kind, scope.namespace, query=query)
             except ApiError as error:
                 if error.status != GONE:
                     raise
-                found, token = [], ""  # the list expired between two pages: start again
+                items, continue_token = [], ""  # the list expired between two pages: start again
                 continue
-            found += map(make, page.get("items") or [])
+            items += map(make, page.get("items") or [])
             metadata = page.get("metadata") or {}
-            token = metadata.get("continue") or ""
-            if not token:
-                return found, metadata.get("resourceVersion", "")
+            continue_token = metadata.get("continue") or ""
+            if not continue_token:
+                return items, metadata.get("resourceVersion", "")
 
     async def watch(self, scope: Scope, version: str) -> AsyncGenerator[tuple[str, dict[str, Any]]]:
-        """Yield each change after a version as its type and the object, until the server ends the watch.
+        """Yield the type and the object of each change after the `resourceVersion` `version`, until the watch ends.
 
         A change of the type `BOOKMARK` has nothing but a newer version. An `ApiError` with the status `GONE` means that
         the server no longer knows the version. Close the generator to end the watch.
@@ -313,6 +329,7 @@ class KubernetesClient:
         limit = ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT, sock_read=WATCH_TIMEOUT + CONNECT_TIMEOUT)
         async with self._answer(rule, _path(rule, scope.kind, scope.namespace, ""), None, query, limit) as answer:
             if answer.status != OK:
+                # This raises the error that the status stands for.
                 _document(rule, answer.status, await answer.read(), is_json_patch=False)
             while line := await answer.content.readline():
                 yield _change(rule, line)
@@ -327,12 +344,13 @@ class KubernetesClient:
         owner: Mapping[str, str] | None = None,
         is_strict: bool = False,
     ) -> dict[str, Any]:
-        """Create an object with these top-level fields and return it. Raises `Conflict` if the name is taken.
+        """Create an object with the top-level fields `content`, and return it. Raises `Conflict` if the name is taken.
 
-        If the call `is_strict`, the server refuses a field that its schema lacks, instead of dropping the field.
+        `owner` is an owner reference. With `is_strict`, the server refuses a field that its schema lacks, instead of
+        dropping the field.
         """
         metadata: dict[str, Any] = {"name": ref.name, "namespace": ref.namespace}
-        metadata |= {name: each for name, each in (("labels", labels), ("annotations", annotations)) if each}
+        metadata |= {name: value for name, value in (("labels", labels), ("annotations", annotations)) if value}
         if owner:
             metadata["ownerReferences"] = [owner]
         document = {"apiVersion": api_version(ref.kind), "kind": str(ref.kind), "metadata": metadata}
@@ -344,9 +362,9 @@ class KubernetesClient:
     ) -> dict[str, Any]:
         """Apply a merge patch, or a JSON patch given as a list, and return the object.
 
-        `version` is the resource version that the merge patch is made for: a uid alone is not checked where a status is
-        patched. `part` is a subresource such as `status`. Raises `ObjectMissing`, and `Conflict` if the object has
-        changed.
+        `version` is the `resourceVersion` for which a merge patch is made. A uid in the patch would not be enough: the
+        server ignores it when it patches a status. `part` is a subresource such as `status`. Raises `ObjectMissing`,
+        and `Conflict` if the object has changed.
         """
         if isinstance(patch, Mapping) and version:
             patch = {**patch, "metadata": {**patch.get("metadata", {}), "resourceVersion": version}}
@@ -380,6 +398,7 @@ class KubernetesClient:
         query: Mapping[str, str] | None = None,
         within: float = TIMEOUT,
     ) -> dict[str, Any]:
+        """Make one call and return the document of its answer. Retry while the API is unavailable."""
         rule = self._granted_rule(verb, kind, part)
         path, limit = _path(rule, kind, namespace, name), ClientTimeout(total=within, sock_connect=CONNECT_TIMEOUT)
         for pause in (*self._backoff, None):
@@ -401,7 +420,7 @@ class KubernetesClient:
         query: Mapping[str, str],
         limit: ClientTimeout,
     ) -> AsyncIterator[ClientResponse]:
-        """Send a request and yield the answer, of which only the headers are there. Raises `ApiUnavailable`."""
+        """Send a request, and yield the response as soon as its headers have arrived. Raises `ApiUnavailable`."""
         method = METHODS[rule.verb]
         headers = {"Accept": "application/json", "User-Agent": self._agent, "Content-Type": "application/json"}
         if method == "PATCH":
@@ -432,6 +451,7 @@ class KubernetesClient:
 
 
 async def _kinds_of(discovery: Any, group: str) -> list[ServedKind]:  # noqa: ANN401 - the package has no types for it
+    """Return the kinds of one API group in all its versions, those of the preferred version first."""
     prefix = "apis" if group else "api"
     versions = (await discovery.parse_api_groups())[prefix].get(group, {})
     served = []
@@ -450,12 +470,12 @@ def _proxy(server: str) -> str | None:
     """Return the proxy for a server by the variables `HTTPS_PROXY` and `NO_PROXY`, as kubectl uses them."""
     url = urlsplit(server)
     host, proxies = url.hostname or "", getproxies()
-    direct = proxy_bypass(host) or any(_is_in(host, each.strip()) for each in proxies.get("no", "").split(","))
-    return None if direct else proxies.get(url.scheme)
+    is_direct = proxy_bypass(host) or any(_is_in(host, network.strip()) for network in proxies.get("no", "").split(","))
+    return None if is_direct else proxies.get(url.scheme)
 
 
 def _is_in(host: str, network: str) -> bool:
-    """Tell if a host is an address in a network like `10.96.0.0/12`. Python's own reader of `NO_PROXY` knows none."""
+    """Return whether a host is an address in a network like `10.96.0.0/12`. Python ignores those in `NO_PROXY`."""
     try:
         return "/" in network and ip_address(host) in ip_network(network, strict=False)
     except ValueError:
@@ -463,20 +483,20 @@ def _is_in(host: str, network: str) -> bool:
 
 
 def _path(rule: RbacRule, kind: str, namespace: str, name: str) -> str:
-    """Return the path of a collection, of an object in it, or of its subresource.
+    """Return the path of a collection, of an object in it, or of the object's subresource.
 
-    Raises `ObjectMissing` for names that no object can have: the API server would read them as several steps of the
-    path.
+    Raises `ObjectMissing` for a name that no object can have, because the API server would read it as several segments
+    of the path.
     """
-    for each in (namespace, name):
-        if each in {".", ".."} or "/" in each or "%" in each:
-            raise ObjectMissing(f"no {rule.resource} can have the name {quoted(each)}", 404)
+    for segment in (namespace, name):
+        if segment in {".", ".."} or "/" in segment or "%" in segment:
+            raise ObjectMissing(f"no {rule.resource} can have the name {quoted(segment)}", 404)
     resource, _, part = rule.resource.partition("/")
     version = _resource(kind).version
-    steps = ["apis", rule.group, version] if rule.group else ["api", version]
-    steps += ["namespaces", namespace] if namespace else []
-    steps += [step for step in (resource, name, part) if step]
-    return "/" + "/".join(quote(step, safe="") for step in steps)
+    segments = ["apis", rule.group, version] if rule.group else ["api", version]
+    segments += ["namespaces", namespace] if namespace else []
+    segments += [segment for segment in (resource, name, part) if segment]
+    return "/" + "/".join(quote(segment, safe="") for segment in segments)
 
 
 def _change(rule: RbacRule, line: bytes) -> tuple[str, dict[str, Any]]:
@@ -506,6 +526,7 @@ def _document(rule: RbacRule, status: int, data: bytes, *, is_json_patch: bool) 
     text = f"cannot {rule.verb} {'.'.join(filter(None, (rule.resource, rule.group)))}: {reason} ({status})"
     if status in UNAVAILABLE:
         raise ApiUnavailable(text, status)
+    # A missing object is named in the details. Without that, the API does not serve the kind at all.
     if status == 404 and not (document.get("details") or {}).get("name"):
         raise ApiError(text, status)
     if status == 422 and is_json_patch:  # a `test` in the patch has failed

@@ -1,8 +1,8 @@
-"""A certificate authority and a server certificate: creation, checks and renewal, without I/O.
+"""Creates, checks and renews a certificate authority and a server certificate. Does no I/O.
 
-Clients trust a bundle of authorities. A new authority is added to it for the time `overlap` before it signs a
-certificate, and the old one stays in it until it expires. So each certificate that a server shows is trusted by every
-client, also by one that still has the previous bundle.
+Clients trust a bundle of authorities, and learn of a new one with a delay. So a new authority is in the bundle for the
+time `overlap` before it signs a certificate, and the old one stays in the bundle until it expires. Thus every client
+trusts each certificate that a server shows, even a client that still has the previous bundle.
 """
 
 from __future__ import annotations
@@ -23,37 +23,39 @@ if TYPE_CHECKING:
 
 __all__ = ["CertificateBundle", "Lifetimes", "renewed", "server_names"]
 
-_SKEW: Final = timedelta(days=1)
-"""Allowed delay of the clients' clocks. A node that takes local time for UTC is wrong by hours."""
+_CLOCK_SKEW: Final = timedelta(days=1)
+"""How far a client's clock may be behind. A node that takes local time for UTC is wrong by hours."""
 
 _PEM: Final = serialization.Encoding.PEM
 
 
 @dataclass(frozen=True, slots=True)
 class Lifetimes:
-    """Validity of the certificates, and the time between the publication of an authority and its first signature.
-
-    A certificate is renewed when a third of its validity is left. `overlap` must be shorter than that of `server`.
-    """
+    """How long certificates are valid. A certificate is renewed when a third of its validity is left."""
 
     authority: timedelta = timedelta(days=5 * 365)
     server: timedelta = timedelta(days=90)
     overlap: timedelta = timedelta(hours=1)
+    """The time between the publication of an authority and its first signature. It must be below a third of
+    `server`."""
 
 
 @dataclass(frozen=True, slots=True)
 class CertificateBundle:
-    """The content of the Secret. `authorities` has the newest first, and `authority_key` belongs to that one."""
+    """The authorities, the server's certificate and their keys, as one Secret stores them."""
 
     authorities: tuple[x509.Certificate, ...]
+    """The newest first."""
     authority_key: ec.EllipticCurvePrivateKey
+    """The private key of the newest authority."""
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey
+    """The private key of the server."""
 
     @property
     def ca_bundle(self) -> bytes:
         """All authorities to trust, as PEM."""
-        return b"".join(each.public_bytes(_PEM) for each in self.authorities)
+        return b"".join(authority.public_bytes(_PEM) for authority in self.authorities)
 
     def to_secret(self) -> dict[str, bytes]:
         """Return the Secret's data."""
@@ -89,35 +91,39 @@ def server_names(service: str, namespace: str) -> tuple[str, ...]:
 def renewed(
     present: CertificateBundle | None, names: Sequence[str], lifetimes: Lifetimes, now: datetime
 ) -> CertificateBundle:
-    """Return the material to use from now on: `present` itself, or a copy with the next step of a renewal.
+    """Return the bundle to use from now on: `present` itself, or a copy after the next step of a renewal.
 
-    Publish its bundle before you call this function again for the following step.
+    Publish the result's authorities before you call this function for the following step.
     """
     if present is None or present.authorities[0].not_valid_after_utc <= now:
-        authority, authority_key = _authority(lifetimes, now)
-        certificate, key = _server(authority, authority_key, names, lifetimes, now)
-        return CertificateBundle((authority, *_alive(present, now)), authority_key, certificate, key)
+        authority, authority_key = _new_authority(lifetimes, now)
+        certificate, key = _new_server_certificate(authority, authority_key, names, lifetimes, now)
+        return CertificateBundle((authority, *_unexpired_authorities(present, now)), authority_key, certificate, key)
     newest = present.authorities[0]
-    if _due(newest, now):
-        authority, authority_key = _authority(lifetimes, now)
-        return replace(present, authorities=(authority, *_alive(present, now)), authority_key=authority_key)
-    ended = present.certificate.not_valid_after_utc <= now
-    trusted = len(present.authorities) == 1 or now >= newest.not_valid_before_utc + _SKEW + lifetimes.overlap
-    if (ended or trusted) and (_due(present.certificate, now) or not _fits(present, names)):
-        certificate, key = _server(newest, present.authority_key, names, lifetimes, now)
+    if _is_due(newest, now):
+        authority, authority_key = _new_authority(lifetimes, now)
+        return replace(
+            present, authorities=(authority, *_unexpired_authorities(present, now)), authority_key=authority_key
+        )
+    has_expired = present.certificate.not_valid_after_utc <= now
+    is_newest_trusted = (
+        len(present.authorities) == 1 or now >= newest.not_valid_before_utc + _CLOCK_SKEW + lifetimes.overlap
+    )
+    if (has_expired or is_newest_trusted) and (_is_due(present.certificate, now) or not _fits(present, names)):
+        certificate, key = _new_server_certificate(newest, present.authority_key, names, lifetimes, now)
         present = replace(present, certificate=certificate, key=key)
-    if len(alive := _alive(present, now)) < len(present.authorities):
-        present = replace(present, authorities=alive)
+    if len(unexpired := _unexpired_authorities(present, now)) < len(present.authorities):
+        present = replace(present, authorities=unexpired)
     return present
 
 
-def _alive(bundle: CertificateBundle | None, now: datetime) -> tuple[x509.Certificate, ...]:
-    return tuple(each for each in bundle.authorities if each.not_valid_after_utc > now) if bundle else ()
+def _unexpired_authorities(bundle: CertificateBundle | None, now: datetime) -> tuple[x509.Certificate, ...]:
+    return tuple(authority for authority in bundle.authorities if authority.not_valid_after_utc > now) if bundle else ()
 
 
-def _due(certificate: x509.Certificate, now: datetime) -> bool:
+def _is_due(certificate: x509.Certificate, now: datetime) -> bool:
     """Return whether less than a third of the certificate's validity is left."""
-    begun, ends = certificate.not_valid_before_utc + _SKEW, certificate.not_valid_after_utc
+    begun, ends = certificate.not_valid_before_utc + _CLOCK_SKEW, certificate.not_valid_after_utc
     return ends - now < (ends - begun) / 3
 
 
@@ -125,15 +131,15 @@ def _fits(bundle: CertificateBundle, names: Sequence[str]) -> bool:
     """Return whether the newest authority has signed the server's certificate for these names."""
     try:
         bundle.certificate.verify_directly_issued_by(bundle.authorities[0])
-        found = bundle.certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        alternative_names = bundle.certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except Exception:  # noqa: BLE001 - an invalid certificate is replaced
         return False
-    return found.get_values_for_type(x509.DNSName) == list(names)
+    return alternative_names.get_values_for_type(x509.DNSName) == list(names)
 
 
-def _authority(lifetimes: Lifetimes, now: datetime) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:
+def _new_authority(lifetimes: Lifetimes, now: datetime) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:
     key = ec.generate_private_key(ec.SECP256R1())
-    name = _name(f"konductor-ca-{os.urandom(4).hex()}")  # a name of its own tells it from other authorities
+    name = _name(f"konductor-ca-{os.urandom(4).hex()}")  # distinct from the other authorities in the bundle
     usage = _usage(key_cert_sign=True, crl_sign=True)
     builder = _builder(name, name, key, now, lifetimes.authority)
     builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
@@ -142,7 +148,7 @@ def _authority(lifetimes: Lifetimes, now: datetime) -> tuple[x509.Certificate, e
     return builder.add_extension(issuer, critical=False).sign(key, hashes.SHA256()), key
 
 
-def _server(
+def _new_server_certificate(
     authority: x509.Certificate,
     authority_key: ec.EllipticCurvePrivateKey,
     names: Sequence[str],
@@ -163,9 +169,10 @@ def _server(
 def _builder(
     subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey, now: datetime, life: timedelta
 ) -> x509.CertificateBuilder:
+    """Return a builder with what the certificates of an authority and of a server have in common."""
     builder = x509.CertificateBuilder().subject_name(subject).issuer_name(issuer).public_key(key.public_key())
     builder = builder.serial_number(x509.random_serial_number())
-    builder = builder.not_valid_before(now - _SKEW).not_valid_after(now + life)
+    builder = builder.not_valid_before(now - _CLOCK_SKEW).not_valid_after(now + life)
     return builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
 
 

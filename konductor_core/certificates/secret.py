@@ -1,4 +1,4 @@
-"""A certificate in a Secret that several replicas share. The first replica that finds a renewal due writes it."""
+"""Keeps a certificate in a Secret that several replicas share. The first replica that finds a renewal due writes it."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ __all__ = ["TRIES", "CertificateSecret", "now"]
 log = logging.getLogger(__name__)
 
 TRIES: Final = 5
-"""Attempts of a write that conflicts with those of other replicas."""
+"""The most attempts at a write that conflicts with the writes of other replicas."""
 
 
 def now() -> datetime:
@@ -31,7 +31,7 @@ def now() -> datetime:
 
 
 class CertificateSecret:
-    """The Secret `ref` with the certificate of a server that has these DNS names."""
+    """Creates, reads and renews the Secret `ref`, which has the certificate of a server with the DNS names `names`."""
 
     def __init__(
         self,
@@ -47,28 +47,29 @@ class CertificateSecret:
         self._lifetimes = lifetimes
         self._clock = clock
         self._last: CertificateBundle | None = None
+        """What `current` has returned last."""
 
     async def current(self) -> CertificateBundle:
-        """Return the certificate, after the next step of its renewal if one is due. Raises `ApiError`.
+        """Return the certificates, after the next step of their renewal if one is due. Raises `ApiError`.
 
-        A Secret that was deleted or spoiled is written again as it was.
+        A Secret that was deleted or spoiled is written again as this replica has last seen it.
         """
         for _ in range(TRIES):
             document = await self._api.get(self._ref)
             present = None if document is None else self._read(document)
-            wanted = renewed(present or self._last, self._names, self._lifetimes, self._clock())
-            if wanted is not present:
+            desired = renewed(present or self._last, self._names, self._lifetimes, self._clock())
+            if desired is not present:
                 try:
-                    await self._store(wanted, document)
-                except Conflict:
+                    await self._store(desired, document)
+                except Conflict:  # another replica was faster: use what that replica has written
                     continue
-                log.info("%s: valid until %s", self._ref, wanted.certificate.not_valid_after_utc.isoformat())
-            self._last = wanted
-            return wanted
+                log.info("%s: valid until %s", self._ref, desired.certificate.not_valid_after_utc.isoformat())
+            self._last = desired
+            return desired
         raise ApiError(f"{self._ref} changes faster than it can be read: find out what writes it")
 
     def _read(self, document: Mapping[str, Any]) -> CertificateBundle | None:
-        """Return the material in the Secret, or None if it is malformed."""
+        """Return the bundle in the Secret, or None if it is malformed."""
         data = document.get("data") or {}
         try:
             return CertificateBundle.from_secret({name: base64.b64decode(value) for name, value in data.items()})

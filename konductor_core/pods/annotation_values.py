@@ -1,6 +1,7 @@
-"""Parser for the values of annotations: a method for each form.
+"""Parses the values of annotations, with one method for each form of value, such as a list or a duration.
 
-Each method returns its default if the annotation is absent, and raises `InvalidInput` for a malformed value.
+If the annotation is absent, a method returns its default, which is None or empty unless the caller gives one. For a
+malformed value it raises `InvalidInput`, with the annotation and a remedy.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 __all__ = ["PLACEHOLDER", "AnnotationValues", "Target"]
 
 MAX_ENTRIES: Final = 32
-"""Entries in one list."""
+"""The most entries in one list."""
 
 PLACEHOLDER: Final = re.compile(r"\$\((POD_NAME|POD_UID|NODE_NAME)\)")
 """A variable in the name of a holder."""
@@ -41,7 +42,7 @@ Target = tuple[str, str]
 
 
 class AnnotationValues(Mapping[str, str]):
-    """The `konductor.io/…` annotations of one pod; others are ignored."""
+    """The `konductor.io/…` annotations of one pod, by their full names. Other annotations are left out."""
 
     def __init__(self, annotations: Mapping[str, str] | None) -> None:
         if not isinstance(annotations, Mapping | None):
@@ -61,14 +62,14 @@ class AnnotationValues(Mapping[str, str]):
         return len(self._values)
 
     def word(self, annotation: Annotation) -> str | None:
-        """Return text without spaces."""
+        """Return a value that has no spaces."""
         value = self._text(annotation)
         if value is not None and not _WORD.fullmatch(value):
             raise InvalidInput(f"annotation {annotation} {quoted(value)} is not valid: write it without spaces")
         return value
 
     def words(self, annotation: Annotation) -> tuple[str, ...]:
-        """Return the entries of a list without duplicates. Commas and line breaks separate them."""
+        """Return the entries of a list, which commas and line breaks separate. None may be empty, or occur twice."""
         value = self._plain(annotation)
         if value is None:
             return ()
@@ -81,7 +82,7 @@ class AnnotationValues(Mapping[str, str]):
             )
         if len(entries) > MAX_ENTRIES:
             raise InvalidInput(f"annotation {annotation} has {len(entries)} entries: use at most {MAX_ENTRIES}")
-        return _each_once(annotation, entries)
+        return _refuse_duplicates(annotation, entries)
 
     def targets(self, annotation: Annotation) -> tuple[Target, ...]:
         """Return a list of `name` or `name/key`."""
@@ -90,14 +91,14 @@ class AnnotationValues(Mapping[str, str]):
     def targets_with_timeouts(self, annotation: Annotation) -> tuple[tuple[Target, int | None], ...]:
         """Return a list of `name/key:timeout`, with key and timeout optional, as targets and milliseconds."""
         what = f"annotation {annotation}"
-        found: dict[Target, int | None] = {}
+        timeouts: dict[Target, int | None] = {}
         for entry in self.words(annotation):
             name, timeout = split_timeout(entry)
             target = split_key(name, f"{what}: name")
-            _refuse_again(annotation, name, target, found)
-            with _or_as_key(entry, target):
-                found[target] = None if timeout is None else to_ms(timeout, what=f"{what}: timeout")
-        return tuple(found.items())
+            _refuse_duplicate(annotation, name, target, timeouts)
+            with _suggesting_escaped_key(entry, target):
+                timeouts[target] = None if timeout is None else to_ms(timeout, what=f"{what}: timeout")
+        return tuple(timeouts.items())
 
     def targets_with_amounts(self, annotation: Annotation, kind: Kind) -> tuple[tuple[Target, int | None], ...]:
         """Return a list of `name/key=amount`, with key and amount optional, as targets and permits.
@@ -105,7 +106,7 @@ class AnnotationValues(Mapping[str, str]):
         The permits are None for a semaphore without a number.
         """
         what = f"annotation {annotation}"
-        found: dict[Target, int | None] = {}
+        permits: dict[Target, int | None] = {}
         for entry in self.words(annotation):
             name, amount = split_amount(kind, entry)
             if ":" in name.partition("/")[0]:
@@ -114,15 +115,17 @@ class AnnotationValues(Mapping[str, str]):
                     f"{Annotation.ACQUIRE_TIMEOUT}"
                 )
             target = split_key(name, f"{what}: name")
-            _refuse_again(annotation, name, target, found)
-            with _or_as_key(entry, target):
+            _refuse_duplicate(annotation, name, target, permits)
+            with _suggesting_escaped_key(entry, target):
                 if kind is Kind.SEMAPHORE:
-                    found[target] = None if amount is None else _whole(amount, f"{what}: permits", 1, COUNT_MAX)
+                    permits[target] = (
+                        None if amount is None else _whole_number(amount, f"{what}: permits", 1, COUNT_MAX)
+                    )
                 elif amount is not None:
-                    found[target] = amount_of(kind, amount, f"{what}: {name}")
+                    permits[target] = amount_of(kind, amount, f"{what}: {name}")
                 else:
-                    found[target] = MODE_PERMITS["write"] if kind is Kind.RWMUTEX else 1
-        return tuple(found.items())
+                    permits[target] = MODE_PERMITS["write"] if kind is Kind.RWMUTEX else 1
+        return tuple(permits.items())
 
     def conditions(self, annotation: Annotation) -> tuple[Condition, ...]:
         """Return a list of the conditions of `wait-for`."""
@@ -156,12 +159,12 @@ class AnnotationValues(Mapping[str, str]):
 
     def amounts(self, annotation: Annotation) -> tuple[Amount, ...]:
         """Return a list of amounts of resources, each resource once."""
-        found: dict[str, Amount] = {}
+        amounts: dict[str, Amount] = {}
         for entry in self.words(annotation):
             amount = Amount.parse(entry, f"annotation {annotation}")
-            _refuse_again(annotation, amount.resource, amount.resource, found)
-            found[amount.resource] = amount
-        return tuple(found.values())
+            _refuse_duplicate(annotation, amount.resource, amount.resource, amounts)
+            amounts[amount.resource] = amount
+        return tuple(amounts.values())
 
     def duration(self, annotation: Annotation, *, minimum_ms: int = 0) -> int | None:
         """Return a duration in milliseconds."""
@@ -178,10 +181,10 @@ class AnnotationValues(Mapping[str, str]):
     def count(self, annotation: Annotation, *, default: int, minimum: int, maximum: int) -> int:
         """Return a whole number."""
         value = self._text(annotation)
-        return default if value is None else _whole(value, f"annotation {annotation}", minimum, maximum)
+        return default if value is None else _whole_number(value, f"annotation {annotation}", minimum, maximum)
 
     def choice(self, annotation: Annotation, default: _Choice, *others: _Choice) -> _Choice:
-        """Return one of a few words."""
+        """Return the value, which must be `default` or one of the `others`."""
         value = self._text(annotation)
         if value is None:
             return default
@@ -192,7 +195,7 @@ class AnnotationValues(Mapping[str, str]):
         raise InvalidInput(f"annotation {annotation} {quoted(value)} is unknown: use {choices}")
 
     def flag(self, annotation: Annotation, *also_true: str, default: bool) -> bool:
-        """Return true or false, written in any case. The words in `also_true` stand for true."""
+        """Return the value of a switch: `true` or `false` in any case of letters, or one of the words `also_true`."""
         if (value := (self._text(annotation) or "").lower()) in {"true", "false"}:
             return value == "true"
         return self.choice(annotation, str(default).lower(), str(not default).lower(), *also_true) != "false"
@@ -215,7 +218,7 @@ class AnnotationValues(Mapping[str, str]):
         return None if value is None else value.strip()
 
     def _plain(self, annotation: Annotation) -> str | None:
-        """Return text without variables. Those of lists and runs are replaced when the webhook admits the pod."""
+        """Return a value that must have no variables. The webhook has replaced those when it admitted the pod."""
         value = self._text(annotation)
         if value is not None and "$(" in value:
             raise InvalidInput(
@@ -226,8 +229,8 @@ class AnnotationValues(Mapping[str, str]):
 
 
 @contextmanager
-def _or_as_key(entry: str, target: Target) -> Iterator[None]:
-    """Add to an error about the end of an entry how to write that as a part of the key."""
+def _suggesting_escaped_key(entry: str, target: Target) -> Iterator[None]:
+    """Extend an error about the timeout or amount at the end of an entry: that end may be meant as part of the key."""
     try:
         yield
     except InvalidInput as error:
@@ -236,20 +239,23 @@ def _or_as_key(entry: str, target: Target) -> Iterator[None]:
         raise InvalidInput(f"{error.message}; if it is part of the key, write {spelled(entry)}") from None
 
 
-def _each_once(annotation: Annotation, entries: tuple[str, ...]) -> tuple[str, ...]:
+def _refuse_duplicates(annotation: Annotation, entries: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the entries of a list. Raises `InvalidInput` if one occurs twice."""
     seen: set[str] = set()
     for entry in entries:
-        _refuse_again(annotation, entry, entry, seen)
+        _refuse_duplicate(annotation, entry, entry, seen)
         seen.add(entry)
     return entries
 
 
-def _refuse_again(annotation: Annotation, name: str, key: object, seen: Container[object]) -> None:
+def _refuse_duplicate(annotation: Annotation, name: str, key: object, seen: Container[object]) -> None:
+    """Raise `InvalidInput` if `key` is among those `seen` before. `name` is how the user has written it."""
     if key in seen:
         raise InvalidInput(f"annotation {annotation} names {quoted(name)} twice: name it once")
 
 
-def _whole(text: str, what: str, minimum: int, maximum: int) -> int:
+def _whole_number(text: str, what: str, minimum: int, maximum: int) -> int:
+    """Return the number in `text`. `what` begins the error if that is no whole number within the bounds."""
     digits = text.removeprefix("-")
     if not (digits.isascii() and digits.isdigit() and len(digits) < 1_000):
         raise InvalidInput(f"{what} {quoted(text)} is not a whole number: use one from {minimum} to {maximum}")

@@ -510,16 +510,16 @@ RESEMBLING: Final = r"(?i)^[^/]*(kon|ndu|uct|ukt)[^/]*[./]|^(wait|acquire|arrive
 
 
 def resembled(name: str) -> Annotation | None:
-    """Return the annotation that a name with a misspelt domain or none means: `konduktor.io/ttl`.
+    """Return the annotation that a name with a misspelt or missing domain probably means: `konduktor.io/ttl`.
 
-    None for names that have Konductor's prefix, and for unrelated ones.
+    Return None for names that have Konductor's prefix, and for unrelated ones.
     """
     if name.startswith(PREFIX) or not re.search(RESEMBLING, name):
         return None
     domain, _, word = name.lower().replace("_", "-").rpartition("/" if "/" in name else ".")
     if domain and not any(did_you_mean(label, [GROUP.partition(".")[0]], 0.65) for label in domain.split(".")):
         return None
-    annotations = {each.word: each for each in Annotation}
+    annotations = {annotation.word: annotation for annotation in Annotation}
     meant = did_you_mean(word, annotations, 0.8 if domain else 1.0)
     return None if meant is None else annotations[meant]
 
@@ -553,7 +553,7 @@ RELEASER: Final = "konductor-release"
 """The name of the init container after which a pod runs without its leases."""
 
 INIT_DONE: Final = "konductor-init-done"
-"""Its name in a pod that keeps its leases for the app."""
+"""The name of the init container that follows the covered init containers if the pod keeps its leases for the app."""
 
 SCHEDULING_GATE: Final = f"{PREFIX}wait"
 """The scheduling gate of a pod that waits unscheduled."""
@@ -574,13 +574,14 @@ STOPPED: Final = f"arrival.{GROUP}/stopped"
 """Annotation by the controller, of a pod that it stops for `on-lost`, `onConflict` or `maxHold`."""
 
 SUPERSEDED: Final = "Superseded"
-"""The value of that annotation for `onConflict`."""
+"""The value of the annotation `STOPPED` for `onConflict`."""
 
 MAX_HOLD_EXCEEDED: Final = "MaxHoldExceeded"
-"""Its value for `maxHold`."""
+"""The value of the annotation `STOPPED` for `maxHold`."""
 
 LEASE_LOST: Final = "LeaseLost"
-"""Its value for `on-lost`, and the first word of the termination message of a keeper that has sent SIGTERM."""
+"""The value of the annotation `STOPPED` for `on-lost`. It also begins the termination message of a sidecar that has
+sent SIGTERM."""
 
 COORDINATED_LABEL: Final = f"{PREFIX}coordinated"
 """Label of the pods that the webhook has changed. The controller watches the pods that have it, whatever its value."""
@@ -595,19 +596,20 @@ CONNECTION_SECRET: Final = "konductor-connection"  # noqa: S105 - its name
 """The Secret in each namespace with the connection to Redis."""
 
 ROTATE: Final = f"{PREFIX}rotate-password"
-"""Annotation of that Secret: create a new password. Its value is the duration for which the present one stays valid."""
+"""Annotation of the connection Secret: create a new password. Its value says how long the present one stays valid."""
 
 CLEAR: Final = f"{PREFIX}clear-redis"
-"""Annotation of that Secret: `true` deletes everything that the namespace has in Redis."""
+"""Annotation of the connection Secret: `true` deletes everything that the namespace has in Redis."""
 
 FORMER_UNTIL: Final = f"{PREFIX}former-password-until"
-"""Annotation of that Secret: when the passwords before the present one end, in RFC 3339."""
+"""Annotation of the connection Secret: when the passwords before the present one end, in RFC 3339."""
 
 GUESTS: Final = f"{PREFIX}guests"
-"""Annotation of that Secret: the namespaces that have access to this one, also those whose holders still finish."""
+"""Annotation of the connection Secret: the namespaces that have access to this one, also those whose holders still
+finish."""
 
 TLS_SINCE: Final = f"{PREFIX}tls-since"
-"""Annotation of that Secret: when its URL changed to one with TLS, in RFC 3339, while pods from before still run."""
+"""Annotation of the connection Secret: when its URL changed to TLS, in RFC 3339, while pods from before still run."""
 
 TRUE: Final = ("true", "True", "TRUE")
 FALSE: Final = ("false", "False", "FALSE")
@@ -620,7 +622,7 @@ REDIS_SERVICE: Final = "konductor-redis"
 """The Service of the Redis that comes with Konductor."""
 
 REDIS_CERTIFICATE: Final = "konductor-redis-tls"
-"""The Secret with the certificate that the controller makes for that Redis."""
+"""The Secret with the certificate that the controller makes for the Redis that comes with Konductor."""
 
 CONTROLLER: Final = "konductor-controller"
 """The controller's Deployment, ServiceAccount and Lease, and its name as a field manager."""

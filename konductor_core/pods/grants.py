@@ -1,4 +1,8 @@
-"""Where a pod finds its grants: in files, which without a sidecar show annotations that the controller has written."""
+"""Names the files and annotations in which a pod finds its *grants*: the token and the slots of each of its leases.
+
+The app reads files such as `grants/mutex-db/token` in a volume. A pod without a sidecar has nobody to write those
+files. For such a pod the controller writes annotations, which a downward API volume shows as the same files.
+"""
 
 from __future__ import annotations
 
@@ -22,36 +26,38 @@ __all__ = [
 ]
 
 GRANT_PREFIX: Final = f"grant.{GROUP}/"
-"""Earlier releases ignore annotations with this prefix."""
+"""The prefix of those annotations. Earlier releases ignore annotations with this prefix."""
 RELEASED: Final = f"{GRANT_PREFIX}released"
-"""Annotation by the controller: the pod has been ready, so that its grants no longer count."""
-_LARGEST: Final = 2**52
-"""Tokens and times are smaller. Lua could not count on from a number that is much larger."""
+"""Annotation by the controller: the pod with `early-release: ready` has been ready, so its grants no longer count."""
+_NUMBER_LIMIT: Final = 2**52
+"""Valid tokens and times are smaller. Lua, whose numbers are floats, could not count on from a much larger token."""
 
 NAME_BYTES: Final = 240
-"""Longest name of a file. File systems take 255 bytes, and an unfinished file has a suffix."""
+"""The longest name of a file. File systems take 255 bytes, and an unfinished file has a suffix."""
 
 
 class BoundLease(NamedTuple):
-    """What Redis has decided about a lease that is bound to its pod."""
+    """A lease that is bound to its pod, as Redis has granted it. It has no TTL, and the controller releases it."""
 
     token: int
     since_ms: int
+    """The time of the grant."""
     slots: tuple[str, ...]
 
 
 def file_name(target: str) -> str:
     """Return a key, or an object with its key, as the name of one file: with `%2F` for `/`.
 
-    A hash replaces the end of a long one.
+    A hash replaces the end of a name that is too long.
     """
     name = target.replace("/", "%2F")
-    if not name.strip("."):
+    if not name.strip("."):  # `.` and `..` would name a folder
         return name.replace(".", "%2E")
     if len(name.encode()) <= NAME_BYTES:
         return name
     from hashlib import sha256
 
+    # The hyphen and the hash take 17 bytes. The cut may split a character, whose rest is dropped.
     kept = name.encode()[: NAME_BYTES - 17].decode(errors="ignore")
     return f"{kept}-{sha256(name.encode()).hexdigest()[:16]}"
 
@@ -63,7 +69,7 @@ def grant_folder(ref: ObjectRef) -> str:
 
 
 def grant_annotation(field: str, index: int) -> str:
-    """Return the name for the `token`, `since` or `slot` of one of a pod's acquires: `token`, then `token-2`."""
+    """Return the annotation for the `token`, `since` or `slot` of a pod's acquire: `token`, then `token-2`."""
     return f"{GRANT_PREFIX}{field}-{index + 1}" if index else f"{GRANT_PREFIX}{field}"
 
 
@@ -78,14 +84,14 @@ def grant_annotations(leases: Sequence[BoundLease]) -> dict[str, str]:
 
 
 def read_grants(annotations: Mapping[str, str], count: int) -> tuple[BoundLease, ...]:
-    """Return the leases of a pod with `count` acquires. Return none if a user has removed or garbled a part."""
+    """Return the leases of a pod with `count` acquires, or none at all if a user has removed or garbled a part."""
     leases = []
     for index in range(count):
         try:
             token, since_ms = (int(annotations[grant_annotation(field, index)]) for field in ("token", "since"))
         except (KeyError, ValueError):
             return ()
-        if not (0 < token < _LARGEST and 0 < since_ms < _LARGEST):
+        if not (0 < token < _NUMBER_LIMIT and 0 < since_ms < _NUMBER_LIMIT):
             return ()
         leases.append(BoundLease(token, since_ms, tuple(annotations.get(grant_annotation("slot", index), "").split())))
     return tuple(leases)

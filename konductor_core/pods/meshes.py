@@ -1,9 +1,11 @@
-"""Service meshes: their names, and the position of their init containers.
+"""Describes the service meshes that Konductor knows, and where their init containers must run. Does no I/O.
 
-A mesh redirects a pod's connections to a proxy in the pod. A proxy that is a native sidecar runs before and after all
-containers that need it. A proxy that is an ordinary container starts after all init containers, and redirected
-connections are refused until then. Konductor's init containers therefore run before the one that starts the
-redirection. A CNI plugin redirects from the start of the pod: then the port of Redis must be excluded.
+A mesh redirects a pod's connections to a proxy in the pod, and Konductor's containers need a connection to Redis.
+
+- A proxy that is a native sidecar runs before and after all containers that need it, so it comes first.
+- A proxy that is an ordinary container starts after all init containers, and redirected connections are refused until
+  then. Konductor's init containers therefore run before the init container that starts the redirection.
+- A CNI plugin redirects from the start of the pod. The port of Redis must then be excluded from the redirection.
 """
 
 from collections.abc import Collection
@@ -13,19 +15,20 @@ from typing import Final
 
 @dataclass(frozen=True, slots=True)
 class Mesh:
-    """Names that a mesh uses: its containers, and the annotations and labels of pods.
-
-    `redirect` is the init container that starts the redirection, `validator` the one that checks a CNI plugin's.
-    The annotation `excluded` lists ports that are not redirected. The first name of `wanted` that the pod or its
-    namespace has turns the proxy on or off. An annotation that ends with `native` makes it a native sidecar.
-    """
+    """The names that one service mesh uses in pods."""
 
     proxy: str
+    """The container of the proxy."""
     redirect: str
+    """The init container that starts the redirection."""
     validator: str
+    """The init container that checks the redirection of a CNI plugin."""
     excluded: str
+    """The annotation that lists the ports which are not redirected."""
     wanted: tuple[str, ...]
+    """The annotations and labels that turn the proxy on or off. The first that the pod or its namespace has decides."""
     native: str = "/"
+    """The end of the annotation that makes the proxy a native sidecar. The default matches no annotation."""
 
 
 MESHES: Final = (
@@ -62,16 +65,16 @@ MESHES: Final = (
 )
 
 
-PROXIES: Final = frozenset(name for each in MESHES for name in (each.proxy, each.redirect, each.validator) if name)
-"""The containers of meshes."""
+PROXIES: Final = frozenset(name for mesh in MESHES for name in (mesh.proxy, mesh.redirect, mesh.validator) if name)
+"""The names of all containers that meshes add."""
 
 
 def mesh_positions(init_containers: Collection[str]) -> tuple[set[str], set[str]]:
-    """Return which init containers of meshes must run before Konductor's, and which after them."""
+    """Return the init containers of meshes that must run before Konductor's, and those that must run afterwards."""
     first: set[str] = set()
     last: set[str] = set()
     for mesh in MESHES:
-        if mesh.proxy in init_containers:
+        if mesh.proxy in init_containers:  # the proxy is a native sidecar
             first |= {mesh.redirect, mesh.validator, mesh.proxy}
         else:
             last.add(mesh.redirect)

@@ -1,6 +1,7 @@
-"""The coordination that a pod asks for: its annotations, parsed and checked.
+"""Parses all of a pod's annotations into one `ParsedAnnotations`, and checks that they fit together. Does no I/O.
 
-Each error names the annotation, its value and the remedy.
+Each error names the annotation, its value and the remedy. The *keeper* is the sidecar that renews a pod's leases. A
+*latch* is an object that opens: a barrier, a gate, a wait group or a Once.
 """
 
 from __future__ import annotations
@@ -46,11 +47,12 @@ WHEN_READY: Final = "ready"
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """An object that the pod's annotations name, or with a `key` one key of a keyed object."""
+    """An object that the pod's annotations name."""
 
     kind: Kind
     name: str
     key: str = field(default="", kw_only=True)
+    """One key of a keyed object, or empty."""
 
     @property
     def id(self) -> str:
@@ -69,17 +71,19 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class AwaitedLatch(Target):
-    """An object that the pod waits for; a `timeout_ms` of None means no timeout."""
+    """A latch that the pod waits for, by an annotation such as `wait-barrier`."""
 
     timeout_ms: int | None = None
+    """None means no timeout."""
 
 
 @dataclass(frozen=True, slots=True)
 class Acquire(Target):
-    """An object of which the pod acquires permits. Its `namespace` is empty for the pod's own."""
+    """An object of which the pod acquires permits."""
 
     permits: int = 1
     namespace: str = field(default="", kw_only=True)
+    """Empty for the pod's own namespace."""
 
     def ref(self, namespace: str) -> ObjectRef:
         """Return the reference of the object for a pod of this namespace."""
@@ -98,26 +102,27 @@ class Arrive(Target):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ParsedAnnotations:
-    """The checked annotations of a pod. Times are in milliseconds; None stands for the object's value or no limit.
-
-    `renews` is false if what the pod acquires only counts as a start, which nothing renews or releases. `hold_until`
-    is `job`, or the barrier that ends the pod's hold, with the run in place of a key; empty without a hold.
-    `conditions` are those of `wait-for`, which time out after `conditions_timeout_ms`. `early_release` is true if
-    the keeper releases when containers exit. A pod that `releases_when_ready` has no keeper.
-    """
+    """The checked annotations of a pod. A field without a description has the value of the annotation of its name."""
 
     inject: bool = True
     conditions: tuple[Condition, ...] = ()
+    """The annotation `wait-for`."""
     conditions_timeout_ms: int | None = None
+    """The `wait-timeout` of the conditions. None means no timeout."""
     waits: tuple[AwaitedLatch, ...] = ()
     wait_mode: WaitMode = "init"
+    """Always `schedule` for a pod without a sidecar."""
     sidecar: bool = True
     acquires: tuple[Acquire, ...] = ()
     acquire_for: tuple[str, ...] = ()
     acquire_namespace: str = ""
     renews: bool = True
+    """False if what the pod acquires only counts as a start in a semaphore's window. Nothing renews or releases
+    that."""
     ttl_ms: int | None = None
+    """None means the TTL of each object."""
     acquire_timeout_ms: int | None = None
+    """None means no timeout."""
     schedule_timeout_ms: int = SCHEDULE_TIMEOUT
     start_timeout_ms: int = START_TIMEOUT
     priority: int = 0
@@ -129,25 +134,31 @@ class ParsedAnnotations:
     run: str = ""
     on_lost: OnLost = "continue"
     early_release: bool = False
+    """True if the keeper releases when the app's containers exit."""
     releases_after_main: bool = False
+    """True if only the main containers count for that."""
     releases_when_ready: bool = False
+    """True for `early-release: ready`. Such a pod has no keeper."""
     api: bool = False
     holder: str | None = None
     hold_until: str = ""
+    """`job`, or the barrier whose opening ends the pod's hold, with the run as its default key. Empty without a
+    hold."""
     init_first: tuple[str, ...] = ()
     connect: tuple[str, ...] | None = None
+    """The containers that get the connection to Redis, or `*`. None leaves the choice to the webhook."""
     image: str | None = None
     image_pull_policy: PullPolicy | None = None
     resources: tuple[Amount, ...] = ()
 
     @property
     def asks(self) -> bool:
-        """True if the pod asks for any coordination."""
+        """True if the pod waits, acquires, arrives, or wants the local API."""
         return bool(self.conditions or self.waits or self.acquires or self.arrives or self.api)
 
     @property
     def keeper(self) -> bool:
-        """True if the pod needs a keeper."""
+        """True if the pod needs the sidecar, to renew its leases or to serve the local API."""
         return (bool(self.acquires) and self.renews and self.sidecar) or self.api
 
     @property
@@ -157,34 +168,34 @@ class ParsedAnnotations:
 
     @property
     def no_sidecar_setting(self) -> str:
-        """The annotation and the value for which a pod has no sidecar, as errors name them."""
+        """The annotation and the value because of which the pod has no sidecar, as errors name them."""
         if self.releases_when_ready:
             return f"{Annotation.EARLY_RELEASE} '{WHEN_READY}'"
         return f"{Annotation.SIDECAR} 'false'"
 
     def meets_at(self, arrive: Arrive) -> bool:
-        """Tell if the pod waits for the others at a barrier at which it arrives: it is a worker of a gang."""
-        return arrive.kind is Kind.BARRIER and any(each.id == arrive.id for each in self.waits)
+        """Return whether the pod also waits at a barrier at which it arrives, as the workers of a gang do."""
+        return arrive.kind is Kind.BARRIER and any(wait.id == arrive.id for wait in self.waits)
 
     def releases_after(self, containers: Sequence[str]) -> Sequence[str]:
-        """Return those of the pod's own containers whose exit releases its leases early.
+        """Return those of the app's `containers` whose exit releases the pod's leases early.
 
-        If the pod lacks a main container, the whole pod decides, as it does for arrivals.
+        If the pod lacks a container that `main-container` names, all containers count, as they do for arrivals.
         """
         if self.releases_after_main and self.main_containers and set(self.main_containers) <= set(containers):
             return self.main_containers
         return containers if self.early_release else ()
 
     def holder_of(self, pod: str, uid: str, node: str = "") -> str:
-        """Return the holder of a pod: the annotation with its variables replaced, or the pod's name.
+        """Return a pod's holder name: the annotation `holder` with its variables replaced, or else the pod's name.
 
-        Raises `InvalidInput` if that is no holder.
+        Raises `InvalidInput` if the result is no valid holder name.
         """
         values = {"POD_NAME": pod, "POD_UID": uid, "NODE_NAME": node}
         return check_holder(PLACEHOLDER.sub(lambda match: values[match[1]], self.holder)) if self.holder else pod
 
     def hold_holder(self, job: str, uid: str) -> str:
-        """Return the holder of the pod's hold, given its Job; empty without a hold. Raises `InvalidInput`."""
+        """Return the holder name of the pod's `hold-until` lock, given its Job, or "". Raises `InvalidInput`."""
         if self.hold_until != "job":
             return self.hold_until
         if not uid:
@@ -209,20 +220,20 @@ class ParsedAnnotations:
         releases_when_ready = values.word(Annotation.EARLY_RELEASE) == WHEN_READY
         sidecar = wants_sidecar(values)
         wait_mode: WaitMode = values.choice(Annotation.WAIT_MODE, "init", "schedule")
-        found = cls(
+        parsed = cls(
             conditions=conditions,
             conditions_timeout_ms=timeout_ms if conditions else None,
             waits=tuple(
-                AwaitedLatch(kind, name, timeout_ms if own_ms is None else own_ms, key=key)
+                AwaitedLatch(kind, name, timeout_ms if own_timeout_ms is None else own_timeout_ms, key=key)
                 for kind, annotation in WAITS.items()
-                for (name, key), own_ms in values.targets_with_timeouts(annotation)
+                for (name, key), own_timeout_ms in values.targets_with_timeouts(annotation)
             ),
             wait_mode=wait_mode if sidecar else "schedule",
             sidecar=sidecar,
             acquires=tuple(
-                Acquire(kind, name, own or permits, key=key, namespace=namespace)
+                Acquire(kind, name, own_permits or permits, key=key, namespace=namespace)
                 for kind, annotation in ACQUIRES.items()
-                for (name, key), own in values.targets_with_amounts(annotation, kind)
+                for (name, key), own_permits in values.targets_with_amounts(annotation, kind)
             ),
             acquire_for=_container_names(values, Annotation.ACQUIRE_FOR, "*"),
             acquire_namespace=namespace,
@@ -232,7 +243,9 @@ class ParsedAnnotations:
             start_timeout_ms=values.duration(Annotation.START_TIMEOUT, minimum_ms=SECOND) or START_TIMEOUT,
             priority=values.count(Annotation.PRIORITY, default=0, minimum=-PRIORITY_MAX, maximum=PRIORITY_MAX),
             arrives=tuple(
-                Arrive(kind, name, key=key) for kind, each in ARRIVES.items() for name, key in values.targets(each)
+                Arrive(kind, name, key=key)
+                for kind, annotation in ARRIVES.items()
+                for name, key in values.targets(annotation)
             ),
             arrive_on=values.choice(Annotation.ARRIVE_ON, "success", "completion", "start"),
             main_containers=values.words(Annotation.MAIN_CONTAINER),
@@ -247,18 +260,18 @@ class ParsedAnnotations:
             holder=values.holder(Annotation.HOLDER),
             hold_until=_hold_until(values),
             init_first=values.words(Annotation.INIT_FIRST),
-            connect=_containers(values),
+            connect=_connected_containers(values),
             image=values.word(Annotation.IMAGE),
             image_pull_policy=values.choice(Annotation.IMAGE_PULL_POLICY, None, "Always", "IfNotPresent", "Never"),
             resources=values.amounts(Annotation.RESOURCES),
         )
-        _refuse_other_timeout(values, found)
-        _refuse_unused(values, found)
+        _refuse_other_timeout(values, parsed)
+        _refuse_unused(values, parsed)
         if releases_when_ready or not sidecar:
-            _refuse_containers(values, found)
-        _refuse_deadlock(found)
-        _refuse_node(found)
-        return found
+            _refuse_containers(values, parsed)
+        _refuse_deadlock(parsed)
+        _refuse_node(parsed)
+        return parsed
 
 
 def wants_sidecar(values: AnnotationValues) -> bool:
@@ -266,7 +279,7 @@ def wants_sidecar(values: AnnotationValues) -> bool:
     return values.flag(Annotation.SIDECAR, default=values.word(Annotation.EARLY_RELEASE) != WHEN_READY)
 
 
-def _containers(values: AnnotationValues) -> tuple[str, ...] | None:
+def _connected_containers(values: AnnotationValues) -> tuple[str, ...] | None:
     """Return the containers that get the connection: names or `*`. None leaves the choice to the webhook."""
     if Annotation.CONNECT not in values:
         return None
@@ -286,6 +299,7 @@ def _container_names(values: AnnotationValues, annotation: Annotation, *keywords
 
 
 def _on_lost(values: AnnotationValues) -> OnLost:
+    """Return the value of `on-lost`, whose default depends on `acquire-for`."""
     if Annotation.ACQUIRE_FOR in values and Annotation.ON_LOST not in values:
         # The kubelet repeats a failed init container, but not the acquire before it.
         return "delete-pod"
@@ -293,7 +307,7 @@ def _on_lost(values: AnnotationValues) -> OnLost:
 
 
 def _hold_until(values: AnnotationValues) -> str:
-    """Return `job`, a barrier with its key or the pod's run, or nothing."""
+    """Return `job`, or a barrier with its key or the pod's run, or "" without the annotation."""
     annotation = Annotation.HOLD_UNTIL
     words = values.words(annotation)
     if words and Annotation.HOLDER in values:
@@ -311,15 +325,16 @@ def _hold_until(values: AnnotationValues) -> str:
 
 
 def _refuse_unknown(values: AnnotationValues) -> None:
+    """Raise `InvalidInput` for a name with Konductor's prefix that is no annotation."""
     for name in values:
         if name not in _KNOWN:
-            guess = did_you_mean(name.removeprefix(PREFIX), [each.word for each in Annotation])
+            guess = did_you_mean(name.removeprefix(PREFIX), [annotation.word for annotation in Annotation])
             remedy = f"did you mean {PREFIX}{guess}?" if guess else "leave it out, or see the reference of annotations"
             raise InvalidInput(f"annotation {quoted(name)} is unknown: {remedy}")
 
 
 _KNOWN: Final = frozenset(Annotation)
-_HOLDING: Final = (
+_SETTINGS_OF_ACQUIRES: Final = (
     Annotation.ACQUIRE_FOR,
     Annotation.TTL,
     Annotation.ACQUIRE_TIMEOUT,
@@ -332,12 +347,12 @@ _HOLDING: Final = (
 )
 
 
-def _refuse_other_timeout(values: AnnotationValues, found: ParsedAnnotations) -> None:
-    """Raise `InvalidInput` for the timeout of waits on a pod that only acquires, and the other way round."""
-    is_waiting = bool(found.conditions or found.waits)
-    if found.acquires and not is_waiting:
+def _refuse_other_timeout(values: AnnotationValues, parsed: ParsedAnnotations) -> None:
+    """Raise `InvalidInput` for `wait-timeout` on a pod that only acquires, and for `acquire-timeout` in reverse."""
+    is_waiting = bool(parsed.conditions or parsed.waits)
+    if parsed.acquires and not is_waiting:
         wrong, right, doing = Annotation.WAIT_TIMEOUT, Annotation.ACQUIRE_TIMEOUT, "waits only for locks or permits"
-    elif is_waiting and not found.acquires:
+    elif is_waiting and not parsed.acquires:
         wrong, right, doing = Annotation.ACQUIRE_TIMEOUT, Annotation.WAIT_TIMEOUT, "acquires nothing"
     else:
         return
@@ -347,69 +362,72 @@ def _refuse_other_timeout(values: AnnotationValues, found: ParsedAnnotations) ->
         )
 
 
-def _refuse_unused(values: AnnotationValues, found: ParsedAnnotations) -> None:
+def _refuse_unused(values: AnnotationValues, parsed: ParsedAnnotations) -> None:
     """Raise `InvalidInput` for a setting without the annotation that it applies to."""
     waits, acquires = [*WAITS.values()], [*ACQUIRES.values()]
-    has_semaphore = any(each.kind is Kind.SEMAPHORE for each in found.acquires)
-    for settings, used, by in (
-        ((Annotation.WAIT_TIMEOUT,), found.conditions or found.waits, [Annotation.WAIT_FOR, *waits]),
-        ((Annotation.WAIT_MODE,), found.conditions or found.waits or found.acquires, [*waits, *acquires]),
-        (_HOLDING, found.acquires, acquires),
-        ((Annotation.ACQUIRE_NAMESPACE,), found.acquires or found.api, acquires),
+    has_semaphore = any(acquire.kind is Kind.SEMAPHORE for acquire in parsed.acquires)
+    for settings, has_effect, needed in (
+        ((Annotation.WAIT_TIMEOUT,), parsed.conditions or parsed.waits, [Annotation.WAIT_FOR, *waits]),
+        ((Annotation.WAIT_MODE,), parsed.conditions or parsed.waits or parsed.acquires, [*waits, *acquires]),
+        (_SETTINGS_OF_ACQUIRES, parsed.acquires, acquires),
+        ((Annotation.ACQUIRE_NAMESPACE,), parsed.acquires or parsed.api, acquires),
         ((Annotation.PERMITS,), has_semaphore, [Annotation.ACQUIRE_SEMAPHORE]),
-        ((Annotation.ARRIVE_ON,), found.arrives, [*ARRIVES.values()]),
-        ((Annotation.HOLDER,), found.asks, [*acquires, *waits]),
+        ((Annotation.ARRIVE_ON,), parsed.arrives, [*ARRIVES.values()]),
+        ((Annotation.HOLDER,), parsed.asks, [*acquires, *waits]),
     ):
         for annotation in settings:
-            if not used and annotation in values:
+            if not has_effect and annotation in values:
                 raise InvalidInput(
                     f"annotation {annotation} {quoted(values[annotation])} has no effect alone: "
-                    f"add {' or '.join(by)}, or leave it out"
+                    f"add {' or '.join(needed)}, or leave it out"
                 )
 
 
-def _refuse_containers(values: AnnotationValues, found: ParsedAnnotations) -> None:
+def _refuse_containers(values: AnnotationValues, parsed: ParsedAnnotations) -> None:
     """Raise `InvalidInput` for a setting that a pod without added containers cannot have."""
     for annotation, is_asked, reason in (
-        (Annotation.SIDECAR, found.sidecar, "only the controller sees that the pod is ready"),
+        (Annotation.SIDECAR, parsed.sidecar, "only the controller sees that the pod is ready"),
         (Annotation.WAIT_MODE, values.word(Annotation.WAIT_MODE) == "init", "the pod would wait in an init container"),
-        (Annotation.INIT_FIRST, found.init_first, "no container runs before the pod is scheduled"),
-        (Annotation.ACQUIRE_FOR, found.acquire_for not in {(), ("*",)}, "the leases cover the whole pod"),
-        (Annotation.TTL, found.ttl_ms, "the leases do not expire (maxHold limits them)"),
-        (Annotation.ARRIVE_ON, found.arrive_on == "start", "an init container would arrive"),
-        (Annotation.ON_LOST, found.on_lost == "signal", "the sidecar would send the signal (delete-pod works)"),
-        (Annotation.EARLY_RELEASE, found.early_release, "the sidecar would watch the app's processes"),
-        (Annotation.API, found.api, "the sidecar would serve the API"),
-        (Annotation.HOLDER, found.holder and found.acquires, "pods join a shared lease in an init container"),
-        (Annotation.HOLD_UNTIL, found.hold_until, "pods join a shared lease in an init container"),
+        (Annotation.INIT_FIRST, parsed.init_first, "no container runs before the pod is scheduled"),
+        (Annotation.ACQUIRE_FOR, parsed.acquire_for not in {(), ("*",)}, "the leases cover the whole pod"),
+        (Annotation.TTL, parsed.ttl_ms, "the leases do not expire (maxHold limits them)"),
+        (Annotation.ARRIVE_ON, parsed.arrive_on == "start", "an init container would arrive"),
+        (Annotation.ON_LOST, parsed.on_lost == "signal", "the sidecar would send the signal (delete-pod works)"),
+        (Annotation.EARLY_RELEASE, parsed.early_release, "the sidecar would watch the app's processes"),
+        (Annotation.API, parsed.api, "the sidecar would serve the API"),
+        (Annotation.HOLDER, parsed.holder and parsed.acquires, "pods join a shared lease in an init container"),
+        (Annotation.HOLD_UNTIL, parsed.hold_until, "pods join a shared lease in an init container"),
     ):
         if is_asked:
             raise InvalidInput(
-                f"annotation {annotation} {quoted(values[annotation])} does not go with {found.no_sidecar_setting}, "
+                f"annotation {annotation} {quoted(values[annotation])} does not go with {parsed.no_sidecar_setting}, "
                 f"because {reason}: leave out one of them"
             )
 
 
-def _refuse_deadlock(found: ParsedAnnotations) -> None:
+def _refuse_deadlock(parsed: ParsedAnnotations) -> None:
     """Raise `InvalidInput` if the pod waits for an object that cannot open before the pod has ended."""
-    waited = {(wait.kind, wait.name, wait.key or found.run) for wait in found.waits}
-    both = next((each for each in found.arrives if (each.kind, each.name, each.key or found.run) in waited), None)
-    if both is None:
+    awaited = {(wait.kind, wait.name, wait.key or parsed.run) for wait in parsed.waits}
+    conflict = next(
+        (arrival for arrival in parsed.arrives if (arrival.kind, arrival.name, arrival.key or parsed.run) in awaited),
+        None,
+    )
+    if conflict is None:
         return
-    what = f"annotation {ARRIVES[both.kind]} {quoted(both.name)} names what {WAITS[both.kind]} waits for"
-    if found.arrive_on != "start":
+    what = f"annotation {ARRIVES[conflict.kind]} {quoted(conflict.name)} names what {WAITS[conflict.kind]} waits for"
+    if parsed.arrive_on != "start":
         raise InvalidInput(
             f"{what}, so that the pod would wait for its own end: "
             f"take it out of one of them, or add {Annotation.ARRIVE_ON}: start"
         )
-    if found.wait_mode == "schedule":
+    if parsed.wait_mode == "schedule":
         raise InvalidInput(f"{what}, and an unscheduled pod cannot arrive: leave out {Annotation.WAIT_MODE}: schedule")
 
 
-def _refuse_node(found: ParsedAnnotations) -> None:
+def _refuse_node(parsed: ParsedAnnotations) -> None:
     """Raise `InvalidInput` if the holder depends on the node of a pod that acquires before it has one."""
-    if found.is_unscheduled and found.acquires and "$(NODE_NAME)" in (found.holder or ""):
+    if parsed.is_unscheduled and parsed.acquires and "$(NODE_NAME)" in (parsed.holder or ""):
         raise InvalidInput(
-            f"annotation {Annotation.HOLDER} {quoted(found.holder)} names the node, and an unscheduled pod has none: "
+            f"annotation {Annotation.HOLDER} {quoted(parsed.holder)} names the node, and an unscheduled pod has none: "
             f"use $(POD_NAME), or leave out {Annotation.WAIT_MODE}: schedule"
         )

@@ -1,8 +1,8 @@
-"""The plan of a pod: its steps in their order, the containers that its locks cover, and who keeps its leases. Pure.
+"""Makes the plan of a pod: its steps in their order, the containers that its locks cover, and who keeps its leases.
 
 The webhook turns the plan into a scheduling gate and init containers. `koncli check`, local runs and the controller
 read the same plan. An admitted pod may have the init containers of an earlier release, so the controller takes those
-from the pod's spec, and makes the plan from the annotations that the webhook has recorded.
+from the pod's spec, and makes the plan from the annotations that the webhook has recorded. Does no I/O.
 """
 
 from collections.abc import Mapping, Sequence
@@ -22,9 +22,10 @@ class Custody(Enum):
     """Who gets a pod's leases, and keeps them alive."""
 
     KEEPER = auto()
-    """An init container acquires, and the keeper renews."""
+    """An init container acquires, and the sidecar (the *keeper*) renews."""
     PARKED = auto()
-    """The controller acquires with a parked request, and renews until the init container continues the leases."""
+    """The controller acquires for the unscheduled pod, and renews until the pod's init container takes the leases
+    over."""
     BOUND = auto()
     """The controller acquires, and binds the leases to the pod, which has no sidecar. Nothing renews them."""
 
@@ -38,15 +39,16 @@ class SchedulingGateSteps(NamedTuple):
 
     @property
     def in_redis(self) -> list[str]:
-        """The objects among them that live in Redis. Without any, the pod starts while Redis is away."""
-        named = [str(condition) for condition in self.conditions if is_in_redis(condition)]
-        return [*named, *(target.id for target in (*self.waits, *self.acquires))]
+        """The objects of these steps that live in Redis. A pod without any starts even while Redis is down."""
+        conditions = [str(condition) for condition in self.conditions if is_in_redis(condition)]
+        return [*conditions, *(target.id for target in (*self.waits, *self.acquires))]
 
 
 class LeaseStep(Enum):
     """A step among the init containers that concerns the pod's leases."""
 
     ACQUIRE = auto()
+    """The pod acquires, or takes over the leases that the controller has acquired."""
     SERVE_API = auto()
     """The keeper starts, although the annotations acquire nothing."""
     END_INIT = auto()
@@ -54,13 +56,14 @@ class LeaseStep(Enum):
 
 
 class Plan(NamedTuple):
-    """A pod passes its `scheduling_gate`, takes the steps of `init`, runs its app, and arrives at its `end`."""
+    """The steps of a pod: it passes its scheduling gate, runs its init containers and its app, and then arrives."""
 
     requested: ParsedAnnotations
     scheduling_gate: SchedulingGateSteps
     init: tuple[AwaitedLatch | Arrive | LeaseStep | Json, ...]
-    """The steps of Konductor among the pod's own init containers."""
+    """Konductor's steps and the pod's own init containers, in the order in which they run."""
     end: tuple[Arrive, ...]
+    """The arrivals that the controller makes when the pod has ended."""
     custody: Custody | None
     """None if the annotations acquire nothing."""
     acquire_for: tuple[str, ...]
@@ -68,15 +71,17 @@ class Plan(NamedTuple):
     covered: tuple[str, ...]
     """The init containers that start under the leases."""
     releases_after_init: bool
+    """True if `acquire-for` names only init containers, so that the app runs without the leases."""
     ordinary: tuple[Json, ...]
     """The pod's own init containers, without those that `init-first` or a service mesh puts first or last."""
 
     @classmethod
     def of(cls, requested: ParsedAnnotations, init_containers: Sequence[Json] = (), *, is_gated: bool = False) -> Self:
-        """Return the plan of a pod with these init containers of its own.
+        """Return the plan of a pod that has these init containers of its own.
 
-        An admitted pod that `is_gated` without conditions got the gate for its waits and acquires. An edit of its
-        `wait-mode` must not let it pass, because it has no container that would wait.
+        `is_gated` says that the pod was admitted with Konductor's scheduling gate. Without conditions, it got the gate
+        for its waits and acquires. An edit of its `wait-mode` must not let it pass, because it has no container that
+        would wait.
         """
         scheduling_gate = SchedulingGateSteps(requested.conditions)
         if requested.is_unscheduled or (is_gated and not requested.conditions):
@@ -86,21 +91,26 @@ class Plan(NamedTuple):
         acquire_for = ("*",) if custody is Custody.BOUND else requested.acquire_for
         first, ordinary, last = _split(init_containers, requested.init_first)
         names = [str(container.get("name")) for container in ordinary]
-        named = [place for place, name in enumerate(names) if acquire_for == ("*",) or name in acquire_for]
-        releases_after_init = bool(named) and set(acquire_for) <= set(names)
-        start, stop = min(named, default=len(names)), named[-1] + 1 if releases_after_init else len(names)
-        locked: list[LeaseStep | Json] = [*ordinary[start:stop]]
+        named_positions = [
+            position for position, name in enumerate(names) if acquire_for == ("*",) or name in acquire_for
+        ]
+        releases_after_init = bool(named_positions) and set(acquire_for) <= set(names)
+        start, stop = (
+            min(named_positions, default=len(names)),
+            named_positions[-1] + 1 if releases_after_init else len(names),
+        )
+        covered_steps: list[LeaseStep | Json] = [*ordinary[start:stop]]
         if requested.keeper and not all(map(is_sidecar, ordinary[start:stop])):
-            locked.append(LeaseStep.END_INIT)
+            covered_steps.append(LeaseStep.END_INIT)
         if custody in {Custody.KEEPER, Custody.PARKED}:
-            locked.insert(0, LeaseStep.ACQUIRE)
+            covered_steps.insert(0, LeaseStep.ACQUIRE)
         elif requested.api:
-            locked.insert(0, LeaseStep.SERVE_API)
+            covered_steps.insert(0, LeaseStep.SERVE_API)
         waits, arrivals = _waits_and_arrivals(() if scheduling_gate.waits else requested.waits, requested)
         return cls(
             requested,
             scheduling_gate,
-            init=(*first, *waits, *ordinary[:start], *locked, *ordinary[stop:], *arrivals, *last),
+            init=(*first, *waits, *ordinary[:start], *covered_steps, *ordinary[stop:], *arrivals, *last),
             end=() if requested.arrive_on == "start" else requested.arrives,
             custody=custody,
             acquire_for=acquire_for,
@@ -116,7 +126,7 @@ class Plan(NamedTuple):
 
 
 def is_sidecar(init_container: Json) -> bool:
-    """Tell if an init container runs for as long as its pod."""
+    """Return whether an init container is a native sidecar, which runs for as long as its pod."""
     return bool(init_container.get("restartPolicy") == "Always")
 
 
@@ -146,7 +156,11 @@ def _split(containers: Sequence[Json], init_first: Sequence[str]) -> tuple[list[
 def _waits_and_arrivals(
     waits: Sequence[AwaitedLatch], requested: ParsedAnnotations
 ) -> tuple[list[AwaitedLatch | Arrive], list[Arrive]]:
-    """Return the waits, and the later arrivals on start. A pod of a gang arrives just before it waits for the rest."""
+    """Return the steps that wait, and the remaining arrivals of a pod with `arrive-on: start`.
+
+    An arrival at an object that the pod also waits for comes just before that wait. Otherwise the pods of a gang would
+    all wait for each other, and none would arrive.
+    """
     arrivals = {arrive.id: arrive for arrive in requested.arrives if requested.arrive_on == "start"}
     steps: list[AwaitedLatch | Arrive] = []
     for wait in waits:

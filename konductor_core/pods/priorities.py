@@ -17,7 +17,7 @@ __all__ = ["priority_warning"]
 
 
 def priority_warning(priority: int, lock: str, spec: Spec | None) -> str:
-    """Return a warning if a raised priority meets the default `maxBypass`; else nothing. `lock` is like `mutex/db`."""
+    """Return a warning if a raised priority meets the default `maxBypass`, else "". `lock` is like `mutex/db`."""
     # The CRD fills in the default, so a `maxBypass: 1m` does not show that a user has chosen it.
     if priority <= 0 or getattr(spec, "max_bypass_ms", None) != MAX_BYPASS:
         return ""

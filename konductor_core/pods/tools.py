@@ -1,4 +1,4 @@
-"""Warnings for the pods of Airflow, Argo Workflows, Dagster and Tekton, which are recognised by their labels."""
+"""Recognises the pods of Airflow, Argo Workflows, Dagster and Tekton by their labels, and warns of their pitfalls."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _DAGSTER_FAILS_POD: Final = re.compile(r'"set_exit_code_on_failure":\s*true')
 
 
 def exit_code_warning(pod: KubePod, requested: ParsedAnnotations) -> str:
-    """Return a warning if the pod arrives by an exit code that is 0 for failed work, too. Else return nothing."""
+    """Return a warning if a pod arrives on success, although its tool exits with 0 after failed work too. Else ""."""
     needs_success = requested.arrive_on == "success" or (
         requested.arrive_on == "completion" and not requested.is_last_try
     )
@@ -45,18 +45,18 @@ def exit_code_warning(pod: KubePod, requested: ParsedAnnotations) -> str:
 
 
 def has_tool_init(pod: KubePod) -> bool:
-    """Tell if a pod's init containers are those with which Tekton or Argo Workflows prepares every pod."""
+    """Return whether a pod's init containers are those with which Tekton or Argo Workflows prepares every pod."""
     return "tekton.dev/taskRun" in pod.labels or "workflows.argoproj.io/workflow" in pod.labels
 
 
 def results_warning(injected: KubePod, plan: Plan) -> str:
-    """Return a warning if added containers leave a pod of Tekton less room for its results. Else return nothing."""
+    """Return a warning if the added containers leave a pod of Tekton less room for its results. Else ""."""
     if "tekton.dev/taskRun" not in injected.labels or not plan.adds_containers:
         return ""
-    room = POD_MESSAGE_BYTES // (len(injected.init_containers) + len(injected.app_containers))
-    if room >= CONTAINER_MESSAGE_BYTES:
+    limit = POD_MESSAGE_BYTES // (len(injected.init_containers) + len(injected.app_containers))
+    if limit >= CONTAINER_MESSAGE_BYTES:
         return ""
     return (
-        f"the added containers cut each termination message, which carries a Tekton step's results, to {room} bytes: "
+        f"the added containers cut each termination message, which carries a Tekton step's results, to {limit} bytes: "
         "pass larger results in a workspace, or call koncli in the step instead"
     )

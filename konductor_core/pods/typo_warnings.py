@@ -1,4 +1,7 @@
-"""Keys, runs and conditions in annotations that look like a typo."""
+"""Warns of annotations that are valid, but probably not what the user meant. Does no I/O.
+
+An example is `wait-for: service/db:5432`, which waits for 5432 endpoints and not for a port.
+"""
 
 from __future__ import annotations
 
@@ -28,15 +31,23 @@ _LOWEST_PORT: Final = 80
 
 
 def typo_warnings(annotations: Mapping[str, str]) -> list[str]:
-    """Return warnings about valid annotations without variables. Those that are a `Typo` stay one."""
+    """Return the warnings about a pod's valid annotations, whose variables are already replaced.
+
+    A warning of the class `Typo` keeps that class, because `koncli check` reports it as a mistake.
+    """
     values, found = AnnotationValues(annotations), []
     for annotation in (each for each in Annotation if each in values):
-        found += [type(each)(f"annotation {annotation}: {each}") for each in _of(annotation, values) if each]
+        found += [
+            type(each)(f"annotation {annotation}: {each}") for each in _warnings_about(annotation, values) if each
+        ]
     return sorted(found)
 
 
 def selector_warnings(written: Mapping[str, str]) -> list[str]:
-    """Return a warning for each selector that is the same in every run. The annotations still have their variables."""
+    """Return a warning for each selector of Jobs that is the same in every run, so that old Jobs would meet it.
+
+    `written` are the annotations before their variables are replaced.
+    """
     if Annotation.RUN in written or Annotation.STATUS in written:  # a pod with a status has lost its variables
         return []
     lines = (line for part in split_at_commas(str(written.get(Annotation.WAIT_FOR, ""))) for line in part.split("\n"))
@@ -64,30 +75,32 @@ def run_warnings(app: ParsedAnnotations, variables: TemplateVariables) -> list[s
 
 
 def _may_have_run(condition: Condition) -> bool:
-    """Tell if a condition names Jobs, or a resource that may be keyed by the run."""
+    """Return whether a condition names Jobs, or a resource that may be keyed by the run."""
     if is_in_redis(condition):
         return bool(condition.key) or Kind(condition.type).opens
     return condition.type == "Job"
 
 
 def _is_workload(condition: Condition) -> bool:
+    """Return whether a condition names a workload of Kubernetes, or a Rollout of Argo."""
     kind = ApiKind.parse(condition.type.lower())
     return condition.type in WORKLOADS or (kind.group == "argoproj.io" and kind.name in {"rollout", "rollouts", "ro"})
 
 
 def kind_doubt(condition: Condition) -> str:
-    """Return a warning if a condition needs a status condition of a kind that has none."""
+    """Return a warning if a condition waits for a status condition of a kind that has none. Else ""."""
     instead = ApiKind.parse(condition.type).instead_of_waiting
     if not instead or isinstance(condition, StatusField):
         return ""
     return f"{condition} never becomes {condition.wanted}: {instead}"
 
 
-def _of(annotation: Annotation, values: AnnotationValues) -> Iterator[str]:
+def _warnings_about(annotation: Annotation, values: AnnotationValues) -> Iterator[str]:
+    """Yield the warnings about one annotation, among empty texts for the entries that are fine."""
     if annotation in WAITS.values():
         yield from (key_doubt(split_timeout(entry)[0]) for entry in values.words(annotation))
     elif annotation is Annotation.WAIT_FOR:
-        yield from map(_address_doubt, values.conditions(annotation))
+        yield from map(_address_warning, values.conditions(annotation))
         yield from map(kind_doubt, values.conditions(annotation))
     elif annotation in ARRIVES.values():
         yield from map(key_doubt, values.words(annotation))
@@ -98,7 +111,7 @@ def _of(annotation: Annotation, values: AnnotationValues) -> Iterator[str]:
         yield f"{quoted(values[annotation])} is the same text for all pods; a variable is written like $(label:NAME)"
 
 
-def _address_doubt(condition: Condition) -> str:
+def _address_warning(condition: Condition) -> str:
     """Return a warning if a Service is written as its clients' address, such as `db.data.svc` or `db:5432`."""
     if condition.type != "Service":
         return ""

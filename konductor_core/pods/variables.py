@@ -1,7 +1,7 @@
-"""Variables in annotations: `$(label:customer)`, `$(annotation:branch)`, `$(scheduled-6h:%Y-%m-%d)`.
+"""Replaces the variables in annotations: `$(label:customer)`, `$(annotation:branch)`, `$(scheduled-6h:%Y-%m-%d)`.
 
-The webhook replaces them when it admits a pod. The controller and the pod's containers find plain values in the pod's
-annotations.
+The webhook replaces them when it admits a pod, so the controller and the pod's containers find plain values. A value
+must not change the structure of its annotation: a label `a,b` in a key stays one key. So values are escaped or refused.
 """
 
 from __future__ import annotations
@@ -29,7 +29,9 @@ if TYPE_CHECKING:
 __all__ = ["TemplateVariables", "Variables", "missing_values", "need_schedule"]
 
 _VARIABLE: Final = re.compile(r"\$\(([^()]*)(\)?)")
+"""Matches the content of a variable, and its closing parenthesis if it has one."""
 _SCHEDULED: Final = re.compile(r"scheduled(?:([-+])([^:]*))?:(.*)", re.DOTALL)
+"""Matches the content of `$(scheduled…)`: the sign of the shift, the shift, and the time format."""
 _FORMAT: Final = re.compile(r"(?:[^%]|%[YmdHMSjGVuy])+")
 _BEFORE_KEY: Final = re.compile(r"[^/:=]*/(?:[^:]*/)?[^:=]*")
 """The part of an entry that a variable may follow: a name, a slash, and perhaps a part of the key."""
@@ -40,6 +42,7 @@ _TEXTS: Final = (Annotation.RUN, Annotation.ARRIVAL_ID)
 _LISTS: Final = frozenset((*WAITS.values(), *ACQUIRES.values(), *ARRIVES.values(), Annotation.HOLD_UNTIL))
 """The annotations that name objects, with variables in their keys."""
 _REPLACED: Final = (*_TEXTS, *_LISTS, Annotation.WAIT_FOR)
+"""All annotations that may have variables."""
 _WITH_AMOUNTS: Final = (Annotation.ACQUIRE_SEMAPHORE, Annotation.ACQUIRE_RWMUTEX)
 
 
@@ -48,45 +51,45 @@ def need_schedule(annotations: Mapping[str, object]) -> bool:
     return any("$(scheduled" in str(annotations.get(name)) for name in _REPLACED)
 
 
-def missing_values(labels: Json, annotations: Json, kind: str, maker: Json) -> list[str]:
-    """Return what the variables of a template name and its pods lack, as in `label version`. Such pods are refused.
+def missing_values(labels: Json, annotations: Json, kind: str, parent_spec: Json) -> list[str]:
+    """Return the labels and annotations that a template's variables name and its pods lack, as in `label version`.
 
-    `kind` is that of the workload, and `maker` the spec around the template.
+    The webhook would refuse such pods. `kind` is the workload's kind, and `parent_spec` the spec that has the template.
     """
     sources = {"label": labels, "annotation": annotations}
     missing = set()
     for annotation in _REPLACED:
         for variable in _VARIABLE.finditer(str(annotations.get(annotation, ""))):
             source, _, name = variable[1].partition(":")
-            if source in sources and not sources[source].get(name) and not is_added(source, name, kind, maker):
+            if source in sources and not sources[source].get(name) and not is_added(source, name, kind, parent_spec):
                 missing.add(f"{source} {name}")
     return sorted(missing)
 
 
 @dataclass(frozen=True, slots=True)
 class Variables:
-    """The variables of a pod.
-
-    `scheduled` is the time for which the pod's Job was scheduled, or the reason why there is none.
-    """
+    """The values that the variables of one pod can have."""
 
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     scheduled: datetime | str
+    """The time for which the pod's Job was scheduled, or a text on why there is none."""
 
     def replaced(self) -> dict[str, str]:
         """Return the annotations with values in place of variables. Raises `InvalidInput`."""
         values = AnnotationValues(self.annotations)
         if not values.flag(Annotation.INJECT, default=True):
             return dict(self.annotations)
-        found = [name for name in _REPLACED if name in values]
-        return {**self.annotations, **{str(name): self._replace(name, values[name]) for name in found}}
+        present = [name for name in _REPLACED if name in values]
+        return {**self.annotations, **{str(name): self._replace(name, values[name]) for name in present}}
 
     def value_of(self, annotation: Annotation) -> str:
         """Return one of the pod's annotations with values in place of variables. Raises `InvalidInput`."""
         return self._replace(annotation, AnnotationValues(self.annotations)[annotation])
 
     def _replace(self, annotation: Annotation, text: str) -> str:
+        """Return the text of one annotation with values in place of variables."""
+
         def value(match: re.Match[str]) -> str:
             try:
                 if annotation in _TEXTS:
@@ -120,7 +123,7 @@ class Variables:
         return value
 
     def _value_in_name(self, variable: re.Match[str]) -> str:
-        """Return the value of a variable that may stand in the name of an object."""
+        """Return the value of a variable that may stand in the name of an object. A subclass overrides this."""
         return self._value(variable)
 
     def _value(self, variable: re.Match[str]) -> str:
@@ -134,6 +137,7 @@ class Variables:
         raise InvalidInput("is unknown: use $(label:NAME), $(annotation:NAME) or $(scheduled:%Y-%m-%d)")
 
     def _text(self, source: str, name: str) -> str:
+        """Return the value of the pod's label or annotation `name`. `source` says which of the two."""
         value = (self.labels if source == "label" else self.annotations).get(name)
         if not isinstance(value, str) or not value.strip():
             remedy = "its Job completionMode: Indexed" if name == JOB_INDEX else f"the pod the {source} {name}"
@@ -143,6 +147,7 @@ class Variables:
         return value.strip()
 
     def _moment(self, sign: str | None, shift: str | None, form: str) -> str:
+        """Return the scheduled time, shifted by the duration `shift`, in the time format `form`."""
         shift_ms = to_ms(shift or "", what="shift") if sign else 0
         if "%" not in form or not _FORMAT.fullmatch(form):
             raise InvalidInput("has no valid time format: use %Y %m %d %H %M %S %j %y, or %G %V %u for weeks")
@@ -150,13 +155,13 @@ class Variables:
             raise InvalidInput(f"has no value: {self.scheduled}")
         shift_by = timedelta(milliseconds=-shift_ms if sign == "-" else shift_ms)
         try:
-            return (self.scheduled + shift_by).strftime(form)  # by the clock on the wall: the zone's offset stays
+            return (self.scheduled + shift_by).strftime(form)  # shifts the local time, whatever the zone does
         except OverflowError:
             raise InvalidInput("is outside the years 1 to 9999: correct the Job's scheduled time") from None
 
 
 def _check_place(variable: re.Match[str], annotation: Annotation) -> None:
-    """Raise `InvalidInput` unless a variable stands in the key of an entry."""
+    """Raise `InvalidInput` unless a variable stands in the key of a list's entry, and not in a name or an amount."""
     entry = _VARIABLE.sub("", variable.string[: variable.start()]).rpartition(",")[2].rpartition("\n")[2]
     if not _BEFORE_KEY.fullmatch(entry.partition("/")[2] if annotation is Annotation.HOLD_UNTIL else entry):
         escapes = ", and in a key write = as %3D and : as %3A" if "/" in entry else ""
@@ -165,29 +170,31 @@ def _check_place(variable: re.Match[str], annotation: Annotation) -> None:
 
 @dataclass(frozen=True)
 class TemplateVariables(Variables):
-    """The variables of a pod template. Each gets a word as its value, because only pods have their values.
+    """The variables of a pod template, for checking its annotations before any pod exists.
 
-    `restored` puts the variables back into messages.
+    Only pods have the real values. So each variable gets a placeholder as its value, and `restored` puts the variables
+    back into error messages.
     """
 
     _variables: dict[str, str] = field(default_factory=dict)
+    """Placeholder → the variable that it stands for."""
 
     def restored(self, message: str) -> str:
-        """Return a message about the annotations with variables in place of their words."""
-        for word, variable in self._variables.items():
-            message = message.replace(word, variable)
+        """Return a message about the annotations with the variables in place of their placeholders."""
+        for placeholder, variable in self._variables.items():
+            message = message.replace(placeholder, variable)
         return message
 
     def _value(self, variable: re.Match[str]) -> str:
         super()._value(variable)
-        word = f"_variable{len(self._variables)}_"
-        self._variables[word] = variable[0]
-        return word
+        placeholder = f"_variable{len(self._variables)}_"
+        self._variables[placeholder] = variable[0]
+        return placeholder
 
     def _value_in_name(self, variable: re.Match[str]) -> str:
-        word = self._value(variable).replace("_", "0x")  # a name has no underscores
-        self._variables[word] = variable[0]
-        return word
+        placeholder = self._value(variable).replace("_", "0x")  # a name has no underscores
+        self._variables[placeholder] = variable[0]
+        return placeholder
 
     def _text(self, source: str, name: str) -> str:  # noqa: ARG002 - `missing_values` looks the name up
         return name
