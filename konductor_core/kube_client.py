@@ -289,11 +289,13 @@ class KubernetesClient:
 
     async def has_any(self, kind: str) -> bool:
         """Return whether the API has any object of a kind."""
-        return bool((await self._call("list", kind, query={"limit": "1"})).get("items"))
+        page = await self._call("list", kind, query={"limit": "1"})
+        return bool(page.get("items"))
 
     async def list(self, kind: str, make: Callable[[Mapping[str, Any]], T]) -> list[T]:
         """Return `make(object)` for every object of a kind in all namespaces."""
-        return list((await self.snapshot(Scope(kind), make))[0])
+        items, _ = await self.snapshot(Scope(kind), make)
+        return list(items)
 
     async def snapshot(self, scope: Scope, make: Callable[[Mapping[str, Any]], T]) -> tuple[Sequence[T], str]:
         """Return `make(object)` for every object of a scope, and the `resourceVersion` from which a watch continues.
@@ -303,7 +305,9 @@ class KubernetesClient:
         items: list[T] = []
         continue_token = ""
         while True:
-            query = {**scope.query, "limit": str(PAGE)} | ({"continue": continue_token} if continue_token else {})
+            query = {**scope.query, "limit": str(PAGE)}
+            if continue_token:
+                query["continue"] = continue_token
             try:
                 page = await self._call("list", scope.kind, scope.namespace, query=query)
             except ApiError as error:
@@ -350,7 +354,10 @@ class KubernetesClient:
         dropping the field.
         """
         metadata: dict[str, Any] = {"name": ref.name, "namespace": ref.namespace}
-        metadata |= {name: value for name, value in (("labels", labels), ("annotations", annotations)) if value}
+        if labels:
+            metadata["labels"] = labels
+        if annotations:
+            metadata["annotations"] = annotations
         if owner:
             metadata["ownerReferences"] = [owner]
         document = {"apiVersion": api_version(ref.kind), "kind": str(ref.kind), "metadata": metadata}
@@ -400,7 +407,8 @@ class KubernetesClient:
     ) -> dict[str, Any]:
         """Make one call and return the document of its answer. Retry while the API is unavailable."""
         rule = self._granted_rule(verb, kind, part)
-        path, limit = _path(rule, kind, namespace, name), ClientTimeout(total=within, sock_connect=CONNECT_TIMEOUT)
+        path = _path(rule, kind, namespace, name)
+        limit = ClientTimeout(total=within, sock_connect=CONNECT_TIMEOUT)
         for pause in (*self._backoff, None):
             try:
                 async with self._answer(rule, path, body, query or {}, limit) as answer:
@@ -469,7 +477,8 @@ async def _kinds_of(discovery: Any, group: str) -> list[ServedKind]:  # noqa: AN
 def _proxy(server: str) -> str | None:
     """Return the proxy for a server by the variables `HTTPS_PROXY` and `NO_PROXY`, as kubectl uses them."""
     url = urlsplit(server)
-    host, proxies = url.hostname or "", getproxies()
+    host = url.hostname or ""
+    proxies = getproxies()
     is_direct = proxy_bypass(host) or any(_is_in(host, network.strip()) for network in proxies.get("no", "").split(","))
     return None if is_direct else proxies.get(url.scheme)
 
@@ -494,7 +503,8 @@ def _path(rule: RbacRule, kind: str, namespace: str, name: str) -> str:
     resource, _, part = rule.resource.partition("/")
     version = _resource(kind).version
     segments = ["apis", rule.group, version] if rule.group else ["api", version]
-    segments += ["namespaces", namespace] if namespace else []
+    if namespace:
+        segments += ["namespaces", namespace]
     segments += [segment for segment in (resource, name, part) if segment]
     return "/" + "/".join(quote(segment, safe="") for segment in segments)
 
@@ -523,7 +533,8 @@ def _document(rule: RbacRule, status: int, data: bytes, *, is_json_patch: bool) 
         return document
     message = document.get("message") if isinstance(document, dict) else None
     reason = " ".join(str(message or "no reason given").split())
-    text = f"cannot {rule.verb} {'.'.join(filter(None, (rule.resource, rule.group)))}: {reason} ({status})"
+    resource = f"{rule.resource}.{rule.group}" if rule.group else rule.resource
+    text = f"cannot {rule.verb} {resource}: {reason} ({status})"
     if status in UNAVAILABLE:
         raise ApiUnavailable(text, status)
     # A missing object is named in the details. Without that, the API does not serve the kind at all.

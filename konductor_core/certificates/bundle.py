@@ -95,16 +95,21 @@ def renewed(
 
     Publish the result's authorities before you call this function for the following step.
     """
+    # Without a valid authority, no client can trust the server anyway. So nothing needs an overlap.
     if present is None or present.authorities[0].not_valid_after_utc <= now:
         authority, authority_key = _new_authority(lifetimes, now)
         certificate, key = _new_server_certificate(authority, authority_key, names, lifetimes, now)
         return CertificateBundle((authority, *_unexpired_authorities(present, now)), authority_key, certificate, key)
+
+    # Step 1: publish a new authority beside the old one.
     newest = present.authorities[0]
     if _is_due(newest, now):
         authority, authority_key = _new_authority(lifetimes, now)
         return replace(
             present, authorities=(authority, *_unexpired_authorities(present, now)), authority_key=authority_key
         )
+
+    # Step 2: let the newest authority sign the server's certificate, once the clients have had time to learn of it.
     has_expired = present.certificate.not_valid_after_utc <= now
     is_newest_trusted = (
         len(present.authorities) == 1 or now >= newest.not_valid_before_utc + _CLOCK_SKEW + lifetimes.overlap
@@ -112,7 +117,10 @@ def renewed(
     if (has_expired or is_newest_trusted) and (_is_due(present.certificate, now) or not _fits(present, names)):
         certificate, key = _new_server_certificate(newest, present.authority_key, names, lifetimes, now)
         present = replace(present, certificate=certificate, key=key)
-    if len(unexpired := _unexpired_authorities(present, now)) < len(present.authorities):
+
+    # Step 3: drop the authorities that have expired.
+    unexpired = _unexpired_authorities(present, now)
+    if len(unexpired) < len(present.authorities):
         present = replace(present, authorities=unexpired)
     return present
 
@@ -123,8 +131,9 @@ def _unexpired_authorities(bundle: CertificateBundle | None, now: datetime) -> t
 
 def _is_due(certificate: x509.Certificate, now: datetime) -> bool:
     """Return whether less than a third of the certificate's validity is left."""
-    begun, ends = certificate.not_valid_before_utc + _CLOCK_SKEW, certificate.not_valid_after_utc
-    return ends - now < (ends - begun) / 3
+    issued_at = certificate.not_valid_before_utc + _CLOCK_SKEW
+    expires_at = certificate.not_valid_after_utc
+    return expires_at - now < (expires_at - issued_at) / 3
 
 
 def _fits(bundle: CertificateBundle, names: Sequence[str]) -> bool:

@@ -75,14 +75,18 @@ class AnnotationValues(Mapping[str, str]):
             return ()
         listed = value.removesuffix(",")
         parts = split_at_commas(listed) if annotation is Annotation.WAIT_FOR else listed.split(",")
-        entries = tuple(line for part in parts for line in [*filter(None, map(str.strip, part.split("\n")))] or [""])
+        entries: list[str] = []
+        for part in parts:
+            # Empty lines are fine, as around a YAML block. Nothing at all between two commas is an empty entry.
+            lines = [line.strip() for line in part.split("\n") if line.strip()]
+            entries += lines or [""]
         if "" in entries:
             raise InvalidInput(
                 f"annotation {annotation} {quoted(value)} has an empty entry: write names with one comma between them"
             )
         if len(entries) > MAX_ENTRIES:
             raise InvalidInput(f"annotation {annotation} has {len(entries)} entries: use at most {MAX_ENTRIES}")
-        return _refuse_duplicates(annotation, entries)
+        return _refuse_duplicates(annotation, tuple(entries))
 
     def targets(self, annotation: Annotation) -> tuple[Target, ...]:
         """Return a list of `name` or `name/key`."""
@@ -191,14 +195,17 @@ class AnnotationValues(Mapping[str, str]):
         for choice in (default, *others):
             if value == choice:
                 return choice
-        choices = " or ".join(filter(None, (default, *others)))
+        choices = " or ".join(choice for choice in (default, *others) if choice)
         raise InvalidInput(f"annotation {annotation} {quoted(value)} is unknown: use {choices}")
 
     def flag(self, annotation: Annotation, *also_true: str, default: bool) -> bool:
         """Return the value of a switch: `true` or `false` in any case of letters, or one of the words `also_true`."""
-        if (value := (self._text(annotation) or "").lower()) in {"true", "false"}:
+        value = (self._text(annotation) or "").lower()
+        if value in {"true", "false"}:
             return value == "true"
-        return self.choice(annotation, str(default).lower(), str(not default).lower(), *also_true) != "false"
+        # The annotation is absent, has one of the further words, or is unknown. The error lists the default first.
+        word = self.choice(annotation, str(default).lower(), str(not default).lower(), *also_true)
+        return word != "false"
 
     def holder(self, annotation: Annotation) -> str | None:
         """Return the name of a holder; it may contain variables."""
@@ -234,7 +241,8 @@ def _suggesting_escaped_key(entry: str, target: Target) -> Iterator[None]:
     try:
         yield
     except InvalidInput as error:
-        if not target[1]:
+        _, key = target
+        if not key:
             raise
         raise InvalidInput(f"{error.message}; if it is part of the key, write {spelled(entry)}") from None
 

@@ -65,7 +65,10 @@ def file_name(target: str) -> str:
 def grant_folder(ref: ObjectRef) -> str:
     """Return the folder with the files of a grant, relative to the volume."""
     folder = f"grants/{ref.kind.lower()}-{ref.name}"
-    return f"{folder}/{file_name(join_key('', ref.key)[1:])}" if ref.key else folder
+    if not ref.key:
+        return folder
+    escaped_key = join_key("", ref.key).removeprefix("/")
+    return f"{folder}/{file_name(escaped_key)}"
 
 
 def grant_annotation(field: str, index: int) -> str:
@@ -88,10 +91,12 @@ def read_grants(annotations: Mapping[str, str], count: int) -> tuple[BoundLease,
     leases = []
     for index in range(count):
         try:
-            token, since_ms = (int(annotations[grant_annotation(field, index)]) for field in ("token", "since"))
+            token = int(annotations[grant_annotation("token", index)])
+            since_ms = int(annotations[grant_annotation("since", index)])
         except (KeyError, ValueError):
             return ()
         if not (0 < token < _NUMBER_LIMIT and 0 < since_ms < _NUMBER_LIMIT):
             return ()
-        leases.append(BoundLease(token, since_ms, tuple(annotations.get(grant_annotation("slot", index), "").split())))
+        slots = annotations.get(grant_annotation("slot", index), "").split()
+        leases.append(BoundLease(token, since_ms, tuple(slots)))
     return tuple(leases)

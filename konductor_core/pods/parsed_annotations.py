@@ -192,7 +192,9 @@ class ParsedAnnotations:
         Raises `InvalidInput` if the result is no valid holder name.
         """
         values = {"POD_NAME": pod, "POD_UID": uid, "NODE_NAME": node}
-        return check_holder(PLACEHOLDER.sub(lambda match: values[match[1]], self.holder)) if self.holder else pod
+        if not self.holder:
+            return pod
+        return check_holder(PLACEHOLDER.sub(lambda match: values[match[1]], self.holder))
 
     def hold_holder(self, job: str, uid: str) -> str:
         """Return the holder name of the pod's `hold-until` lock, given its Job, or "". Raises `InvalidInput`."""
@@ -290,11 +292,12 @@ def _connected_containers(values: AnnotationValues) -> tuple[str, ...] | None:
 def _container_names(values: AnnotationValues, annotation: Annotation, *keywords: str) -> tuple[str, ...]:
     """Return a list of containers, or one of the `keywords` that stand in place of a list."""
     names = values.words(annotation)
-    if len(names) > 1 and (alone := next((keyword for keyword in keywords if keyword in names), None)):
-        raise InvalidInput(
-            f"annotation {annotation} {quoted(values[annotation])} has {alone} next to other names: "
-            f"write {alone} alone, or leave it out"
-        )
+    for keyword in keywords:
+        if keyword in names and len(names) > 1:
+            raise InvalidInput(
+                f"annotation {annotation} {quoted(values[annotation])} has {keyword} next to other names: "
+                f"write {keyword} alone, or leave it out"
+            )
     return names
 
 
@@ -312,8 +315,10 @@ def _hold_until(values: AnnotationValues) -> str:
     words = values.words(annotation)
     if words and Annotation.HOLDER in values:
         raise InvalidInput(f"annotation {annotation} names the holder itself: leave out {Annotation.HOLDER}")
-    if words in {(), ("job",)}:
-        return "".join(words)
+    if not words:
+        return ""
+    if words == ("job",):
+        return "job"
     if words == (WHEN_READY,):
         raise InvalidInput(f"annotation {annotation} 'ready' is unknown: write {Annotation.EARLY_RELEASE}: ready")
     kind, slash, target = words[0].partition("/")
@@ -364,8 +369,10 @@ def _refuse_other_timeout(values: AnnotationValues, parsed: ParsedAnnotations) -
 
 def _refuse_unused(values: AnnotationValues, parsed: ParsedAnnotations) -> None:
     """Raise `InvalidInput` for a setting without the annotation that it applies to."""
-    waits, acquires = [*WAITS.values()], [*ACQUIRES.values()]
+    waits = [*WAITS.values()]
+    acquires = [*ACQUIRES.values()]
     has_semaphore = any(acquire.kind is Kind.SEMAPHORE for acquire in parsed.acquires)
+    # Each row: some settings, whether they have an effect on this pod, and the annotations that would give them one.
     for settings, has_effect, needed in (
         ((Annotation.WAIT_TIMEOUT,), parsed.conditions or parsed.waits, [Annotation.WAIT_FOR, *waits]),
         ((Annotation.WAIT_MODE,), parsed.conditions or parsed.waits or parsed.acquires, [*waits, *acquires]),
@@ -385,6 +392,7 @@ def _refuse_unused(values: AnnotationValues, parsed: ParsedAnnotations) -> None:
 
 def _refuse_containers(values: AnnotationValues, parsed: ParsedAnnotations) -> None:
     """Raise `InvalidInput` for a setting that a pod without added containers cannot have."""
+    # Each row: an annotation, whether it asks for something that needs a container, and why that cannot work.
     for annotation, is_asked, reason in (
         (Annotation.SIDECAR, parsed.sidecar, "only the controller sees that the pod is ready"),
         (Annotation.WAIT_MODE, values.word(Annotation.WAIT_MODE) == "init", "the pod would wait in an init container"),

@@ -83,30 +83,34 @@ class Plan(NamedTuple):
         for its waits and acquires. An edit of its `wait-mode` must not let it pass, because it has no container that
         would wait.
         """
+        # What happens behind the scheduling gate.
         scheduling_gate = SchedulingGateSteps(requested.conditions)
         if requested.is_unscheduled or (is_gated and not requested.conditions):
             scheduling_gate = SchedulingGateSteps(requested.conditions, requested.waits, requested.acquires)
+
+        # The leases cover the init containers from the first one that `acquire-for` names. They end after the last
+        # one that it names, unless it also names the app.
         custody = _custody(requested)
         # A pod without a sidecar acquires before it is scheduled, so its leases cover all containers.
         acquire_for = ("*",) if custody is Custody.BOUND else requested.acquire_for
         first, ordinary, last = _split(init_containers, requested.init_first)
         names = [str(container.get("name")) for container in ordinary]
-        named_positions = [
-            position for position, name in enumerate(names) if acquire_for == ("*",) or name in acquire_for
-        ]
-        releases_after_init = bool(named_positions) and set(acquire_for) <= set(names)
-        start, stop = (
-            min(named_positions, default=len(names)),
-            named_positions[-1] + 1 if releases_after_init else len(names),
-        )
+        positions = [position for position, name in enumerate(names) if acquire_for == ("*",) or name in acquire_for]
+        releases_after_init = bool(positions) and set(acquire_for) <= set(names)
+        start = min(positions, default=len(names))
+        stop = positions[-1] + 1 if releases_after_init else len(names)
+
+        # Konductor's steps around those containers.
         covered_steps: list[LeaseStep | Json] = [*ordinary[start:stop]]
-        if requested.keeper and not all(map(is_sidecar, ordinary[start:stop])):
+        if requested.keeper and not all(is_sidecar(container) for container in ordinary[start:stop]):
             covered_steps.append(LeaseStep.END_INIT)
         if custody in {Custody.KEEPER, Custody.PARKED}:
             covered_steps.insert(0, LeaseStep.ACQUIRE)
         elif requested.api:
             covered_steps.insert(0, LeaseStep.SERVE_API)
-        waits, arrivals = _waits_and_arrivals(() if scheduling_gate.waits else requested.waits, requested)
+
+        waits_in_pod = () if scheduling_gate.waits else requested.waits
+        waits, arrivals = _waits_and_arrivals(waits_in_pod, requested)
         return cls(
             requested,
             scheduling_gate,

@@ -24,9 +24,9 @@ _DAGSTER_FAILS_POD: Final = re.compile(r'"set_exit_code_on_failure":\s*true')
 
 def exit_code_warning(pod: KubePod, requested: ParsedAnnotations) -> str:
     """Return a warning if a pod arrives on success, although its tool exits with 0 after failed work too. Else ""."""
-    needs_success = requested.arrive_on == "success" or (
-        requested.arrive_on == "completion" and not requested.is_last_try
-    )
+    # With `arrive-on: completion`, only the last try arrives after a failure.
+    is_earlier_try = requested.arrive_on == "completion" and not requested.is_last_try
+    needs_success = requested.arrive_on == "success" or is_earlier_try
     if not requested.arrives or not needs_success:
         return ""
     if pod.labels.get("kubernetes_executor") == "True":
@@ -36,7 +36,7 @@ def exit_code_warning(pod: KubePod, requested: ParsedAnnotations) -> str:
         )
     if "dagster/run-id" in pod.labels and pod.labels.get("app.kubernetes.io/component") == "run_worker":
         commands = [" ".join(command_of(container)) for container in pod.app_containers]
-        if not any(map(_DAGSTER_FAILS_POD.search, commands)):
+        if not any(_DAGSTER_FAILS_POD.search(command) for command in commands):
             return (
                 "a pod of Dagster's run launcher exits with 0 when its run fails, and so arrives: "
                 "set fail_pod_on_run_failure in the launcher's configuration"

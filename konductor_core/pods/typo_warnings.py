@@ -35,12 +35,14 @@ def typo_warnings(annotations: Mapping[str, str]) -> list[str]:
 
     A warning of the class `Typo` keeps that class, because `koncli check` reports it as a mistake.
     """
-    values, found = AnnotationValues(annotations), []
-    for annotation in (each for each in Annotation if each in values):
-        found += [
-            type(each)(f"annotation {annotation}: {each}") for each in _warnings_about(annotation, values) if each
-        ]
-    return sorted(found)
+    values = AnnotationValues(annotations)
+    warnings = []
+    for annotation in Annotation:
+        if annotation not in values:
+            continue
+        own_warnings = [warning for warning in _warnings_about(annotation, values) if warning]
+        warnings += [type(warning)(f"annotation {annotation}: {warning}") for warning in own_warnings]
+    return sorted(warnings)
 
 
 def selector_warnings(written: Mapping[str, str]) -> list[str]:
@@ -50,7 +52,8 @@ def selector_warnings(written: Mapping[str, str]) -> list[str]:
     """
     if Annotation.RUN in written or Annotation.STATUS in written:  # a pod with a status has lost its variables
         return []
-    lines = (line for part in split_at_commas(str(written.get(Annotation.WAIT_FOR, ""))) for line in part.split("\n"))
+    parts = split_at_commas(str(written.get(Annotation.WAIT_FOR, "")))
+    lines = (line for part in parts for line in part.split("\n"))
     return [
         f"annotation {Annotation.WAIT_FOR}: the Jobs of the last run would also meet {line.strip()}; give the pod and "
         f"the Jobs the same {Annotation.RUN}, or select a version as in version=$(label:version)"
@@ -61,7 +64,7 @@ def selector_warnings(written: Mapping[str, str]) -> list[str]:
 
 def run_warnings(app: ParsedAnnotations, variables: TemplateVariables) -> list[str]:
     """Return a warning if a long-running app has a run and waits for a workload, but for nothing of that run."""
-    if not app.run or app.waits or any(map(_may_have_run, app.conditions)):
+    if not app.run or app.waits or any(_may_have_run(condition) for condition in app.conditions):
         return []
     for condition in filter(_is_workload, app.conditions):
         # A variable can make the condition differ from release to release.
@@ -105,9 +108,10 @@ def _warnings_about(annotation: Annotation, values: AnnotationValues) -> Iterato
     elif annotation in ARRIVES.values():
         yield from map(key_doubt, values.words(annotation))
     elif annotation in ACQUIRES.values():
-        kind = next(kind for kind, each in ACQUIRES.items() if each == annotation)
+        kind = next(kind for kind, acquiring in ACQUIRES.items() if acquiring == annotation)
         yield from (amount_doubt(kind, entry) for entry in values.words(annotation))
     elif annotation in {Annotation.RUN, Annotation.ARRIVAL_ID} and re.search(r"\$[{A-Z]|\{\{", values[annotation]):
+        # It looks like a variable of a shell or of a template, such as `${RUN}`, `$RUN` or `{{ run }}`.
         yield f"{quoted(values[annotation])} is the same text for all pods; a variable is written like $(label:NAME)"
 
 

@@ -91,33 +91,38 @@ class Variables:
         """Return the text of one annotation with values in place of variables."""
 
         def value(match: re.Match[str]) -> str:
+            """Return what takes the place of one variable."""
             try:
                 if annotation in _TEXTS:
                     return self._value(match)
                 if annotation is Annotation.WAIT_FOR:
                     return self._value_in_condition(match)
                 _check_place(match, annotation)
-                return join_key("", self._value(match)).removeprefix("/")
+                return _escaped_for_key(self._value(match))
             except InvalidInput as error:
                 raise InvalidInput(f"annotation {annotation}: {quoted(match[0])} {error.message}") from None
 
         def equals_sign(match: re.Match[str]) -> str:
+            """Return an `=` before a variable: escaped if it is part of a key, and else as it is."""
             before = _VARIABLE.sub("x", match.string[: match.end()])
             is_no_key = ends_in_selector(before) or ends_in_field_value(before)
             return "=" if annotation is Annotation.WAIT_FOR and is_no_key else "%3D"
 
-        if annotation not in _TEXTS:  # where an amount could follow, only a time is surely part of the key
+        if annotation not in _TEXTS:
+            # In `table/day=$(label:day)`, the `=` belongs to the key. Where `=` may also begin an amount, that is
+            # certain only before a time.
             begin = "$(scheduled" if annotation in _WITH_AMOUNTS else "$("
             text = re.sub(f"=(?={re.escape(begin)})", equals_sign, text)
         return _VARIABLE.sub(value, text.strip())
 
     def _value_in_condition(self, variable: re.Match[str]) -> str:
         """Return the value of a variable in `wait-for`, in a form that cannot end its condition or add another."""
-        value, before = self._value_in_name(variable), _VARIABLE.sub("x", variable.string[: variable.start()])
+        value = self._value_in_name(variable)
+        before = _VARIABLE.sub("x", variable.string[: variable.start()])
         if ends_in_selector(before) and not re.fullmatch(r"[-\w.]+", value, re.ASCII):
             raise InvalidInput(f"has the value {quoted(value)}, which no label can have: use another variable")
         if not ends_in_field_value(before):
-            return join_key("", value).removeprefix("/")
+            return _escaped_for_key(value)
         if re.search(r"""[\s,'"]""", value):
             raise InvalidInput(f"has the value {quoted(value)}: a status field's takes no spaces, commas or quotes")
         return value
@@ -128,11 +133,12 @@ class Variables:
 
     def _value(self, variable: re.Match[str]) -> str:
         """Return the value of a variable. Errors continue a sentence that begins with the variable."""
-        source, _, name = variable[1].partition(":")
-        if variable[2] and name and source in {"label", "annotation"}:
+        content, closing_parenthesis = variable.groups()
+        source, _, name = content.partition(":")
+        if closing_parenthesis and name and source in {"label", "annotation"}:
             return self._text(source, name)
-        scheduled = _SCHEDULED.fullmatch(variable[1])
-        if variable[2] and scheduled:
+        scheduled = _SCHEDULED.fullmatch(content)
+        if closing_parenthesis and scheduled:
             return self._moment(*scheduled.groups())
         raise InvalidInput("is unknown: use $(label:NAME), $(annotation:NAME) or $(scheduled:%Y-%m-%d)")
 
@@ -160,10 +166,17 @@ class Variables:
             raise InvalidInput("is outside the years 1 to 9999: correct the Job's scheduled time") from None
 
 
+def _escaped_for_key(value: str) -> str:
+    """Return a value as it is written in a key, so that none of its characters ends the key."""
+    return join_key("", value).removeprefix("/")
+
+
 def _check_place(variable: re.Match[str], annotation: Annotation) -> None:
     """Raise `InvalidInput` unless a variable stands in the key of a list's entry, and not in a name or an amount."""
-    entry = _VARIABLE.sub("", variable.string[: variable.start()]).rpartition(",")[2].rpartition("\n")[2]
-    if not _BEFORE_KEY.fullmatch(entry.partition("/")[2] if annotation is Annotation.HOLD_UNTIL else entry):
+    before = _VARIABLE.sub("", variable.string[: variable.start()])
+    entry = re.split("[,\n]", before)[-1]  # the part of the variable's own entry that precedes it
+    without_kind = entry.partition("/")[2] if annotation is Annotation.HOLD_UNTIL else entry
+    if not _BEFORE_KEY.fullmatch(without_kind):
         escapes = ", and in a key write = as %3D and : as %3A" if "/" in entry else ""
         raise InvalidInput(f"is not in a key: write it like name/{variable[0]}{escapes}")
 
