@@ -136,7 +136,7 @@ async def test_a_namespace_returns_once_its_data_was_deleted_and_has_its_objects
         await stage.shown("b", arrived=1)
         await asyncio.to_thread(_fill, url, "etl")
         await eventually(lambda: _told(stage, "konductor.io/clear-redis=true"), "an Event says what to do")
-        breaks = controller.quotas._disabled._breaks
+        breaks = controller.quotas._disabled._suspensions
         first = breaks["etl"]
         await eventually(lambda: breaks["etl"] != first, "its data was measured again")
         assert not _pings(url)
