@@ -1,4 +1,7 @@
-"""Redis users that the controller has disabled because their namespaces take too much of a server."""
+"""Suspends the Redis users of namespaces that take too much of a server, and enables them again.
+
+`quotas.py` decides who takes too much. A suspended namespace also loses its network access to the bundled Redis.
+"""
 
 from __future__ import annotations
 
@@ -25,21 +28,23 @@ __all__ = ["UserSuspender"]
 log = logging.getLogger(__name__)
 
 FIRST_SUSPENSION: Final = 60.0
+"""Seconds for which a user stays disabled at least, the first time."""
 LONGEST_SUSPENSION: Final = 3600.0
-"""Seconds for which a user stays disabled at least: twice as long each time, until it has behaved for a day."""
+"""The limit in seconds. Each suspension is twice as long as the last, unless that one has ended over a day ago."""
 
 
 class _Suspension(NamedTuple):
-    """Seconds for which a user is disabled, and the moment of the event loop's clock at which they end."""
+    """The minimum time for which a user is disabled."""
 
     seconds: float
     until: float
+    """Its end, by the event loop's clock."""
 
 
 class UserSuspender:
-    """Disables and enables users. The label `konductor.io/redis-quota=none` exempts a namespace.
+    """Disables and enables Redis users. The label `konductor.io/redis-quota=none` exempts a namespace.
 
-    Methods raise `NoRights` and `Unavailable`.
+    `namespace in suspender` is true while the namespace's user is disabled. Methods raise `NoRights` and `Unavailable`.
     """
 
     def __init__(
@@ -58,6 +63,7 @@ class UserSuspender:
         self._metrics = metrics
         self._disabled: set[str] = set()
         self._suspensions: dict[str, _Suspension] = {}
+        """The latest suspension of each namespace, even if it has ended."""
         self.event_handlers: list[Callable[[], None]] = []
         """Each is called when a user has been disabled or enabled."""
 
@@ -65,18 +71,18 @@ class UserSuspender:
         return namespace in self._disabled
 
     def __bool__(self) -> bool:
-        """Tell if any user is disabled."""
+        """Return whether any user is disabled."""
         return bool(self._disabled)
 
     async def load(self) -> None:
-        """Note the users that another replica has disabled."""
+        """Read from Redis which users are disabled. Another replica may have disabled them."""
         self._disabled.clear()
         for namespace in await self._users.disabled():
             self._note(namespace)
         await self._refuse()
 
     def due(self) -> Iterator[str]:
-        """Yield the namespaces whose user may be enabled, if they take less now."""
+        """Yield the disabled namespaces whose user may be enabled, provided that they use less now."""
         now = asyncio.get_running_loop().time()
         for namespace in tuple(self._disabled):
             if (
@@ -87,14 +93,15 @@ class UserSuspender:
                 yield namespace
 
     async def disable(self, namespace: str, excess: str, remedy: str, *, user: str = "") -> None:
-        """Disable a namespace's user, close its connections, and tell why and what to do.
+        """Disable a namespace's user, close its connections, and write an Event with the `excess` and the `remedy`.
 
-        `user` is the one that has caused the excess, if known. It may be an administrator's with a similar name.
+        `user` is the Redis user that has caused the excess, if that is known. Nothing happens if it is not the
+        namespace's own, because an administrator's user may have a similar name.
         """
         if namespace in self._disabled or self.is_exempt(namespace):
             return
-        own = await self._users.name_of(namespace)
-        if not own or user not in {"", own}:
+        own_user = await self._users.name_of(namespace)
+        if not own_user or user not in {"", own_user}:
             return
         await self._users.disable(namespace)
         seconds = self._note(namespace)
@@ -115,16 +122,16 @@ class UserSuspender:
         await self._refuse()
 
     def wait_longer(self, namespace: str) -> None:
-        """Keep a user disabled for another minute: its namespace still takes too much."""
+        """Keep a user disabled for another minute, because its namespace still takes too much."""
         self._suspensions[namespace] = self._suspensions[namespace]._replace(until=_now() + FIRST_SUSPENSION)
 
     def is_exempt(self, namespace: str) -> bool:
-        """Tell if the operator has exempted a namespace from quotas."""
-        found = self._cache.namespaces.items.get(namespace)
-        return found is not None and found.labels.get(QUOTA_LABEL) == "none"
+        """Return whether the operator has exempted a namespace from quotas."""
+        cached = self._cache.namespaces.items.get(namespace)
+        return cached is not None and cached.labels.get(QUOTA_LABEL) == "none"
 
     def _note(self, namespace: str) -> float:
-        """Note a disabled user, and return the seconds for which it stays so at least."""
+        """Begin a suspension of a disabled user, and return its seconds."""
         last = self._suspensions.get(namespace)
         seconds = FIRST_SUSPENSION
         if last is not None and _now() < last.until + DAY / SECOND:
@@ -135,9 +142,12 @@ class UserSuspender:
         return seconds
 
     async def _refuse(self) -> None:
-        """Close the network to these namespaces: connections that do not log in count as well."""
-        for listener in self.event_handlers:
-            listener()
+        """Announce a change of the disabled users, and close the network to their namespaces.
+
+        To disable a user is not enough, because connections that cannot log in take up the server's connections too.
+        """
+        for handler in self.event_handlers:
+            handler()
         try:
             await self._policy.refuse(self._disabled)
         except ApiError as error:

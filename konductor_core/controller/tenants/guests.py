@@ -1,12 +1,19 @@
-"""Access of guests to shared namespaces. It begins with an invitation, and ends with the last lease after that.
+"""Gives the Redis users of guests access to shared namespaces, and takes it away again.
+
+A *host* is a namespace that shares its locks, and a *guest* is a namespace that the host has invited. A guest's access
+begins with the invitation. It ends with the guest's last lease after the invitation was withdrawn, because a holder
+must be able to renew and release.
 
 The annotation `konductor.io/guests` of a host's Secret lists who has access. Guests cannot write it, and it outlasts
-Redis and the controller. Taking a name off it ends that access; adding one grants none. The functions are told who is
-still invited, and grant nothing new to the others. They are told first: a change of the invitations counts only once
-Redis has it. So a guest with new access is never refused, and none acquires after the search for its last lease.
+Redis and the controller. Taking a name off the list ends that access; adding one grants none.
 
-Guests of a deleted host keep their access for as long as its leases wait for a successor, so that they can renew.
-After a takeover, the guests of the former cluster count as invited until the new host has invitations of its own.
+The Redis Functions are told who is still invited, and grant nothing new to the others. They are told first: a change of
+the invitations counts only once Redis has it. So a guest with new access is never refused, and no guest acquires after
+the search for its last lease.
+
+Guests of a deleted host keep their access for as long as its leases wait for a successor, so that they can renew. After
+this cluster has taken Redis over from another, the guests of the former cluster (*inherited* ones) count as invited
+until the new host has invitations of its own.
 """
 
 from __future__ import annotations
@@ -45,21 +52,23 @@ __all__ = ["Access", "GuestAccessManager"]
 log = logging.getLogger(__name__)
 
 INTERVAL: Final = 30.0
+"""Seconds between two checks."""
 SOON: Final = 2.0
-"""Seconds between two checks: usually, and after a failure or while holders without an invitation finish."""
+"""Seconds between two checks after a failure, or while holders without an invitation finish."""
 
 
 class Access(NamedTuple):
-    """The guests that a version of a host's Secret lists."""
+    """The guests that a host's Secret lists, and the `resourceVersion` of that Secret."""
 
     guests: frozenset[str]
     version: str
 
 
 class GuestAccessManager:
-    """Grants and revokes access. `note` must be called with each Secret before `adopt`, and whenever one changes.
+    """Grants and revokes the access of guests.
 
-    `users` is None if all namespaces share one Redis user.
+    Call `note` with each Secret before `adopt`, and again whenever a Secret changes. `users` is None if all namespaces
+    share one Redis user.
     """
 
     def __init__(
@@ -81,33 +90,40 @@ class GuestAccessManager:
         self._error_reporter = error_reporter
         self._recorder = recorder
         self._secrets: dict[str, Access] = {}
+        """What the Secret of each namespace lists."""
         self._hosts: set[str] = set()
         """The namespaces that are shared, or whose Secret lists guests."""
         self._announced: dict[str, frozenset[str]] = {}
-        """The invited guests of each host as the functions were last told them."""
+        """The invited guests of each host, as the Redis Functions were last told."""
         self._changing_access = asyncio.Lock()
+        """Held while users are written, so that no write replaces a newer one with hosts that it has read earlier."""
         self._granted: dict[str, frozenset[str]] = {}
-        """The guests of each host as the controller has last listed them."""
+        """The guests that the controller has last listed for each host. A name that only the Secret has gets no
+        access."""
         self._deleted: dict[str, tuple[frozenset[str], float]] = {}
         """The guests of each host that was just deleted, and until when they have access."""
         self._inherited: dict[str, frozenset[str]] = {}
         """The guests that each inherited host had in the former cluster."""
         self._inherited_until: dict[str, float] = {}
-        """When they lose that access, if the host is adopted and invites nobody."""
+        """When the inherited guests of a host lose their access, if the host is in use here and invites nobody."""
         self._noted: set[str] = set()
         """The guests whose hosts are noted in Redis."""
         self._reported: dict[str, list[str]] = {}
-        self._wanted = asyncio.Event()
+        """The invalid names in each host's invitations, as they were last seen."""
+        self._check_wanted = asyncio.Event()
         cache.namespaces.event_handlers.append(self._namespace_changed)
-        disabled.event_handlers.append(self._wanted.set)
+        disabled.event_handlers.append(self._check_wanted.set)
 
     def hosts_of(self, guest: str) -> frozenset[str]:
-        """Return the namespaces that a guest has access to. One that is over its quota is closed to guests, too."""
+        """Return the namespaces that a guest has access to. A host that is over its quota is closed to guests too."""
         return frozenset(host for host in self._hosts if guest in self._guests_of(host) and host not in self._disabled)
 
     @asynccontextmanager
     async def access_of(self, guest: str) -> AsyncIterator[frozenset[str]]:
-        """Yield the hosts for a user that the block writes. No check changes users meanwhile. Raises `Unavailable`."""
+        """Yield a guest's hosts to a block that writes the guest's user. Raises `Unavailable`.
+
+        No check changes users until the block has ended.
+        """
         async with self._changing_access:
             for host in tuple(self._hosts):
                 if guest in self._invited(host) and guest not in self._guests_of(host):
@@ -115,26 +131,26 @@ class GuestAccessManager:
             yield self.hosts_of(guest)
 
     async def had_guests(self, host: str) -> bool:
-        """Tell if a deleted namespace was shared. Raises `Unavailable`."""
+        """Return whether a deleted namespace was shared. Raises `Unavailable`."""
         return host in self._deleted or await self._store.run(guests.is_shared(host))
 
     def note(self, host: str, access: Access | None) -> None:
-        """Take over what a namespace's Secret lists; None if the controller has no Secret there."""
+        """Remember what a namespace's Secret lists. `access` is None if the controller has no Secret there."""
         if access is None:
             self._secrets.pop(host, None)
         else:
             self._secrets[host] = access
         if host in self._hosts or (access and access.guests):
             self._hosts.add(host)
-            self._wanted.set()
+            self._check_wanted.set()
 
     def adopt(self) -> None:
-        """Take the guests in the Secrets for those that the replica before has listed."""
+        """Trust the guests in the Secrets when this replica becomes active: the replica before it has listed them."""
         self._announced.clear()
-        self._granted = {host: each.guests for host, each in self._secrets.items() if each.guests}
+        self._granted = {host: access.guests for host, access in self._secrets.items() if access.guests}
 
     async def inherit(self, hosts: Collection[str]) -> None:
-        """Keep the access that users have to these namespaces of a former cluster. Raises `Unavailable`."""
+        """Keep the access that Redis users have to these hosts of a former cluster. Raises `Unavailable`."""
         self._inherited.clear()
         if hosts and self._users is not None:
             with suppress(NoRights):
@@ -146,7 +162,7 @@ class GuestAccessManager:
     async def run(self) -> None:
         """Check all shared namespaces until cancelled. Without any, nothing is done after the first check."""
         while True:
-            self._wanted.clear()
+            self._check_wanted.clear()
             try:
                 is_settled = await self._check()
             except (Unavailable, ApiUnavailable) as error:
@@ -154,30 +170,31 @@ class GuestAccessManager:
                 is_settled = False
             with suppress(TimeoutError):
                 async with asyncio.timeout(SOON if not is_settled else INTERVAL if self._hosts else None):
-                    await self._wanted.wait()
+                    await self._check_wanted.wait()
 
     def _namespace_changed(self, name: str, before: Namespace | None, after: Namespace | None) -> None:
         if before and before.guests and (after is None or after.uid != before.uid):
             self._deleted[name] = before.guests, time.monotonic() + MEMORY_TTL / SECOND
-            self._wanted.set()
+            self._check_wanted.set()
         if (before and before.shared_with) != (after and after.shared_with) and (
             name in self._hosts or (after and after.shared_with)
         ):
             self._hosts.add(name)
-            self._wanted.set()
+            self._check_wanted.set()
 
     def _invited(self, host: str) -> frozenset[str]:
-        found = self._cache.namespaces.items.get(host)
-        return (found.guests if found else frozenset()) | self._inherited.get(host, frozenset())
+        """Return the guests that a host's annotation invites now, and its inherited guests."""
+        namespace = self._cache.namespaces.items.get(host)
+        return (namespace.guests if namespace else frozenset()) | self._inherited.get(host, frozenset())
 
     def _guests_of(self, host: str) -> frozenset[str]:
-        """Return who is invited, and who is not any more but may still hold something."""
+        """Return the guests with access to a host: the invited ones, and former ones that may still hold a lease."""
         listed = self._secrets[host].guests if host in self._secrets else frozenset()
         former = self._deleted[host][0] if host in self._deleted else frozenset()
         return self._announced.get(host, frozenset()) | former | (listed & self._granted.get(host, frozenset()))
 
     async def _announce(self, host: str) -> None:
-        """Tell the functions who is invited."""
+        """Tell the Redis Functions which guests a host invites."""
         invited = self._invited(host)
         await self._store.run(guests.note_guests(host, invited))
         self._announced[host] = invited
@@ -198,7 +215,7 @@ class GuestAccessManager:
             async with self._error_reporter.contained(host, "cannot record its guests"):
                 await self._record(host)
                 await self._report(host)
-        if not self._wanted.is_set():
+        if not self._check_wanted.is_set():
             self._hosts = {host for host in self._hosts if self._guests_of(host)}
         return not self._deleted and all(self._guests_of(host) == self._invited(host) for host in hosts)
 
@@ -211,45 +228,53 @@ class GuestAccessManager:
                     log.info("%s: has access to %s", guest, ", ".join(sorted(self.hosts_of(guest))) or "no other")
 
     async def _note_hosts(self) -> None:
-        """Tell `koncli explain` in each guest's namespace where else to look."""
+        """Record each guest's hosts in Redis, so that `koncli explain` in the guest's namespace also looks there."""
         known = {guest for host in self._hosts for guest in self._guests_of(host)} & self._cache.namespaces.items.keys()
         for guest in known | self._noted:
             await self._store.run(guests.note_hosts(guest, self.hosts_of(guest)))
         self._noted = known
 
     async def _record(self, host: str) -> None:
-        """List in a host's Secret who is invited or still holds something."""
+        """List in a host's Secret the guests that are invited, or that still hold a lease."""
         if (secret := self._secrets.get(host)) is None:
             return
-        wanted = self._announced[host]
-        if leaving := self._guests_of(host) - wanted:
-            wanted |= await self._holding(host, leaving)
-        if self._granted.get(host, frozenset()) != wanted:
-            self._granted[host] = wanted
-            self._wanted.set()
-        if host in self._inherited and secret.guests == wanted:
+        to_list = self._announced[host]
+        if leaving := self._guests_of(host) - to_list:
+            to_list |= await self._guests_with_leases(host, leaving)
+        if self._granted.get(host, frozenset()) != to_list:
+            self._granted[host] = to_list
+            self._check_wanted.set()
+        if host in self._inherited and secret.guests == to_list:
             self._end_inheritance(host)
-        if secret.guests != wanted:
-            patch = {"metadata": {"annotations": {GUESTS: ",".join(sorted(wanted)) or None}}}
+        if secret.guests != to_list:
+            patch = {"metadata": {"annotations": {GUESTS: ",".join(sorted(to_list)) or None}}}
             with suppress(Conflict, ObjectMissing):  # its watch starts the next check
                 await self._api.patch(ObjectRef("Secret", host, CONNECTION_SECRET), patch, version=secret.version)
 
     def _end_inheritance(self, host: str) -> None:
-        """Let an adopted host's own invitations count. The annotation with them may come after its resources."""
+        """Drop a host's inherited guests once it has invitations of its own, or after a day.
+
+        The annotation with the invitations may be applied later than the host's resources.
+        """
         until = self._inherited_until.setdefault(host, time.monotonic() + DAY / SECOND)
         if self._cache.is_shared(host) or until <= time.monotonic():
             del self._inherited[host], self._inherited_until[host]
-            self._wanted.set()
+            self._check_wanted.set()
 
-    async def _holding(self, host: str, among: frozenset[str]) -> frozenset[str]:
-        """Return those of these namespaces that hold something of a host; all of them while its data is not back."""
-        homes = {pod.uid: key.namespace for key, pod in self._cache.pods.items.items() if key.namespace in among}
-        found: set[str] = set()
+    async def _guests_with_leases(self, host: str, among: frozenset[str]) -> frozenset[str]:
+        """Return those of the guests `among` that hold a lease in a host.
+
+        After a loss of data, return all of them until the host is restored: their leases may yet come back.
+        """
+        namespace_by_pod_uid = {
+            pod.uid: key.namespace for key, pod in self._cache.pods.items.items() if key.namespace in among
+        }
+        holding: set[str] = set()
         async for status in self._statuses(host):
             if isinstance(status, PermitStatus) and status.holders_total:
-                found |= {each.namespace for each in status.namespaces if each.in_use}
-                found |= {each.namespace or homes.get(each.uid, "") for each in status.holders}
-        return among & found if await self._store.run(namespace_markers.is_marked(host)) else among
+                holding |= {each.namespace for each in status.namespaces if each.in_use}
+                holding |= {each.namespace or namespace_by_pod_uid.get(each.uid, "") for each in status.holders}
+        return among & holding if await self._store.run(namespace_markers.is_marked(host)) else among
 
     async def _statuses(self, host: str) -> AsyncIterator[Status]:
         """Yield the status of each object of a namespace, and of each key in use."""
@@ -259,13 +284,16 @@ class GuestAccessManager:
                 yield status
             elif status is not None:
                 for skip in range(0, (await self._store.keys(key)).busy, BUSY_KEYS):
-                    for each in (await self._store.keys(key, skip)).statuses:
-                        yield each
+                    for key_status in (await self._store.keys(key, skip)).statuses:
+                        yield key_status
 
     async def _report(self, host: str) -> None:
-        found = self._cache.namespaces.items.get(host)
-        wrong = unlisted(found.shared_with if found else None)
-        if wrong and self._reported.get(host) != wrong:
-            message = f"{quoted(wrong[0])} in {SHARED_WITH} invites nobody: list the names of namespaces, with commas"
+        """Write an Event if a host's invitations have an entry that is no name of a namespace."""
+        namespace = self._cache.namespaces.items.get(host)
+        invalid_names = unlisted(namespace.shared_with if namespace else None)
+        if invalid_names and self._reported.get(host) != invalid_names:
+            message = (
+                f"{quoted(invalid_names[0])} in {SHARED_WITH} invites nobody: list the names of namespaces, with commas"
+            )
             await self._recorder.emit(ObjectRef("Secret", host, CONNECTION_SECRET), "", "NotShared", message)
-        self._reported[host] = wrong
+        self._reported[host] = invalid_names

@@ -1,6 +1,7 @@
-"""Network access to the bundled Redis: a NetworkPolicy with the namespaces that use Konductor.
+"""Keeps the NetworkPolicy that lets only the namespaces that use Konductor connect to the bundled Redis.
 
-Redis counts connections before it asks for a password. Without a policy, any pod of the cluster could take them all.
+Redis counts a connection before it asks for a password. Without a policy, any pod of the cluster could take all of its
+connections.
 """
 
 from __future__ import annotations
@@ -23,15 +24,18 @@ CHECK_INTERVAL: Final = 60.0
 
 
 class RedisPolicy:
-    """The policy `name` in the controller's namespace `system`. Without a name, nothing is written."""
+    """Writes the NetworkPolicy `name` in the controller's namespace `system`. With an empty name it writes nothing."""
 
     def __init__(self, api: KubernetesClient, system: str, name: str) -> None:
         self._api = api
         self._policy = ObjectRef("NetworkPolicy", system, name)
         self._using: frozenset[str] = frozenset()
+        """The namespaces that use Konductor."""
         self._refused: frozenset[str] = frozenset()
+        """The namespaces that are over their quota."""
         self._admitted: frozenset[str] = frozenset()
-        self._checked = float("-inf")
+        """The namespaces that the policy had at the last check."""
+        self._checked_at = float("-inf")
 
     async def admit(self, namespaces: Collection[str]) -> None:
         """Let the pods of these namespaces, and of no others, connect to Redis. Raises `ApiError`."""
@@ -39,26 +43,27 @@ class RedisPolicy:
         await self._write()
 
     async def refuse(self, namespaces: Collection[str]) -> None:
-        """Let the pods of these namespaces not connect, although they use Konductor. Raises `ApiError`."""
+        """Keep the pods of these namespaces from connecting, although they use Konductor. Raises `ApiError`."""
         self._refused = frozenset(namespaces)
-        if self._using:
+        if self._using:  # before the first `admit`, the policy would shut out every namespace
             await self._write()
 
     async def _write(self) -> None:
         now, admitted = asyncio.get_running_loop().time(), self._using - self._refused
-        if not self._policy.name or (self._admitted == admitted and now < self._checked + CHECK_INTERVAL):
+        if not self._policy.name or (self._admitted == admitted and now < self._checked_at + CHECK_INTERVAL):
             return
         spec = _spec(admitted)
-        found = await self._api.get(self._policy)
-        if found is None:
+        policy = await self._api.get(self._policy)
+        if policy is None:
             labels = {"app.kubernetes.io/managed-by": CONTROLLER, "app.kubernetes.io/part-of": "konductor"}
             await self._api.create(self._policy, {"spec": spec}, labels)
-        elif found["spec"] != spec:
-            await self._api.patch(self._policy, {"spec": spec}, version=found["metadata"]["resourceVersion"])
-        self._admitted, self._checked = admitted, now
+        elif policy["spec"] != spec:
+            await self._api.patch(self._policy, {"spec": spec}, version=policy["metadata"]["resourceVersion"])
+        self._admitted, self._checked_at = admitted, now
 
 
 def _spec(namespaces: Collection[str]) -> dict[str, Any]:
+    """Return the spec of a policy that admits only these namespaces."""
     listed = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": sorted(namespaces)}
     peers = [{"namespaceSelector": {"matchExpressions": [listed]}}]
     redis = {"app.kubernetes.io/name": "konductor", "app.kubernetes.io/component": "redis"}

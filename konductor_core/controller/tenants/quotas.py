@@ -1,11 +1,11 @@
-"""Quotas of namespaces in Redis, which has none per user.
+"""Enforces each namespace's quota of connections and memory in Redis, which has no limits per user.
 
-A quota counts only while a server is nearly full. The controller then disables the Redis users of the namespaces above
-it. Later it enables them again, if their namespaces have less.
+A quota counts only while a server is nearly full. The controller then disables the Redis users of the namespaces that
+are over their quota. Later it enables them again, if their namespaces use less.
 
-Two more steps apply to the Redis that comes with Konductor. Connections that do not log in are closed. And a part of
-its memory is a reserve, which the controller opens while a user is disabled. So other namespaces can write, although
-the data of that one is still there: its owner decides about it.
+Two more steps apply to the Redis that comes with Konductor. The controller closes connections that do not log in. And
+it keeps a part of the memory in reserve, which it opens while a user is disabled. Other namespaces can then write,
+although the disabled namespace's data is still there. Only that namespace's owner deletes the data.
 """
 
 from __future__ import annotations
@@ -35,20 +35,21 @@ __all__ = ["QuotaEnforcer"]
 log = logging.getLogger(__name__)
 
 INTERVAL: Final = 1.0
-"""Seconds between two looks at how full the servers are."""
+"""Seconds between two checks of how full the servers are."""
 PRESSURE: Final = 0.75
-"""The part of a server's connections or memory from which on quotas count."""
+"""Quotas count once this fraction of a server's connections or memory is in use."""
 LOGIN_TIME: Final = 2
-"""Seconds after which a connection that has not logged in is closed under pressure."""
+"""Seconds after which a nearly full server's connection is closed if it has not logged in."""
 SCAN_INTERVAL: Final = 5.0
+"""Seconds between two estimates of each namespace's memory, which scan all keys."""
 FULL_SCAN_INTERVAL: Final = 60.0
-"""Seconds between two measurements of all keys, and between two that estimate nothing."""
+"""Seconds between two exact measurements, which take longer."""
 BASE: Final = 0.8
-"""The part of the bundled Redis' memory that is no reserve."""
+"""The fraction of the bundled Redis' memory that is usable while the reserve is closed."""
 
 
 class QuotaEnforcer:
-    """Applies the quotas until cancelled."""
+    """Measures what each namespace uses in Redis, and has the users of those over their quota disabled."""
 
     def __init__(
         self, api: KubernetesClient, usage: UsageReader, disabled: UserSuspender, settings: ControllerSettings
@@ -58,10 +59,11 @@ class QuotaEnforcer:
         self._disabled = disabled
         self._settings = settings
         self._loads: Mapping[str, ServerLoad] = {}
-        self._measured_all = float("-inf")
+        """The latest load of each server, by its address."""
+        self._measured_exactly_at = float("-inf")
 
     async def run(self) -> None:
-        """Apply them until cancelled. With a shared user there is none to disable."""
+        """Enforce the quotas until cancelled. If all namespaces share one user, there is none to disable."""
         if self._settings.tenancy == "shared":
             log.info("all namespaces share one Redis user, so none has a quota in Redis")
             return
@@ -73,7 +75,7 @@ class QuotaEnforcer:
     # -------------------------------------------------------------------------------------------- connections
 
     async def _check_connections(self) -> None:
-        if not self._loads:
+        if not self._loads:  # the first check of this replica
             await self._disabled.load()
         self._loads = await self._usage.loads()
         for server, load in self._loads.items():
@@ -81,32 +83,36 @@ class QuotaEnforcer:
                 await self._limit_connections(server, load.maxclients)
 
     async def _limit_connections(self, server: str, maxclients: int) -> None:
+        """Disable the users with too many connections to a server, and close the connections without a login."""
         quota = self._settings.connection_quota.of(maxclients)
         remedy = "Let them open fewer."
         clients = await self._usage.clients(server)
-        for user, count in Counter(each.user for each in clients).items():
+        for user, count in Counter(client.user for client in clients).items():
             if count > quota and (namespace := namespace_of_user(user)):
                 excess = f"{count:,} connections; its quota is {quota:,.0f}"
                 await self._disabled.disable(namespace, excess, remedy, user=user)
-        strangers = [each for each in clients if _is_stranger(each)]
-        if not self._settings.redis_maxmemory or not strangers:
+        without_login = [client for client in clients if _lacks_login(client)]
+        # Only the bundled Redis has that setting. On another server, such connections may be other programs'.
+        if not self._settings.redis_maxmemory or not without_login:
             return
-        await self._usage.close_clients(server, strangers)
-        host, count = Counter(each.host for each in strangers).most_common(1)[0]
-        log.warning("closed %d connections to Redis without a login, %d of them from %s", len(strangers), count, host)
+        await self._usage.close_clients(server, without_login)
+        host, count = Counter(client.host for client in without_login).most_common(1)[0]
+        log.warning(
+            "closed %d connections to Redis without a login, %d of them from %s", len(without_login), count, host
+        )
         if count > quota and (namespace := await self._namespace_at(host)):
             excess = f"{count:,} connections without a login; its quota is {quota:,.0f}"
             await self._disabled.disable(namespace, excess, remedy)
 
     async def _namespace_at(self, host: str) -> str:
-        """Return the namespace of the pod with an address, or nothing if it is that of a node."""
+        """Return the namespace of the pod with an IP address, or "" if no pod has that address for itself."""
 
-        def place(pod: Mapping[str, Any]) -> tuple[str, str]:
+        def address_and_namespace(pod: Mapping[str, Any]) -> tuple[str, str]:
             is_node = (pod.get("spec") or {}).get("hostNetwork")
             return "" if is_node else (pod.get("status") or {}).get("podIP", ""), pod["metadata"]["namespace"]
 
         try:
-            pods, _ = await self._api.snapshot(Scope("Pod", fields=f"status.podIP={host}"), place)
+            pods, _ = await self._api.snapshot(Scope("Pod", fields=f"status.podIP={host}"), address_and_namespace)
         except ApiError as error:
             log.warning("cannot find the pod with the address %s: %s", host, error)
             return ""
@@ -127,36 +133,37 @@ class QuotaEnforcer:
         """Let the bundled Redis use its whole memory while a user is disabled, and else keep a reserve."""
         whole = self._settings.redis_maxmemory
         base = int(whole * BASE)
-        wanted = whole if self._disabled else base
-        if load.maxmemory in {whole, base} - {wanted}:  # an operator may have set another limit
-            await self._usage.set_maxmemory(server, wanted)
+        limit = whole if self._disabled else base
+        if load.maxmemory in {whole, base} - {limit}:  # an operator may have set another limit
+            await self._usage.set_maxmemory(server, limit)
 
     async def _limit_memory(self, server: str, load: ServerLoad) -> None:
-        """Disable the users of namespaces above their quota. If Redis is full without one, measure exactly."""
+        """Disable the users of namespaces over their quota. If an estimate finds none in a full Redis, be exact."""
         quota, is_full = self._memory_quota(load), load.memory >= load.maxmemory
         is_found = await self._disable_large(server, quota, SAMPLES, is_urgent=is_full)
         now = asyncio.get_running_loop().time()
-        if not is_found and is_full and now > self._measured_all + FULL_SCAN_INTERVAL:
-            self._measured_all = now
+        if not is_found and is_full and now > self._measured_exactly_at + FULL_SCAN_INTERVAL:
+            self._measured_exactly_at = now
             await self._disable_large(server, quota, ALL_SAMPLES, is_urgent=True)
         await asyncio.sleep(SCAN_INTERVAL)
 
     async def _disable_large(self, server: str, quota: float, samples: int, *, is_urgent: bool) -> bool:
-        found = set()
+        """Measure each namespace's memory, and disable the users of those over `quota`. Return whether any is."""
+        over_quota = set()
         async for sizes in self._usage.memory(server, samples=samples, is_urgent=is_urgent):
             for namespace, size in sizes.items():
-                if size > quota and namespace not in found:
-                    found.add(namespace)
+                if size > quota and namespace not in over_quota:
+                    over_quota.add(namespace)
                     excess = f"at least {_megabytes(size)} of data in it; its quota is {_megabytes(quota)}"
                     remedy = (
                         "Delete objects that are not needed, or all of its data: "
                         f"kubectl -n {namespace} annotate secret {CONNECTION_SECRET} {CLEAR}=true"
                     )
                     await self._disabled.disable(namespace, excess, remedy)
-        return bool(found)
+        return bool(over_quota)
 
     async def _reconsider(self, namespace: str) -> None:
-        """Enable a user, unless its namespace still has more data than its quota."""
+        """Enable a disabled user, unless its namespace still has more data than its quota."""
         if not self._disabled.is_exempt(namespace):
             for server, load in self._loads.items():
                 if load.is_master and await self._size(server, namespace) > self._memory_quota(load):
@@ -165,6 +172,7 @@ class QuotaEnforcer:
         await self._disabled.enable(namespace)
 
     async def _size(self, server: str, namespace: str) -> int:
+        """Return the bytes that a namespace uses on a server. The scan yields running totals, so the last counts."""
         size = 0
         async for sizes in self._usage.memory(server, namespace):
             size = sizes[namespace]
@@ -189,8 +197,12 @@ async def _repeat(check: Callable[[], Awaitable[None]]) -> None:
         await asyncio.sleep(INTERVAL)
 
 
-def _is_stranger(client: Client) -> bool:
-    """Tell if a connection has not logged in. Those of the controller have a name, which takes a login."""
+def _lacks_login(client: Client) -> bool:
+    """Return whether a connection has failed to log in in time.
+
+    A connection is the user `default` until it logs in. The controller may log in as that user, but its connections
+    have a name, which only a login allows.
+    """
     return client.user == "default" and not client.name and client.age >= LOGIN_TIME
 
 

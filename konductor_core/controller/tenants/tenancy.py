@@ -1,14 +1,17 @@
-"""Access of namespaces to Redis: each has a Redis user confined to it, and a Secret with that user's URL for its pods.
+"""Gives each namespace a Redis user that is confined to it, and a Secret with that user's URL for its pods.
 
 A Secret that was deleted or edited is repaired. It stays as long as its namespace, even if nothing there uses Konductor
-any longer: running pods may still have to release their leases. Secrets of that name that others have created are not
-touched.
+any longer, because running pods may still have to release their leases. A Secret of that name that others have created
+is not touched.
 
-The annotation `konductor.io/rotate-password` of a Secret asks for a new password. Passwords are never taken from pods
-that run: the former one stays valid for a while, also where a Secret was lost. A namespace that was deleted leaves
-neither user nor objects to a later one of its name, only the leases of its guests.
+The annotation `konductor.io/rotate-password` of a Secret asks for a new password. Running pods never lose their
+password at once: the former one stays valid for a while, even if the Secret was lost.
 
-After a takeover, a namespace of the former cluster is inherited until one of its name uses Konductor in this cluster.
+A deleted namespace leaves neither its user nor its objects to a later namespace of the same name. Only the leases of
+its *guests* stay; those are the other namespaces with which it was shared.
+
+After a *takeover*, in which this cluster has taken Redis over from another, a namespace of the former cluster is
+*inherited*. It is *adopted* once a namespace of its name uses Konductor in this cluster.
 """
 
 from __future__ import annotations
@@ -72,13 +75,18 @@ USERS_INTERVAL: Final = 3.0
 SECRETS_INTERVAL: Final = 30.0
 """Seconds between checks of a namespace whose user or Secret has to change soon."""
 RARELY: Final = 20
-"""Multiple of that for other namespaces: a watch reports each change of their Secrets."""
+"""Other namespaces are checked so many times less often, because a watch reports each change of their Secrets."""
 OWNER_LABEL: Final = "app.kubernetes.io/managed-by"
+"""The label by which the controller knows its own Secrets."""
 SHORTEST_PASSWORD: Final = 32
+"""A shorter password in a Secret is not one of the controller's, and is replaced."""
 END_MARGIN: Final = 0.05
 """Seconds after the end of a former password at which it is removed."""
 UNRECORDED: Final = "deleted"
-"""Stands for the uid of a missing namespace that has a user and no record. Only the user is provably left over."""
+"""Stands for the uid of a missing namespace that has a Redis user, but no recorded uid.
+
+Only its user is deleted. Nothing proves that its objects belong to a namespace that this cluster has deleted.
+"""
 FORMER_TTL: Final = 24 * HOUR
 """Milliseconds for which former passwords stay valid after a Secret has lost the present one."""
 
@@ -89,36 +97,40 @@ def new_password() -> str:
 
 
 class _Login(NamedTuple):
-    """The password of a namespace's user. Those before it are valid until `former_until_ms`, 0 if there are none.
-
-    With `scripts`, the user may send scripts, as clients of the first release do. `user` is its name, once it has one.
-    """
+    """The Redis user of one namespace."""
 
     password: str
     former_until_ms: int = 0
+    """Until when the passwords before `password` are valid. 0 if there are none."""
     scripts: bool = False
+    """True if the user may send Lua scripts, as the clients of the first release do."""
     user: str = ""
+    """The user's name. Empty until the user is created."""
 
 
-class _Seen(NamedTuple):
-    """A Secret as its watch has shown it: the namespace and the version, but not the content.
-
-    `access` is None for a Secret that others have created.
-    """
+class _WatchedSecret(NamedTuple):
+    """What the watch keeps of a connection Secret. That leaves out its content."""
 
     key: str
+    """The namespace."""
     version: str
+    """The `resourceVersion`."""
     access: Access | None
+    """The guests that the Secret lists. None for a Secret that others have created."""
 
     @classmethod
-    def of(cls, body: Mapping[str, Any]) -> _Seen:
+    def of(cls, body: Mapping[str, Any]) -> _WatchedSecret:
         version = body["metadata"]["resourceVersion"]
         access = Access(listed(_annotations(body).get(GUESTS)), version) if _is_ours(body) else None
         return cls(body["metadata"]["namespace"], version, access)
 
 
 class ConnectionSecretManager:
-    """Creates and repairs the Secrets and their Redis users. `adopted` is called for each inherited namespace."""
+    """Creates and repairs the connection Secrets and their Redis users, and removes the users of deleted namespaces.
+
+    `clear` deletes all keys of a namespace. `await_move` has Redis keep a namespace's leases while its pods learn a
+    new address of Redis. `adopted` is called whenever an inherited namespace is adopted.
+    """
 
     def __init__(
         self,
@@ -153,11 +165,15 @@ class ConnectionSecretManager:
         self._isolated = tenancy == "isolated"
         self._scripts = scripts
         self._logins: dict[str, _Login] = {}
-        self._uids: dict[str, str] = {}  # of the namespaces that have a user, when it was created
-        self._outdated: set[str] = set()  # namespaces whose user is to be created again
+        """The login of each namespace, as this replica has last written it to Redis."""
+        self._uids: dict[str, str] = {}
+        """The uid that each namespace had when it got its user, or `INHERITED` or `UNRECORDED`."""
+        self._outdated: set[str] = set()
+        """The namespaces whose user must be created again."""
         self._reported: dict[str, str] = {}
+        """The last problem that an Event has reported in each namespace."""
         self._queue: WorkQueue[str] = WorkQueue(self._work, workers=4, outages=(Unavailable, ApiUnavailable, NoRights))
-        self._secrets: Table[str, _Seen] = Table()
+        self._secrets: Table[str, _WatchedSecret] = Table()
         self._secrets.event_handlers.append(self._secret_changed)
         self.problem = ""
         """Why namespaces cannot be connected, for the status of this replica; else empty."""
@@ -168,7 +184,7 @@ class ConnectionSecretManager:
     async def run(self) -> None:
         """Create and repair until cancelled."""
         scope = Scope("Secret", fields=f"metadata.name={CONNECTION_SECRET}")
-        watch = Reflector(self._api, scope, self._secrets, _Seen.of)
+        watch = Reflector(self._api, scope, self._secrets, _WatchedSecret.of)
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(watch.run())
@@ -182,9 +198,11 @@ class ConnectionSecretManager:
             watch.forget()
 
     async def _keep_up(self) -> None:
+        """Queue all namespaces, and work on the queue. Meanwhile look for lost users and a new certificate authority.
+        """
         self._reported.clear()
         self._logins.clear()  # another replica may have created others meanwhile
-        with suppress(NoRights):  # `_repair` reports that
+        with suppress(NoRights):  # `_work` reports that
             await self._note_deleted(await self._users.namespaces())
         for namespace in {*self._uids, *self._cache.namespaces_in_use(ENABLED_LABEL)}:
             self._queue.add(namespace)
@@ -204,8 +222,9 @@ class ConnectionSecretManager:
                         await self._policy.admit(self._uids)
 
     async def _note_deleted(self, namespaces: set[str]) -> None:
-        """Have this installation's users removed of those of these namespaces that do not exist."""
+        """Queue the removal of this installation's users for those of these namespaces that do not exist."""
         for namespace in namespaces - self._cache.namespaces.items.keys():
+            # Check the cache again: the namespace may have been created during the call.
             if await self._users.name_of(namespace) and namespace not in self._cache.namespaces.items:
                 self._uids.setdefault(namespace, UNRECORDED)
                 self._queue.add(namespace)
@@ -218,7 +237,7 @@ class ConnectionSecretManager:
         if before is None and key.namespace in self._cache.pods.standalone and key.namespace not in self._logins:
             self._queue.add(key.namespace)
 
-    def _secret_changed(self, namespace: str, _before: _Seen | None, after: _Seen | None) -> None:
+    def _secret_changed(self, namespace: str, _before: _WatchedSecret | None, after: _WatchedSecret | None) -> None:
         access = after.access if after else None
         self._guests.note(namespace, access)
         if namespace in self._logins:
@@ -230,17 +249,18 @@ class ConnectionSecretManager:
         self._add_guests(after.guests if after else ())
 
     def _add_guests(self, guests: Collection[str]) -> None:
+        """Queue the guests that have no user yet."""
         for guest in guests:
             if guest not in self._logins:
                 self._queue.add(guest)
 
     async def _work(self, namespace: str) -> float | None:
         """Create or repair one namespace's user and Secret; return the seconds until the next check, or None."""
-        found = self._cache.namespaces.items.get(namespace)
-        uid = "" if found is None else found.uid
+        cached = self._cache.namespaces.items.get(namespace)
+        uid = "" if cached is None else cached.uid
         if self._uids.get(namespace, uid) not in {uid, INHERITED}:
             await self._forget(namespace)
-        if found is None:
+        if cached is None:
             self._queue.forget(namespace)
             return None
         is_leaving = namespace in self._secrets.items and bool(self._guests.hosts_of(namespace))
@@ -263,13 +283,13 @@ class ConnectionSecretManager:
         if login is None or not login.former_until_ms:
             is_settled = login is not None and not self._tls.waits_for(namespace)
             return RARELY * SECRETS_INTERVAL if is_settled else SECRETS_INTERVAL
-        left = (login.former_until_ms - await self._store.now_ms()) / SECOND
-        return min(SECRETS_INTERVAL, max(0.0, left) + END_MARGIN)
+        seconds_left = (login.former_until_ms - await self._store.now_ms()) / SECOND
+        return min(SECRETS_INTERVAL, max(0.0, seconds_left) + END_MARGIN)
 
     async def _forget(self, namespace: str) -> None:
-        """Delete the user and the objects of a deleted namespace. One of the same name may exist already.
+        """Delete the user and the objects of a deleted namespace. A new namespace of the same name may exist already.
 
-        If it was shared, its guests keep their leases as they do when a custom resource is replaced.
+        If the namespace was shared, its guests keep their leases, as they do when a custom resource is replaced.
         """
         was_shared = await self._guests.had_guests(namespace)
         if self._isolated:
@@ -282,7 +302,7 @@ class ConnectionSecretManager:
             return
         for key in await self._store.objects(namespace):
             epoch = await self._store.run(object_metadata.epoch_of(keys_of(key)))
-            with suppress(Owned):  # by a new resource
+            with suppress(Owned):  # a resource of the new namespace has taken the object over
                 await self._store.delete(key, epoch.owner if epoch else "")
         with suppress(NoRights):
             await self._clear(namespace, keep_leases=was_shared)
@@ -304,27 +324,27 @@ class ConnectionSecretManager:
             await self._record(namespace, uid)
             self._logins[namespace] = login
         await self._policy.admit(self._uids)
-        wanted = self._content(login)
-        until = rfc3339(login.former_until_ms) if login.former_until_ms else None
+        desired = self._content(login)
+        former_until = rfc3339(login.former_until_ms) if login.former_until_ms else None
         if secret is None:
-            await self._create(key, wanted, until)
+            await self._create(key, desired, former_until)
             return
-        present, noted = _decoded(secret), _annotations(secret)
-        since = await self._tls.since(namespace, present.get(URL_KEY, ""), noted.get(TLS_SINCE, ""))
-        notes = {FORMER_UNTIL: until, ROTATE: None, CLEAR: None, TLS_SINCE: since}
-        if noted.get(CLEAR) in TRUE:
+        present, annotations = _decoded(secret), _annotations(secret)
+        tls_since = await self._tls.since(namespace, present.get(URL_KEY, ""), annotations.get(TLS_SINCE, ""))
+        desired_annotations = {FORMER_UNTIL: former_until, ROTATE: None, CLEAR: None, TLS_SINCE: tls_since}
+        if annotations.get(CLEAR) in TRUE:
             await self._clear(namespace)
             log.warning("%s: deleted all of its data in Redis, as the annotation %s demands", key, CLEAR)
-        if _servers_in(present) != _servers_in(wanted):
+        if _servers_in(present) != _servers_in(desired):
             await self._await_move(namespace)
-        if present != wanted or any(noted.get(name) != text for name, text in notes.items()):
-            removed: dict[str, str | None] = dict.fromkeys(present.keys() - wanted.keys())
-            data = {**removed, **_encoded(wanted)}
-            await self._api.patch(key, {"metadata": {"annotations": notes}, "data": data})
+        if present != desired or any(annotations.get(name) != text for name, text in desired_annotations.items()):
+            removed: dict[str, str | None] = dict.fromkeys(present.keys() - desired.keys())
+            data = {**removed, **_encoded(desired)}
+            await self._api.patch(key, {"metadata": {"annotations": desired_annotations}, "data": data})
             log.info("%s: repaired", key)
 
     async def _record(self, namespace: str, uid: str) -> None:
-        """Record the uid of a namespace, whose later absence proves that this cluster has deleted it."""
+        """Record the uid of a namespace in Redis. If that namespace is missing later, this cluster has deleted it."""
         await self._store.run(namespace_markers.note_user(self._store.system, namespace, uid))
         if self._uids.get(namespace) == INHERITED:
             self._adopted()
@@ -342,21 +362,22 @@ class ConnectionSecretManager:
             return _Login(new_password(), now_ms + FORMER_TTL if namespace in self._uids else 0)
         if self._uids.get(namespace) == INHERITED:  # so may the clients of the former cluster
             return known._replace(former_until_ms=now_ms + FORMER_TTL)
-        if secret is not None and (kept := _annotations(secret).get(ROTATE)) is not None:
+        if secret is not None and (overlap := _annotations(secret).get(ROTATE)) is not None:
             try:
-                return _Login(new_password(), now_ms + to_ms(kept, what=ROTATE), user=known.user)
+                return _Login(new_password(), now_ms + to_ms(overlap, what=ROTATE), user=known.user)
             except InvalidInput as error:
                 await self._report(namespace, "NotRotated", str(error), secret["metadata"]["uid"])
         return known if known.former_until_ms > now_ms else known._replace(former_until_ms=0)
 
     async def _sends_scripts(self, namespace: str) -> bool:
-        """Tell if a namespace's user may send scripts. Nothing that its owner can write has a say in that."""
+        """Return whether a namespace's user may send scripts. Nothing that its owner can write affects that."""
         if not (self._isolated and self._scripts.keep):
             return self._scripts.grants(namespace)
         known = self._logins.get(namespace)
         return known.scripts if known else await self._users.sends_scripts(namespace)
 
     async def _create(self, key: ObjectRef, content: dict[str, str], former_until: str | None) -> None:
+        """Create a namespace's Secret. Raises `Conflict` if it exists by now."""
         labels = {OWNER_LABEL: CONTROLLER, "app.kubernetes.io/part-of": "konductor"}
         annotations = {FORMER_UNTIL: former_until} if former_until else {}
         try:
@@ -388,9 +409,11 @@ class ConnectionSecretManager:
     async def _repair_users(self) -> None:
         """Create the users again that a server has lost, or whose changes it may have missed."""
         try:
-            outdated, found = await self._users.outdated({name: login.user for name, login in self._logins.items()})
+            outdated, with_users = await self._users.outdated(
+                {name: login.user for name, login in self._logins.items()}
+            )
             self._outdated |= outdated
-            await self._note_deleted(found)
+            await self._note_deleted(with_users)
             if self._outdated:
                 log.info("a server of Redis lacks users, or was away: creating %d users again", len(self._outdated))
             for namespace in tuple(self._outdated):
@@ -401,7 +424,10 @@ class ConnectionSecretManager:
             log.debug("cannot check the Redis users: %s", error)
 
     async def _create_user_again(self, namespace: str, login: _Login) -> None:
-        """If another has taken the user's name meanwhile, the Secret must change, or the namespace be told."""
+        """Create a lost user again. If someone has taken its name meanwhile, queue the namespace.
+
+        `_work` then puts the new name into the Secret, or reports that there is none.
+        """
         with suppress(NamesTaken):
             if await self._create_user(namespace, login) == login:
                 return
@@ -409,7 +435,7 @@ class ConnectionSecretManager:
         self._queue.add(namespace)
 
     async def _create_user(self, namespace: str, login: _Login) -> _Login:
-        """Return the login with the name that its user has got."""
+        """Create or update a namespace's user in Redis. Return the login with the name that the user has got."""
         async with self._guests.access_of(namespace) as hosts:
             user = await self._users.create(
                 namespace,
@@ -422,6 +448,7 @@ class ConnectionSecretManager:
         return login._replace(user=user)
 
     async def _report(self, namespace: str, reason: str, message: str, uid: str = "") -> None:
+        """Write an Event about a namespace's Secret, unless the last one had the same message."""
         if self._reported.get(namespace) != message:
             await self._recorder.emit(_secret_of(namespace), uid, reason, message)
             self._reported[namespace] = message
@@ -463,7 +490,7 @@ def _servers_in(content: Mapping[str, str]) -> object:
 
 
 def _login_in(secret: Mapping[str, Any] | None, namespace: str) -> _Login | None:
-    """Return the login in an existing Secret, or None if it has none that works."""
+    """Return the login in an existing Secret, or None if it has none that the controller could have made."""
     if secret is None:
         return None
     try:
