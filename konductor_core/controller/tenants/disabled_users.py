@@ -85,11 +85,8 @@ class UserSuspender:
         """Yield the disabled namespaces whose user may be enabled, provided that they use less now."""
         now = asyncio.get_running_loop().time()
         for namespace in tuple(self._disabled):
-            if (
-                self.is_exempt(namespace)
-                or self._cache.is_terminating(namespace)
-                or now >= self._suspensions[namespace].until
-            ):
+            needs_no_quota = self.is_exempt(namespace) or self._cache.is_terminating(namespace)
+            if needs_no_quota or now >= self._suspensions[namespace].until:
                 yield namespace
 
     async def disable(self, namespace: str, excess: str, remedy: str, *, user: str = "") -> None:

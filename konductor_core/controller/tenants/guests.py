@@ -64,6 +64,13 @@ class Access(NamedTuple):
     version: str
 
 
+class _DeletedHost(NamedTuple):
+    """The guests of a host that was just deleted, and until when they have access, by `time.monotonic`."""
+
+    guests: frozenset[str]
+    until: float
+
+
 class GuestAccessManager:
     """Grants and revokes the access of guests.
 
@@ -100,8 +107,7 @@ class GuestAccessManager:
         self._granted: dict[str, frozenset[str]] = {}
         """The guests that the controller has last listed for each host. A name that only the Secret has gets no
         access."""
-        self._deleted: dict[str, tuple[frozenset[str], float]] = {}
-        """The guests of each host that was just deleted, and until when they have access."""
+        self._deleted: dict[str, _DeletedHost] = {}
         self._inherited: dict[str, frozenset[str]] = {}
         """The guests that each inherited host had in the former cluster."""
         self._inherited_until: dict[str, float] = {}
@@ -168,17 +174,22 @@ class GuestAccessManager:
             except (Unavailable, ApiUnavailable) as error:
                 log.debug("cannot check the shared namespaces: %s", error)
                 is_settled = False
+            pause: float | None = SOON
+            if is_settled:
+                pause = INTERVAL if self._hosts else None
             with suppress(TimeoutError):
-                async with asyncio.timeout(SOON if not is_settled else INTERVAL if self._hosts else None):
+                async with asyncio.timeout(pause):
                     await self._check_wanted.wait()
 
     def _namespace_changed(self, name: str, before: Namespace | None, after: Namespace | None) -> None:
+        # A host was deleted. Its guests keep their access for as long as its leases wait for a successor.
         if before and before.guests and (after is None or after.uid != before.uid):
-            self._deleted[name] = before.guests, time.monotonic() + MEMORY_TTL / SECOND
+            self._deleted[name] = _DeletedHost(before.guests, time.monotonic() + MEMORY_TTL / SECOND)
             self._check_wanted.set()
-        if (before and before.shared_with) != (after and after.shared_with) and (
-            name in self._hosts or (after and after.shared_with)
-        ):
+
+        invitations_before = before.shared_with if before else None
+        invitations = after.shared_with if after else None
+        if invitations != invitations_before and (name in self._hosts or invitations):
             self._hosts.add(name)
             self._check_wanted.set()
 
@@ -189,9 +200,12 @@ class GuestAccessManager:
 
     def _guests_of(self, host: str) -> frozenset[str]:
         """Return the guests with access to a host: the invited ones, and former ones that may still hold a lease."""
+        invited = self._announced.get(host, frozenset())
+        of_deleted_host = self._deleted[host].guests if host in self._deleted else frozenset()
+        # Both must have a guest: taking a name off the Secret ends its access, and adding one grants none.
         listed = self._secrets[host].guests if host in self._secrets else frozenset()
-        former = self._deleted[host][0] if host in self._deleted else frozenset()
-        return self._announced.get(host, frozenset()) | former | (listed & self._granted.get(host, frozenset()))
+        still_listed = listed & self._granted.get(host, frozenset())
+        return invited | of_deleted_host | still_listed
 
     async def _announce(self, host: str) -> None:
         """Tell the Redis Functions which guests a host invites."""
@@ -201,9 +215,11 @@ class GuestAccessManager:
 
     async def _check(self) -> bool:
         """Bring Redis and the Secrets in line with the invitations. Return False while former guests have access."""
-        self._deleted = {host: entry for host, entry in self._deleted.items() if time.monotonic() < entry[1]}
+        self._deleted = {host: entry for host, entry in self._deleted.items() if time.monotonic() < entry.until}
         self._hosts &= self._cache.namespaces.items.keys() | self._deleted.keys() | self._inherited.keys()
         hosts = sorted(self._hosts)
+
+        # First the Redis Functions learn who is invited, and then the users get their access.
         async with self._changing_access:
             for host in self._announced.keys() - self._hosts:
                 del self._announced[host]
@@ -215,17 +231,21 @@ class GuestAccessManager:
             async with self._error_reporter.contained(host, "cannot record its guests"):
                 await self._record(host)
                 await self._report(host)
+
+        # Forget the hosts without guests, unless a change during this check may have added one.
         if not self._check_wanted.is_set():
             self._hosts = {host for host in self._hosts if self._guests_of(host)}
         return not self._deleted and all(self._guests_of(host) == self._invited(host) for host in hosts)
 
     async def _grant(self) -> None:
         """Give each Redis user exactly the hosts that it should have, on every server."""
-        if self._users is not None:
-            with suppress(NoRights):  # reported with the Secrets
-                for guest in {name for name, hosts in await self._users.hosts() if hosts != self.hosts_of(name)}:
-                    await self._users.set_hosts(guest, self.hosts_of(guest))
-                    log.info("%s: has access to %s", guest, ", ".join(sorted(self.hosts_of(guest))) or "no other")
+        if self._users is None:
+            return
+        with suppress(NoRights):  # `tenancy.py` reports that
+            outdated = {guest for guest, hosts in await self._users.hosts() if hosts != self.hosts_of(guest)}
+            for guest in outdated:
+                await self._users.set_hosts(guest, self.hosts_of(guest))
+                log.info("%s: has access to %s", guest, ", ".join(sorted(self.hosts_of(guest))) or "no other")
 
     async def _note_hosts(self) -> None:
         """Record each guest's hosts in Redis, so that `koncli explain` in the guest's namespace also looks there."""
@@ -236,7 +256,8 @@ class GuestAccessManager:
 
     async def _record(self, host: str) -> None:
         """List in a host's Secret the guests that are invited, or that still hold a lease."""
-        if (secret := self._secrets.get(host)) is None:
+        secret = self._secrets.get(host)
+        if secret is None:
             return
         to_list = self._announced[host]
         if leaving := self._guests_of(host) - to_list:
@@ -248,7 +269,7 @@ class GuestAccessManager:
             self._end_inheritance(host)
         if secret.guests != to_list:
             patch = {"metadata": {"annotations": {GUESTS: ",".join(sorted(to_list)) or None}}}
-            with suppress(Conflict, ObjectMissing):  # its watch starts the next check
+            with suppress(Conflict, ObjectMissing):  # the watch of the Secret starts the next check
                 await self._api.patch(ObjectRef("Secret", host, CONNECTION_SECRET), patch, version=secret.version)
 
     def _end_inheritance(self, host: str) -> None:
@@ -272,20 +293,25 @@ class GuestAccessManager:
         holding: set[str] = set()
         async for status in self._statuses(host):
             if isinstance(status, PermitStatus) and status.holders_total:
-                holding |= {each.namespace for each in status.namespaces if each.in_use}
-                holding |= {each.namespace or namespace_by_pod_uid.get(each.uid, "") for each in status.holders}
-        return among & holding if await self._store.run(namespace_markers.is_marked(host)) else among
+                holding |= {use.namespace for use in status.namespaces if use.in_use}
+                holding |= {lease.namespace or namespace_by_pod_uid.get(lease.uid, "") for lease in status.holders}
+        has_its_data = await self._store.run(namespace_markers.is_marked(host))
+        return among & holding if has_its_data else among
 
     async def _statuses(self, host: str) -> AsyncIterator[Status]:
         """Yield the status of each object of a namespace, and of each key in use."""
         for key in await self._store.objects(host):
             status = await self._store.read(key)
-            if status is not None and not status.spec.keyed:
+            if status is None:
+                continue
+            if not status.spec.keyed:
                 yield status
-            elif status is not None:
-                for skip in range(0, (await self._store.keys(key)).busy, BUSY_KEYS):
-                    for key_status in (await self._store.keys(key, skip)).statuses:
-                        yield key_status
+                continue
+            first_page = await self._store.keys(key)
+            for skip in range(0, first_page.busy, BUSY_KEYS):
+                page = await self._store.keys(key, skip)
+                for key_status in page.statuses:
+                    yield key_status
 
     async def _report(self, host: str) -> None:
         """Write an Event if a host's invitations have an entry that is no name of a namespace."""

@@ -49,8 +49,10 @@ class RedisPolicy:
             await self._write()
 
     async def _write(self) -> None:
-        now, admitted = asyncio.get_running_loop().time(), self._using - self._refused
-        if not self._policy.name or (self._admitted == admitted and now < self._checked_at + CHECK_INTERVAL):
+        now = asyncio.get_running_loop().time()
+        admitted = self._using - self._refused
+        is_current = self._admitted == admitted and now < self._checked_at + CHECK_INTERVAL
+        if not self._policy.name or is_current:
             return
         spec = _spec(admitted)
         policy = await self._api.get(self._policy)
@@ -59,7 +61,8 @@ class RedisPolicy:
             await self._api.create(self._policy, {"spec": spec}, labels)
         elif policy["spec"] != spec:
             await self._api.patch(self._policy, {"spec": spec}, version=policy["metadata"]["resourceVersion"])
-        self._admitted, self._checked_at = admitted, now
+        self._admitted = admitted
+        self._checked_at = now
 
 
 def _spec(namespaces: Collection[str]) -> dict[str, Any]:

@@ -88,9 +88,11 @@ class QuotaEnforcer:
         remedy = "Let them open fewer."
         clients = await self._usage.clients(server)
         for user, count in Counter(client.user for client in clients).items():
-            if count > quota and (namespace := namespace_of_user(user)):
+            namespace = namespace_of_user(user)
+            if count > quota and namespace:
                 excess = f"{count:,} connections; its quota is {quota:,.0f}"
                 await self._disabled.disable(namespace, excess, remedy, user=user)
+
         without_login = [client for client in clients if _lacks_login(client)]
         # Only the bundled Redis has that setting. On another server, such connections may be other programs'.
         if not self._settings.redis_maxmemory or not without_login:
@@ -100,7 +102,10 @@ class QuotaEnforcer:
         log.warning(
             "closed %d connections to Redis without a login, %d of them from %s", len(without_login), count, host
         )
-        if count > quota and (namespace := await self._namespace_at(host)):
+        if count <= quota:
+            return
+        namespace = await self._namespace_at(host)
+        if namespace:
             excess = f"{count:,} connections without a login; its quota is {quota:,.0f}"
             await self._disabled.disable(namespace, excess, remedy)
 
@@ -108,8 +113,9 @@ class QuotaEnforcer:
         """Return the namespace of the pod with an IP address, or "" if no pod has that address for itself."""
 
         def address_and_namespace(pod: Mapping[str, Any]) -> tuple[str, str]:
-            is_node = (pod.get("spec") or {}).get("hostNetwork")
-            return "" if is_node else (pod.get("status") or {}).get("podIP", ""), pod["metadata"]["namespace"]
+            shares_node_address = (pod.get("spec") or {}).get("hostNetwork")
+            address = "" if shares_node_address else (pod.get("status") or {}).get("podIP", "")
+            return address, pod["metadata"]["namespace"]
 
         try:
             pods, _ = await self._api.snapshot(Scope("Pod", fields=f"status.podIP={host}"), address_and_namespace)
@@ -134,12 +140,14 @@ class QuotaEnforcer:
         whole = self._settings.redis_maxmemory
         base = int(whole * BASE)
         limit = whole if self._disabled else base
-        if load.maxmemory in {whole, base} - {limit}:  # an operator may have set another limit
+        is_own_limit = load.maxmemory in {whole, base}  # an operator may have set another one, which stays
+        if is_own_limit and load.maxmemory != limit:
             await self._usage.set_maxmemory(server, limit)
 
     async def _limit_memory(self, server: str, load: ServerLoad) -> None:
         """Disable the users of namespaces over their quota. If an estimate finds none in a full Redis, be exact."""
-        quota, is_full = self._memory_quota(load), load.memory >= load.maxmemory
+        quota = self._memory_quota(load)
+        is_full = load.memory >= load.maxmemory
         is_found = await self._disable_large(server, quota, SAMPLES, is_urgent=is_full)
         now = asyncio.get_running_loop().time()
         if not is_found and is_full and now > self._measured_exactly_at + FULL_SCAN_INTERVAL:

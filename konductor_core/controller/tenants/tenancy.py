@@ -198,8 +198,7 @@ class ConnectionSecretManager:
             watch.forget()
 
     async def _keep_up(self) -> None:
-        """Queue all namespaces, and work on the queue. Meanwhile look for lost users and a new certificate authority.
-        """
+        """Queue all namespaces, and work on the queue. Meanwhile look for lost users and a new certificate authority."""
         self._reported.clear()
         self._logins.clear()  # another replica may have created others meanwhile
         with suppress(NoRights):  # `_work` reports that
@@ -258,14 +257,20 @@ class ConnectionSecretManager:
         """Create or repair one namespace's user and Secret; return the seconds until the next check, or None."""
         cached = self._cache.namespaces.items.get(namespace)
         uid = "" if cached is None else cached.uid
-        if self._uids.get(namespace, uid) not in {uid, INHERITED}:
+
+        # The namespace that had the user was deleted, and perhaps created again.
+        recorded_uid = self._uids.get(namespace, uid)
+        if recorded_uid not in {uid, INHERITED}:
             await self._forget(namespace)
         if cached is None:
             self._queue.forget(namespace)
             return None
+
+        # A former guest may no longer use Konductor, but needs its user until its last lease has ended.
         is_leaving = namespace in self._secrets.items and bool(self._guests.hosts_of(namespace))
         if not (self._cache.is_in_use(namespace, ENABLED_LABEL) or is_leaving):
             return RARELY * SECRETS_INTERVAL if namespace in self._logins else None
+
         try:
             await self._repair(namespace, uid)
         except NoRights as error:
@@ -279,6 +284,8 @@ class ConnectionSecretManager:
             log.debug("%s: %s", namespace, error)
             return None
         self.problem = ""
+
+        # Come back when the former passwords end, or else for a routine check.
         login = self._logins.get(namespace)
         if login is None or not login.former_until_ms:
             is_settled = login is not None and not self._tls.waits_for(namespace)
@@ -317,19 +324,26 @@ class ConnectionSecretManager:
             if self._uids.get(namespace) == INHERITED:
                 await self._record(namespace, uid)
             return
-        login = (await self._login(namespace, secret))._replace(scripts=await self._sends_scripts(namespace))
+
+        # The user and the network access come first, so that the URL in the Secret works as soon as pods can read it.
+        login = await self._login(namespace, secret)
+        login = login._replace(scripts=await self._sends_scripts(namespace))
         if login != self._logins.get(namespace):
             if self._isolated:
                 login = await self._create_user(namespace, login)
             await self._record(namespace, uid)
             self._logins[namespace] = login
         await self._policy.admit(self._uids)
+
         desired = self._content(login)
         former_until = rfc3339(login.former_until_ms) if login.former_until_ms else None
         if secret is None:
             await self._create(key, desired, former_until)
             return
-        present, annotations = _decoded(secret), _annotations(secret)
+
+        # Carry out what the Secret's annotations ask for. The patch removes those requests, by setting them to None.
+        present = _decoded(secret)
+        annotations = _annotations(secret)
         tls_since = await self._tls.since(namespace, present.get(URL_KEY, ""), annotations.get(TLS_SINCE, ""))
         desired_annotations = {FORMER_UNTIL: former_until, ROTATE: None, CLEAR: None, TLS_SINCE: tls_since}
         if annotations.get(CLEAR) in TRUE:
@@ -355,14 +369,23 @@ class ConnectionSecretManager:
         if not self._isolated:
             return _Login("")
         known = self._logins.get(namespace)
-        if known is None and (known := _login_in(secret, namespace)):
-            await self._users.recognize(namespace, known.password)
+        if known is None:
+            known = _login_in(secret, namespace)
+            if known:
+                await self._users.recognize(namespace, known.password)
+
         now_ms = await self._store.now_ms()
-        if known is None:  # pods may run with a password that only the server knows
-            return _Login(new_password(), now_ms + FORMER_TTL if namespace in self._uids else 0)
-        if self._uids.get(namespace) == INHERITED:  # so may the clients of the former cluster
+        if known is None:
+            # If the namespace had a user before, its pods may run with a password that only the server still knows.
+            former_until_ms = now_ms + FORMER_TTL if namespace in self._uids else 0
+            return _Login(new_password(), former_until_ms)
+        if self._uids.get(namespace) == INHERITED:
+            # The clients of the former cluster may also run with a password that only the server knows.
             return known._replace(former_until_ms=now_ms + FORMER_TTL)
-        if secret is not None and (overlap := _annotations(secret).get(ROTATE)) is not None:
+
+        # The annotation asks for a new password, and says how long the present one stays valid.
+        if secret is not None and _annotations(secret).get(ROTATE) is not None:
+            overlap = _annotations(secret)[ROTATE]
             try:
                 return _Login(new_password(), now_ms + to_ms(overlap, what=ROTATE), user=known.user)
             except InvalidInput as error:
@@ -409,9 +432,8 @@ class ConnectionSecretManager:
     async def _repair_users(self) -> None:
         """Create the users again that a server has lost, or whose changes it may have missed."""
         try:
-            outdated, with_users = await self._users.outdated(
-                {name: login.user for name, login in self._logins.items()}
-            )
+            user_names = {namespace: login.user for namespace, login in self._logins.items()}
+            outdated, with_users = await self._users.outdated(user_names)
             self._outdated |= outdated
             await self._note_deleted(with_users)
             if self._outdated:
