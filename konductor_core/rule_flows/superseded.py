@@ -1,8 +1,8 @@
 """Finds the work that has ended only because other work was superseded, for the controller and local runs.
 
 A Job is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job. It is then neither
-done nor failed. If `deploy` is superseded, a Job `smoke-test` that waits for it fails too, but only as a *follower*:
-nobody has to repair it.
+done nor failed. If `deploy` is superseded, a Job `smoke-test` that waits for it cannot start, and fails if that wait
+fails or times out. But it fails only as a *follower*: nobody has to repair it.
 
 A *wait* is the text for something that a pod waited for, such as `barrier/built` or `job/deploy`. A pod's *fatal waits*
 are those in which it may have failed or been deleted.

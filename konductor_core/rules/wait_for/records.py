@@ -53,7 +53,7 @@ class WaitRecord(NamedTuple):
     passed: frozenset[str]
     """The conditions that the revision has passed, each as `spelling` writes it."""
     owner: RevisionRef | None
-    """The first owner reference. None after a restore, or if the owner was deleted without its dependents."""
+    """The first owner reference. None after a restore, or if the owner was deleted with `--cascade=orphan`."""
     workload_uid: str
     """The uid of the owner's workload, as of when the record was written or given to its owner."""
     was_owned_here: bool

@@ -336,7 +336,8 @@ class ArrivalReporter:
             if target.on == "gang":
                 await self._store.run(barriers.withdraw(keys, participant, pod.uid))
             else:
-                arrived_as = participant if pod.work else Participant(pod.uid)  # earlier releases arrive by UID
+                # A pod that an earlier release has injected has no `work`, and has arrived under its own UID.
+                arrived_as = participant if pod.work else Participant(pod.uid)
                 if await self._store.run(barriers.withdraw(keys, arrived_as)):
                     self._withdrawn[pod.uid].add(target.object)
             if pod.is_over:  # else its container may still arrive

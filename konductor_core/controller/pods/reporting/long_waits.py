@@ -178,7 +178,8 @@ class LongWaitReporter:
 def _waits_for_missing_objects(graph: WaitGraph, notes: WaitNotes) -> dict[ObjectRef, float]:
     """Return for each object that does not exist the seconds of the longest wait for it."""
     longest_waits = {ref: max(_seconds_waited(graph, wait) for wait in graph.waiting_for(ref)) for ref in graph.absent}
-    # Add the objects that `wait-for` names, except for pods that wait for a failure, which may never come.
+    # Add the objects that `wait-for` names, except for pods that may rightly never start: those that wait for a
+    # failure, or for superseded work.
     excused_pods = {pod.name for pod in notes.gated if any(unmet.may_stay_unmet for unmet in pod.unmet)}
     for wait in graph.waits():
         if wait.condition and wait.condition.outlook == "absent" and wait.pod not in excused_pods:

@@ -36,9 +36,8 @@ class PodOriginPublisher:
     async def run(self) -> None:
         """Publish until cancelled."""
         self._swept.clear()
-        with self._cache.pods.followed_by(
-            self._pod_changed
-        ):  # only while leading, or a standby would collect every pod
+        # Follow the pods only while leading, or a standby would collect them without end.
+        with self._cache.pods.followed_by(self._pod_changed):
             await self._notes.run()
 
     def note_waits(self, ref: ObjectRef, created_ms: int, waits: Sequence[PastWait]) -> None:

@@ -338,7 +338,7 @@ class SchedulingGateController:
     async def _is_open(self, ref: ObjectRef, pod: _WaitingPod, target: ObjectRef) -> bool:
         """Return whether a latch is open for a pod. If it is not, count the pod as its waiter.
 
-        A latch that has failed also fails the pod.
+        A latch that has failed also fails the pod, unless the pod always restarts.
         """
         latch = await self._store.run(gated_waiters.latch(keys_of(target)))
         if latch is not None:

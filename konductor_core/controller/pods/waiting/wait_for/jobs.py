@@ -189,9 +189,8 @@ class JobCache:
             ]
             if not unresolved:
                 break
-            await self._resolve_attempt_groups(
-                target.namespace, unresolved
-            )  # and look again, as more Jobs may come meanwhile
+            # More Jobs may come while the CronJobs are read, so the loop then looks again.
+            await self._resolve_attempt_groups(target.namespace, unresolved)
         attempt_groups = {entry.job.attempt_group for entry in entries}
         other_attempts = [entry for entry in siblings if entry.job.attempt_group in attempt_groups]
         return list(dict.fromkeys([*entries, *other_attempts]))

@@ -36,7 +36,7 @@ from konductor_core.values.shapes import Json
 __all__ = ["WaitRecordCache", "owner_reference", "report_refusal"]
 
 REFUSAL_KEPT_SECONDS: Final = 5.0
-"""How long a refused creation makes further creations in its namespace fail without a request.
+"""How long the refusal of a new outcome or proof makes further ones in its namespace fail without a request.
 
 Otherwise each of the many Jobs that a pod may await would cause its own attempts.
 """
