@@ -195,7 +195,7 @@ class AnnotationValues(Mapping[str, str]):
         for choice in (default, *others):
             if value == choice:
                 return choice
-        choices = " or ".join(choice for choice in (default, *others) if choice)
+        choices = " or ".join(str(choice) for choice in (default, *others) if choice)
         raise InvalidInput(f"annotation {annotation} {quoted(value)} is unknown: use {choices}")
 
     def flag(self, annotation: Annotation, *also_true: str, default: bool) -> bool:

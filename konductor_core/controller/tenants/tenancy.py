@@ -198,7 +198,7 @@ class ConnectionSecretManager:
             watch.forget()
 
     async def _keep_up(self) -> None:
-        """Queue all namespaces, and work on the queue. Meanwhile look for lost users and a new certificate authority."""
+        """Queue all namespaces, and work on the queue. Also look for lost users and a new certificate authority."""
         self._reported.clear()
         self._logins.clear()  # another replica may have created others meanwhile
         with suppress(NoRights):  # `_work` reports that
