@@ -8,6 +8,7 @@ _FOLDERS = {
     "server": "app budget configuration rotation serve",
     "validation": "objects sharing templates",
 }
+"""Folder → its modules that earlier releases had directly in this package. Their former paths can still be imported."""
 _MOVED = {name: f"{folder}.{name}" for folder, names in _FOLDERS.items() for name in names.split()}
 _FORMER_NAMES = {
     "CertificateFiles": "Files",

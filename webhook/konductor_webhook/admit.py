@@ -1,6 +1,6 @@
-"""Admission decisions: pods are mutated, pod templates and Konductor's objects are validated. Pure.
+"""Admission decisions: mutates new pods, and validates pod templates and Konductor's objects. Does no I/O.
 
-`koncli local run` uses the same functions, so that each check applies to local runs, too.
+`koncli local run` uses the same functions as the webhook's server, so that each check applies to local runs, too.
 """
 
 from __future__ import annotations
@@ -32,9 +32,10 @@ _ALLOWED: Final = Verdict()
 
 
 def review(document: Json, defaults: Defaults, gates: dict[ObjectRef, list[ObjectRef]]) -> Verdict:
-    """Return the verdict on the creation of a document, without the patch.
+    """Mutate and validate a manifest without a cluster, as if it were created. Return the verdict without its patch.
 
-    `gates` maps the gates created so far to the gates that they wait for. A new gate is added.
+    `gates` maps each Gate that was reviewed so far to the Gates that it waits for, so that dependency cycles are found.
+    If the manifest is a Gate, it is added.
     """
     try:
         group, _, _ = text(document, "apiVersion").rpartition("/")
@@ -58,7 +59,10 @@ def is_new_pod(request: Request) -> bool:
 
 
 def mutate(request: Request, defaults: Defaults, job: PodJob = NO_JOB) -> Verdict:
-    """Return the patch for a new pod of this Job; other requests are allowed unchanged."""
+    """Return the patch for a new pod, or its refusal. Any other request is allowed unchanged.
+
+    `job` describes the Job that owns the pod.
+    """
     if not is_new_pod(request):
         return _ALLOWED
     try:
@@ -66,13 +70,13 @@ def mutate(request: Request, defaults: Defaults, job: PodJob = NO_JOB) -> Verdic
     except InvalidInput as error:
         return Verdict(refusal=error.message)
     patch = tuple(difference(request.object, injection.pod))
-    written = KubeObject(request.object).annotations if injection.requested.conditions else {}
-    warnings = (*injection.warnings, *(f"konductor: {each}" for each in selector_warnings(written)))
+    annotations = KubeObject(request.object).annotations if injection.requested.conditions else {}
+    warnings = (*injection.warnings, *(f"konductor: {warning}" for warning in selector_warnings(annotations)))
     return Verdict(warnings=warnings, patch=patch, requested=injection.requested)
 
 
 def validate(request: Request, defaults: Defaults) -> Verdict:
-    """Validate a pod template or an object of Konductor; the verdict has warnings for its author."""
+    """Validate a workload, a new pod or an object of Konductor. The verdict has warnings for its author."""
     if request.kind[0] == GROUP and request.operation == "DELETE":
         return Verdict(warnings=check_deletion(request.kind[1], request.old))
     if not _is_stored(request):
@@ -85,16 +89,17 @@ def validate(request: Request, defaults: Defaults) -> Verdict:
         if request.kind in TEMPLATES:
             return Verdict(warnings=inspect(TEMPLATES[request.kind], request.object, request.old, defaults))
         if is_new_pod(request):
-            return Verdict(warnings=tuple(f"konductor: {each}" for each in misplaced(request.object)))
+            return Verdict(warnings=tuple(f"konductor: {warning}" for warning in misplaced(request.object)))
     except InvalidInput as error:
         return Verdict(refusal=error.message)
     return _ALLOWED
 
 
 def gate_search(request: Request) -> CycleSearch | None:
-    """Return a search for dependency cycles from a gate with a new spec; None for any other request.
+    """Return a search for dependency cycles if the request gives a Gate a new spec; None for any other request.
 
-    Mirrors are not searched: they show gates that exist already, and a refusal would only hide the cycle.
+    A mirror is not searched. The controller creates it for a gate that exists in Redis already, so a refusal would only
+    hide the cycle.
     """
     if request.kind != (GROUP, Kind.GATE) or not _is_stored(request):
         return None
@@ -106,7 +111,10 @@ def gate_search(request: Request) -> CycleSearch | None:
 
 
 def _is_stored(request: Request) -> bool:
-    """Return whether the request stores an object. A refusal must not block the deletion of an invalid object."""
+    """Return whether the request creates or updates an object that has no `deletionTimestamp`.
+
+    Other requests are never refused, because a refusal could block the deletion of an invalid object.
+    """
     if request.operation not in {"CREATE", "UPDATE"} or request.subresource:
         return False
     metadata = request.object.get("metadata")

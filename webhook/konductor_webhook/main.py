@@ -32,10 +32,11 @@ __all__ = ["main"]
 _Command = TypeVar("_Command", bound="Callable[..., Any]")
 
 TLS_PORT = 6380
+"""The usual port of a Redis server with TLS."""
 
 
 def _option(name: str, variable: str, text: str, **more: Any) -> Callable[[_Command], _Command]:  # noqa: ANN401
-    """Return an option with an environment variable, which its help names."""
+    """Return a click option that an environment variable can also set. Its help text ends with that variable's name."""
     return click.option(name, envvar=variable, show_default=True, help=f"{text} [{variable}]", **more)
 
 
@@ -135,24 +136,25 @@ def command(log_level: str, log_format: str, **options: Any) -> None:  # noqa: A
         image=options["image"],
         image_pull_policy=options["image_pull_policy"],
         pull_secrets=tuple(dict.fromkeys(options["image_pull_secrets"].replace(",", " ").split())),
-        resources=tuple(Amount.parse(each, "--resources") for each in options["resources"].split(",")),
-        run_as_user=_user(options["run_as_user"]),
+        resources=tuple(Amount.parse(amount, "--resources") for amount in options["resources"].split(",")),
+        run_as_user=_parse_user(options["run_as_user"]),
         wait_mode=options["wait_mode"],
         connect=options["connect"],
-        pod_variables=_pod_variables(options["pod_variables"]),
-        **_redis(options["redis_url"]),
+        pod_variables=_parse_pod_variables(options["pod_variables"]),
+        **_redis_defaults(options["redis_url"]),
     )
     namespace = check_namespace(options["namespace"], "--namespace")
-    asyncio.run(_run(defaults, namespace, options["certificates"], _listening(options)))
+    asyncio.run(_run(defaults, namespace, options["certificates"], _server_options(options)))
 
 
-def _pod_variables(text: str) -> tuple[str, ...]:
+def _parse_pod_variables(text: str) -> tuple[str, ...]:
     names = () if text == "none" else tuple(name.strip() for name in text.split(","))
     refuse_unknown(names, POD_VARIABLES, "--pod-variables", "variable")
     return names
 
 
-def _user(text: str) -> int | None:
+def _parse_user(text: str) -> int | None:
+    """Return the user ID of `--run-as-user`, or None for `none`. Raises `InvalidInput`."""
     if text == "none":
         return None
     if not (text.isascii() and text.isdigit() and 0 < int(text[:12]) < 2**31):
@@ -160,23 +162,24 @@ def _user(text: str) -> int | None:
     return int(text)
 
 
-def _redis(url: str) -> dict[str, Any]:
-    """Return the fields of `Defaults` about Redis. With Sentinel, Redis servers also have their usual ports.
+def _redis_defaults(url: str) -> dict[str, Any]:
+    """Return `redis_ports` and `redis_service` for `Defaults`.
 
-    An invalid URL is only logged, because pods must still be admitted. The controller reports it as an error.
+    A Sentinel URL names only the Sentinels, so the usual ports of Redis servers are added. An invalid URL is only
+    logged, because pods must still be admitted. The controller reports it as an error.
     """
     try:
         redis = parse_redis_url(url)
     except InvalidInput as error:
         logging.getLogger(__name__).warning("%s; using port %d", error, DEFAULT_PORT)
         return {"redis_ports": (DEFAULT_PORT,)}
-    servers = {DEFAULT_PORT, TLS_PORT} if redis.tls else {DEFAULT_PORT}
-    ports = {port for _, port in redis.hosts} | (servers if redis.topology == "sentinel" else set())
+    server_ports = {DEFAULT_PORT, TLS_PORT} if redis.tls else {DEFAULT_PORT}
+    ports = {port for _, port in redis.hosts} | (server_ports if redis.topology == "sentinel" else set())
     service = next((host for host, _ in redis.hosts if ".svc" in host), "")
     return {"redis_ports": tuple(sorted(ports)), "redis_service": service}
 
 
-def _listening(options: dict[str, Any]) -> ServerOptions:
+def _server_options(options: dict[str, Any]) -> ServerOptions:
     from konductor_webhook.server.serve import ServerOptions
 
     host, _, port = options["listen"].rpartition(":")
@@ -193,7 +196,8 @@ def _listening(options: dict[str, Any]) -> ServerOptions:
     )
 
 
-async def _run(defaults: Defaults, namespace: str, certificates: Path | None, listening: ServerOptions) -> None:
+async def _run(defaults: Defaults, namespace: str, certificates: Path | None, options: ServerOptions) -> None:
+    """Serve until SIGTERM. With `certificates`, the webhook can run without the Kubernetes API and its lookups."""
     from konductor_core.certificates.bundle import Lifetimes, server_names
     from konductor_webhook.kube.cluster import Cluster, in_cluster
     from konductor_webhook.kube.deletions import TombstoneWriter
@@ -210,15 +214,15 @@ async def _run(defaults: Defaults, namespace: str, certificates: Path | None, li
         logging.getLogger(__name__).warning(
             "%s; pods of a Job share one arrival ID, and gates are not checked for dependency cycles", error
         )
-        await serve(defaults, CertificateFiles(certificates), listening)
+        await serve(defaults, CertificateFiles(certificates), options)
         return
     async with Cluster(configuration, namespace) as cluster:
-        own = SharedCertificate(cluster, server_names(WEBHOOK, namespace), Lifetimes())
-        source = own if certificates is None else CertificateFiles(certificates)
+        shared_certificate = SharedCertificate(cluster, server_names(WEBHOOK, namespace), Lifetimes())
+        source = shared_certificate if certificates is None else CertificateFiles(certificates)
         await serve(
             defaults,
             source,
-            listening,
+            options,
             jobs=JobLookup(cluster),
             gates=GateLookup(cluster),
             namespaces=cluster.namespace,
@@ -229,28 +233,28 @@ async def _run(defaults: Defaults, namespace: str, certificates: Path | None, li
 
 
 def main() -> int:
-    """Run `konductor-webhook` with the program's arguments; returns its exit code."""
+    """Run `konductor-webhook` with the program's arguments, and return its exit code."""
     try:
         command(standalone_mode=False)
     except click.exceptions.Exit as end:
         return end.exit_code
     except click.ClickException as error:
-        return _refuse(error.format_message(), InvalidInput.exit_code)
+        return _print_error(error.format_message(), InvalidInput.exit_code)
     except (click.Abort, KeyboardInterrupt):
         return 130
     except KonductorError as error:
-        return _refuse(str(error), error.exit_code)
+        return _print_error(str(error), error.exit_code)
     except OSError as error:
-        return _refuse(f"cannot listen: {error}", 1)
+        return _print_error(f"cannot listen: {error}", 1)
     except ImportError as error:
         if (error.name or "").partition(".")[0] not in {"aiohttp", "cryptography", "kubernetes", "prometheus_client"}:
             raise
-        return _refuse(f"{error.name} is not installed: {install('webhook')}", 64)
+        return _print_error(f"{error.name} is not installed: {install('webhook')}", 64)
     return 0
 
 
-def _refuse(message: str, exit_code: int) -> int:
-    """Print an error; returns the exit code."""
+def _print_error(message: str, exit_code: int) -> int:
+    """Print an error line, and return `exit_code`."""
     sys.stderr.write(f"error: {message}\n")
     return exit_code
 

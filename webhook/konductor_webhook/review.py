@@ -1,4 +1,4 @@
-"""AdmissionReview v1: requests and responses of the API server, and the JSON Patch (RFC 6902) of a changed object."""
+"""The wire format of admission: parses and writes AdmissionReview v1, and computes the JSON Patch (RFC 6902)."""
 
 from __future__ import annotations
 
@@ -22,38 +22,40 @@ __all__ = ["Request", "Verdict", "answer", "difference", "read"]
 API_VERSION: Final = "admission.k8s.io/v1"
 
 MAX_PARTS: Final = 200_000
-"""Lists and mappings in a review: each takes at least 100 bytes of memory."""
+"""The most lists and mappings in a review. Parsed, each takes at least 100 bytes of memory."""
 
-_WARNING_LENGTH: Final = 256
+_MAX_WARNING_CHARS: Final = 256
 """Longest warning, in characters: the API server may cut longer ones."""
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """An admission request. `kind` is (group, kind); `old` is empty except for an update or a deletion."""
+    """The fields of an admission request that the webhook uses."""
 
     uid: str
     kind: tuple[str, str]
+    """The object's API group and kind, such as `("batch", "Job")`."""
     operation: str
     namespace: str
     resource: str
     subresource: str
     object: Json
     old: Json
+    """The request's `oldObject`. Empty except for an update or a deletion."""
     dry_run: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The answer. A `refusal` is the reason to deny the request; `patch` has the operations of a JSON Patch.
-
-    `requested` is the coordination of a pod that is admitted.
-    """
+    """The webhook's answer to one request. The default allows it unchanged."""
 
     refusal: str | None = None
+    """The reason to deny the request, or None to allow it."""
     warnings: tuple[str, ...] = ()
     patch: tuple[dict[str, Any], ...] = ()
+    """The operations of a JSON Patch."""
     requested: ParsedAnnotations | None = field(default=None, compare=False)
+    """The parsed annotations of a pod that is admitted, for further checks. They are not sent to the API server."""
 
 
 def read(body: bytes) -> Request:
@@ -61,7 +63,7 @@ def read(body: bytes) -> Request:
     if body.count(b"{") + body.count(b"[") > MAX_PARTS:
         raise InvalidInput(f"the review has more than {MAX_PARTS} lists and mappings: send a smaller object")
     try:
-        review = json.loads(body, parse_constant=_no_number)
+        review = json.loads(body, parse_constant=_refuse_constant)
     except RecursionError:
         raise InvalidInput("the review is nested too deeply: send what the API server sends") from None
     except ValueError:  # not JSON, not UTF-8, or an endless number
@@ -89,7 +91,8 @@ def read(body: bytes) -> Request:
     )
 
 
-def _no_number(constant: str) -> NoReturn:
+def _refuse_constant(constant: str) -> NoReturn:
+    """Reject `NaN` and `Infinity`, which Python's parser would accept."""
     raise ValueError(f"{quoted(constant)} is not JSON")
 
 
@@ -100,24 +103,24 @@ def answer(request: Request, verdict: Verdict) -> bytes:
         response["status"] = {"code": 400, "reason": "BadRequest", "message": verdict.refusal}
     elif verdict.patch:
         response["patchType"] = "JSONPatch"
-        response["patch"] = base64.b64encode(_compact(verdict.patch)).decode()
+        response["patch"] = base64.b64encode(_compact_json(verdict.patch)).decode()
     if verdict.warnings:
-        response["warnings"] = [_cut(warning) for warning in verdict.warnings]
-    return _compact({"apiVersion": API_VERSION, "kind": "AdmissionReview", "response": response})
+        response["warnings"] = [_shortened(warning) for warning in verdict.warnings]
+    return _compact_json({"apiVersion": API_VERSION, "kind": "AdmissionReview", "response": response})
 
 
-def _compact(document: Json | Iterable[Json]) -> bytes:
+def _compact_json(document: Json | Iterable[Json]) -> bytes:
     return json.dumps(document, separators=(",", ":")).encode()
 
 
-def _cut(warning: str) -> str:
-    return warning if len(warning) <= _WARNING_LENGTH else warning[: _WARNING_LENGTH - 1] + "…"
+def _shortened(warning: str) -> str:
+    return warning if len(warning) <= _MAX_WARNING_CHARS else warning[: _MAX_WARNING_CHARS - 1] + "…"
 
 
 def difference(before: Json, after: Json, path: str = "") -> Iterator[dict[str, Any]]:
-    """Yield the operations that turn `before` into `after`. A list is replaced if more than its end differs.
+    """Yield the JSON Patch operations that turn `before` into `after`, which are at the JSON Pointer `path`.
 
-    Parts that both share are skipped at once. They are most of a large pod.
+    Values that are the same Python object in both are skipped without a comparison. They are most of a large pod.
     """
     for key in before:
         if key not in after:
@@ -129,29 +132,32 @@ def difference(before: Json, after: Json, path: str = "") -> Iterator[dict[str, 
             yield from _changes(before[key], value, f"{path}/{_escaped(key)}")
 
 
-def _changes(old: Any, new: Any, place: str) -> Iterator[dict[str, Any]]:  # noqa: ANN401 - any JSON
+def _changes(old: Any, new: Any, path: str) -> Iterator[dict[str, Any]]:  # noqa: ANN401 - any JSON
+    """Yield the operations for one value. A list is replaced as a whole, unless `_only_appends` holds for it."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
-        yield from difference(old, new, place)
-    elif isinstance(old, list) and isinstance(new, list) and _grown(old, new):
-        for index, (former, present) in enumerate(zip(old, new, strict=False)):
-            if former is not present:
-                yield from _changes(former, present, f"{place}/{index}")
-        yield from ({"op": "add", "path": f"{place}/-", "value": value} for value in new[len(old) :])
+        yield from difference(old, new, path)
+    elif isinstance(old, list) and isinstance(new, list) and _only_appends(old, new):
+        for index, (old_entry, new_entry) in enumerate(zip(old, new, strict=False)):
+            if old_entry is not new_entry:
+                yield from _changes(old_entry, new_entry, f"{path}/{index}")
+        yield from ({"op": "add", "path": f"{path}/-", "value": value} for value in new[len(old) :])
     elif old != new:
-        yield {"op": "replace", "path": place, "value": new}
+        yield {"op": "replace", "path": path, "value": new}
 
 
-def _grown(old: list[Any], new: list[Any]) -> bool:
-    """Return whether `new` starts with the entries of `old`; their fields may differ."""
+def _only_appends(old: list[Any], new: list[Any]) -> bool:
+    """Return whether `new` starts with the entries of `old`. Entries with equal names match, whatever their fields."""
     return len(old) <= len(new) and all(
-        former is present or (isinstance(former, Mapping) and isinstance(present, Mapping) and _same(former, present))
-        for former, present in zip(old, new, strict=False)
+        old_entry is new_entry
+        or (isinstance(old_entry, Mapping) and isinstance(new_entry, Mapping) and _have_same_name(old_entry, new_entry))
+        for old_entry, new_entry in zip(old, new, strict=False)
     )
 
 
-def _same(former: Json, present: Json) -> bool:
-    return former.get("name") is not None and former.get("name") == present.get("name")
+def _have_same_name(old: Json, new: Json) -> bool:
+    return old.get("name") is not None and old.get("name") == new.get("name")
 
 
 def _escaped(key: str) -> str:
+    """Return a key as one segment of a JSON Pointer."""
     return key.replace("~", "~0").replace("/", "~1")

@@ -1,1 +1,1 @@
-"""Changes a pod as its annotations ask for. Pure."""
+"""Changes a new pod as its annotations ask. `inject` is the entry point. Does no I/O."""

@@ -51,6 +51,7 @@ def check_pod(plan: Plan, spec: Json) -> None:
 
 
 def _check_early_release(spec: Json) -> None:
+    """Raise `InvalidInput` if a container could restart after the release, or the keeper could not see it exit."""
     if spec.get("restartPolicy") != "Never" or KubePod({"spec": spec}).may_restart:
         raise InvalidInput(
             f"annotation {Annotation.EARLY_RELEASE} would let a restarted container run without its leases: "
@@ -73,20 +74,23 @@ _WINDOWS_OPTIONS: Final = "securityContext.windowsOptions"
 def _windows_field(spec: Json) -> str | None:
     """Return the field that selects Windows nodes; None if the pod may run on Linux."""
     selector = mapping(spec, "nodeSelector", "spec.")
-    stated = {"spec.os.name": mapping(spec, "os", "spec.").get("name")}
-    stated |= {f"spec.nodeSelector {label}": selector[label] for label in _OS_LABELS if label in selector}
-    if field := next((field for field, system in stated.items() if system == "windows"), None):
+    os_by_field = {"spec.os.name": mapping(spec, "os", "spec.").get("name")}
+    os_by_field |= {f"spec.nodeSelector {label}": selector[label] for label in _OS_LABELS if label in selector}
+    if field := next((field for field, system in os_by_field.items() if system == "windows"), None):
         return field
     if _WINDOWS_BUILD in selector:
         return f"spec.nodeSelector {_WINDOWS_BUILD}"
-    if "linux" in stated.values():
+    if "linux" in os_by_field.values():
         return None
     if _excludes_linux(spec):
         return "spec.affinity.nodeAffinity"
     if _has_windows_options(spec, "spec."):
         return f"spec.{_WINDOWS_OPTIONS}"
     containers = containers_of(spec)
-    return next((f"{each['name']}'s {_WINDOWS_OPTIONS}" for each in containers if _has_windows_options(each)), None)
+    return next(
+        (f"{container['name']}'s {_WINDOWS_OPTIONS}" for container in containers if _has_windows_options(container)),
+        None,
+    )
 
 
 def _has_windows_options(parent: Json, path: str = "") -> bool:
@@ -99,15 +103,18 @@ def _excludes_linux(spec: Json) -> bool:
     affinity = mapping(mapping(spec, "affinity", "spec."), "nodeAffinity", path)
     required = mapping(affinity, "requiredDuringSchedulingIgnoredDuringExecution", f"{path}nodeAffinity.")
     terms = items(required, "nodeSelectorTerms", path)
-    return bool(terms) and all(any(map(_refuses_linux, items(term, "matchExpressions", path))) for term in terms)
+    return bool(terms) and all(
+        any(map(_expression_excludes_linux, items(term, "matchExpressions", path))) for term in terms
+    )
 
 
-def _refuses_linux(expression: Json) -> bool:
+def _expression_excludes_linux(expression: Json) -> bool:
     has_linux = "linux" in words(expression, "values", "spec.affinity.")
     return expression.get("key") in _OS_LABELS and expression.get("operator") == ("NotIn" if has_linux else "In")
 
 
 def _check_volume(spec: Json) -> None:
+    """Raise `InvalidInput` if the pod uses the name or the mount path of Konductor's volume for one of its own."""
     for volume in named(spec, "volumes", "spec."):
         if volume["name"] == VOLUME_NAME and "emptyDir" not in volume:
             raise InvalidInput(f"the volume {VOLUME_NAME} is Konductor's: give the pod's own another name")
@@ -125,14 +132,15 @@ def _check_volume(spec: Json) -> None:
 
 
 def user_of(requested: ParsedAnnotations, spec: Json, default: int | None, covered: Collection[str] = ()) -> int | None:
-    """Return the user ID of added containers: the app's for `on-lost: signal`, else the pod's or `default`.
+    """Return the user ID of added containers, or None to leave it to the pod's `securityContext` or the image.
 
-    None leaves it to the pod's securityContext. Raises `InvalidInput` if the keeper could not signal the app, or
-    the init containers that are `covered` by the leases.
+    With `on-lost: signal` it is the app's user, so that the keeper can signal the app. Raises `InvalidInput` if the
+    keeper still could not signal the app, or the init containers named in `covered`, which run under the leases.
+    Without `on-lost: signal`, it is `default` unless the pod has a user other than root.
     """
-    of_pod = mapping(spec, "securityContext", "spec.").get("runAsUser")
+    pod_user = mapping(spec, "securityContext", "spec.").get("runAsUser")
     if requested.on_lost != "signal":
-        return None if of_pod else default
+        return None if pod_user else default
     if spec.get("hostPID") or spec.get("shareProcessNamespace") is False:
         raise InvalidInput(
             f"annotation {Annotation.ON_LOST} 'signal' needs the pod's processes in a namespace of their own that they "
@@ -140,7 +148,7 @@ def user_of(requested: ParsedAnnotations, spec: Json, default: int | None, cover
         )
     init = [container for container in named(spec, "initContainers", "spec.") if container["name"] in covered]
     users = [
-        mapping(container, "securityContext", "spec.containers.").get("runAsUser", of_pod)
+        mapping(container, "securityContext", "spec.containers.").get("runAsUser", pod_user)
         for container in (*init, *named(spec, "containers", "spec."))
     ]
     user = users[0] if users and users.count(users[0]) == len(users) else None
@@ -152,7 +160,7 @@ def user_of(requested: ParsedAnnotations, spec: Json, default: int | None, cover
     return user
 
 
-_ARRIVING: Final = {Kind.BARRIER: "arrives at", Kind.WAITGROUP: "is done in"}
+_ARRIVAL_VERBS: Final = {Kind.BARRIER: "arrives at", Kind.WAITGROUP: "is done in"}
 
 
 def summary(requested: ParsedAnnotations) -> str:
@@ -161,19 +169,23 @@ def summary(requested: ParsedAnnotations) -> str:
     if requested.conditions:
         parts.append(f"waits unscheduled for {', '.join(map(str, requested.conditions))}")
     if requested.is_unscheduled:
-        parts.append(f"waits unscheduled for {', '.join(each.id for each in (*requested.waits, *requested.acquires))}")
+        parts.append(
+            f"waits unscheduled for {', '.join(target.id for target in (*requested.waits, *requested.acquires))}"
+        )
     elif requested.waits:
-        parts.append(f"waits for {', '.join(each.id for each in requested.waits)}")
+        parts.append(f"waits for {', '.join(target.id for target in requested.waits)}")
     if requested.acquires:
         where = f" in namespace {requested.acquire_namespace}" if requested.acquire_namespace else ""
         until = {"": "", "job": " until its Job has ended"}.get(requested.hold_until, f" until {requested.hold_until}")
         if requested.releases_when_ready:
             until = " until it is ready"
         purpose = f" for {' and '.join(requested.acquire_for)}" if requested.acquire_for else ""
-        parts.append(f"holds {', '.join(_held(each) for each in requested.acquires)}{where}{purpose}{until}")
-    for kind, verb in _ARRIVING.items():
-        if there := [each.id for each in requested.arrives if each.kind is kind]:
-            parts.append(f"{verb} {', '.join(there)} on {requested.arrive_on}")
+        parts.append(
+            f"holds {', '.join(_describe_acquire(target) for target in requested.acquires)}{where}{purpose}{until}"
+        )
+    for kind, verb in _ARRIVAL_VERBS.items():
+        if target_ids := [target.id for target in requested.arrives if target.kind is kind]:
+            parts.append(f"{verb} {', '.join(target_ids)} on {requested.arrive_on}")
     if requested.api:
         parts.append("offers the API")
     if requested.run:
@@ -181,31 +193,36 @@ def summary(requested: ParsedAnnotations) -> str:
     return ", ".join(parts)
 
 
-def _held(each: Acquire) -> str:
+def _describe_acquire(acquire: Acquire) -> str:
     """Return an object with the number of permits or the mode."""
-    if each.kind is Kind.RWMUTEX:
-        return f"{each.id} to {mode_of(each.permits)}"
-    return each.id + (f" ({each.permits} permits)" if each.permits > 1 else "")
+    if acquire.kind is Kind.RWMUTEX:
+        return f"{acquire.id} to {mode_of(acquire.permits)}"
+    return acquire.id + (f" ({acquire.permits} permits)" if acquire.permits > 1 else "")
 
 
 def warnings_about(requested: ParsedAnnotations, spec: Json) -> list[str]:
     """Return warnings about valid settings that may fail later."""
-    found = []
-    if overran := overrun(requested, spec.get("activeDeadlineSeconds"), ends="the pod"):
-        found.append(overran)
-    found += unknown_containers(requested, spec)
+    warnings = []
+    if deadline_warning := overrun(requested, spec.get("activeDeadlineSeconds"), ends="the pod"):
+        warnings.append(deadline_warning)
+    warnings += unknown_containers(requested, spec)
     if requested.releases_after_main and not requested.main_containers:
-        found.append(f"{Annotation.EARLY_RELEASE} waits for all containers: name some in {Annotation.MAIN_CONTAINER}")
+        warnings.append(
+            f"{Annotation.EARLY_RELEASE} waits for all containers: name some in {Annotation.MAIN_CONTAINER}"
+        )
     if requested.releases_when_ready and not _has_probe(spec):
-        found.append(
+        warnings.append(
             f"{requested.no_sidecar_setting} releases as soon as the containers run, so starts can overlap: "
             "give the app a readinessProbe or a startupProbe"
         )
-    return found
+    return warnings
 
 
 def _has_probe(spec: Json) -> bool:
-    """Tell if a probe delays the pod's readiness. The startup probe of a native sidecar passes before the app runs."""
+    """Return whether a probe delays the pod's readiness beyond the start of its app.
+
+    The startup probe of a native sidecar does not count, because it passes before the app runs.
+    """
     if any(container.get("readinessProbe") for container in containers_of(spec)):
         return True
     return any(container.get("startupProbe") for container in named(spec, "containers", "spec."))
@@ -213,40 +230,44 @@ def _has_probe(spec: Json) -> bool:
 
 def unknown_containers(requested: ParsedAnnotations, spec: Json) -> list[str]:
     """Return a warning for each annotation that names containers which the pod does not have, or not yet."""
-    init, own = ({each["name"] for each in named(spec, key, "spec.")} for key in ("initContainers", "containers"))
-    found = []
+    init, own = (
+        {container["name"] for container in named(spec, key, "spec.")} for key in ("initContainers", "containers")
+    )
+    warnings = []
     for annotation, names, known in (
         (Annotation.INIT_FIRST, requested.init_first, init),
         (Annotation.MAIN_CONTAINER, requested.main_containers, own),
         (Annotation.CONNECT, requested.connect or (), {*init, *own, "*"}),
     ):
         if missing := [name for name in names if name not in known]:
-            found.append(f"{annotation} names {', '.join(missing)}, which the pod does not have")
-    return found
+            warnings.append(f"{annotation} names {', '.join(missing)}, which the pod does not have")
+    return warnings
 
 
 def dns_warnings(spec: Json, service: str) -> list[str]:
-    """Return a warning if the pod asks its node's DNS for names, and Redis has the name of a `service`."""
+    """Return a warning if the pod uses its node's DNS, although Redis has the name of a Service, `service`."""
     policy = spec.get("dnsPolicy", "ClusterFirst")
     on_host = bool(spec.get("hostNetwork"))
     if not service or not (policy == "Default" or (on_host and policy == "ClusterFirst")):
         return []
-    better = "ClusterFirstWithHostNet" if on_host else "ClusterFirst"
-    return [f"the pod uses its node's DNS, which may not know {service}: set dnsPolicy to {better}"]
+    advised_policy = "ClusterFirstWithHostNet" if on_host else "ClusterFirst"
+    return [f"the pod uses its node's DNS, which may not know {service}: set dnsPolicy to {advised_policy}"]
 
 
 def overrun(requested: ParsedAnnotations, deadline_s: object, *, ends: str) -> str | None:
-    """Return a warning if activeDeadlineSeconds, which `ends` the pod or the Job, may pass while the pod waits."""
+    """Return a warning if `activeDeadlineSeconds` may pass while the pod waits; else None.
+
+    `ends` says whose deadline it is: "the pod" or "the Job".
+    """
     if not isinstance(deadline_s, int):
         return None
-    unscheduled = (
-        requested.wait_mode == "schedule" and ends == "the pod"
-    )  # its deadline counts from when it is scheduled
+    # A pod's own deadline counts from when it is scheduled, so a wait before that uses none of it.
+    unscheduled = requested.wait_mode == "schedule" and ends == "the pod"
     timeouts = [] if unscheduled else [wait.timeout_ms for wait in requested.waits]
     if requested.acquires and not unscheduled:
         timeouts.append(requested.acquire_timeout_ms)
-    known = [ms for ms in timeouts if ms is not None]
-    if len(known) == len(timeouts) and sum(known) < deadline_s * SECOND:
+    finite_timeouts = [ms for ms in timeouts if ms is not None]
+    if len(finite_timeouts) == len(timeouts) and sum(finite_timeouts) < deadline_s * SECOND:
         return None
-    longest = f"up to {to_text(sum(known))}" if len(known) == len(timeouts) else "without end"
+    longest = f"up to {to_text(sum(finite_timeouts))}" if len(finite_timeouts) == len(timeouts) else "without end"
     return f"may wait {longest}, and activeDeadlineSeconds {deadline_s} ends {ends} meanwhile"

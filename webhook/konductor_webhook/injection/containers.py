@@ -1,7 +1,8 @@
-"""The containers that Konductor adds to a pod.
+"""Builds the containers that Konductor adds to a pod.
 
-All run `konductor-sidecar` as the same user, under the `restricted` pod security standard. They share an in-memory
-volume for deadlines, grants and the socket of the API.
+Init containers wait, arrive and acquire. The *keeper* is a native sidecar that renews the pod's leases and releases
+them. All run `konductor-sidecar` as the same user, under the `restricted` pod security standard. They share an
+in-memory volume for deadlines, grants and the socket of the local API.
 """
 
 from __future__ import annotations
@@ -65,26 +66,27 @@ VOLUME: Final = {"name": VOLUME_NAME, "emptyDir": {"medium": "Memory", "sizeLimi
 
 FILES_NAME: Final = "konductor-files"
 FILES: Final = {"name": FILES_NAME, "secret": {"secretName": CONNECTION_SECRET, "optional": True}}
-"""The volume with the connection. It is updated when that changes; variables are not."""
+"""The volume with the settings of the Redis connection. Unlike variables, its files follow changes of the Secret."""
 
 FILES_MOUNT: Final = {"name": FILES_NAME, "mountPath": CONNECTION_DIRECTORY, "readOnly": True}
 
 _API_ACCESS: Final = ("kube-api-access-", "/var/run/secrets/kubernetes.io/serviceaccount")
 """Name prefix and mount path of the volume with the token of a pod's ServiceAccount."""
 
-_PROBE: Final = {
+_STARTUP_PROBE: Final = {
     "exec": {"command": [PROGRAM, "ready"]},
     "periodSeconds": 1,
     "timeoutSeconds": 5,
     "successThreshold": 1,
     "failureThreshold": 60,
 }
-_HOOK: Final = {"postStart": {"exec": {"command": [PROGRAM, "ready", "--wait"]}}}
+_READY_HOOK: Final = {"postStart": {"exec": {"command": [PROGRAM, "ready", "--wait"]}}}
 """Holds back the app of a pod without an acquire until the API listens. A probe would wait for its next period."""
 _SIGNAL_HOOK: Final = {"postStart": {"exec": {"command": [PROGRAM, "--version", "await-handler"]}}}
 """Holds back the kubelet's SIGTERM until the keeper handles it.
 
-A copied pod may have the image of an earlier release. That prints its version, where a new command would fail the hook.
+The command begins with `--version` because a copied pod may have the image of an earlier release. That image then
+prints its version, whereas an unknown command would fail the hook.
 """
 
 REGISTRY: Final = "ghcr.io/konductor"
@@ -96,35 +98,36 @@ RESOURCES: Final = (Amount("cpu", "10m", "500m"), Amount("memory", "32Mi", "128M
 
 @dataclass(frozen=True, slots=True)
 class Defaults:
-    """The administrator's settings for added containers, and facts that are the same for many pods.
-
-    A `run_as_user` of None leaves the user to the image or the platform. `redis_ports` are the ports of Redis, and
-    `redis_service` is its name if only the cluster's DNS knows that.
-    `namespace` is the metadata of the pod's namespace, empty if unknown, and `limits` has its limits for containers.
-    `wait_mode` applies to pods that name none. `windows` names semaphores of the namespace that have a window.
-    `connect` chooses the containers that get the connection in pods that name none. `pod_variables` are the variables
-    without Konductor's prefix that containers get. `installation` is the ID of this cluster, empty if unknown.
-    """
+    """The inputs of an injection other than the pod: the administrator's settings, and the results of lookups."""
 
     image: str
     image_pull_policy: str = "IfNotPresent"
     resources: tuple[Amount, ...] = RESOURCES
     run_as_user: int | None = 65_532
+    """The user of added containers in a pod that has none. None leaves it to the image or the platform."""
     redis_ports: tuple[int, ...] = (6379,)
     redis_service: str = ""
+    """The host name of Redis if only the cluster's DNS resolves it; else empty."""
     namespace: Json = field(default_factory=dict)
+    """The metadata of the pod's namespace; empty if unknown."""
     limits: Limits = field(default_factory=Limits)
+    """What the LimitRanges and ResourceQuotas of the pod's namespace allow."""
     wait_mode: WaitMode = "init"
+    """The mode of pods without the annotation `wait-mode`."""
     windows: frozenset[str] = frozenset()
+    """The IDs of the pod's semaphores that have `spec.window`, such as `semaphore/api`."""
     connect: Literal["all", "detected"] = "all"
+    """Which containers get the connection to Redis in a pod without the annotation `connect`."""
     pod_variables: tuple[str, ...] = POD_VARIABLES
+    """The variables without the prefix `KONDUCTOR_` that containers get, such as `POD_NAME`."""
     installation: str = ""
+    """The ID of this cluster; empty if unknown."""
     pull_secrets: tuple[str, ...] = ()
     """The names of Secrets in the pod's namespace with which the kubelet pulls `image`."""
 
 
 def container_name(verb: str, each: Target) -> str:
-    """Return the name of the container that does `verb` with the object.
+    """Return the name of the container that does `verb` with an object, such as `konductor-wait-barrier-loaded`.
 
     It ends with a hash if the object has a key, or if its name is long or has dots.
     """
@@ -138,37 +141,44 @@ def container_name(verb: str, each: Target) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ContainerBuilder:
-    """Creates the containers of one pod, each with `environment` and `resources`.
-
-    A `user` of None leaves it to the image or the pod. `token` is that of `token_mounts`. An image without
-    `is_current` may be of an earlier release, and gets none of the newer options. `app` has the names of the pod's own
-    containers. `hold` is the holder of its hold, if it has one, and `role` its part in that. `grace_ms` is its
-    termination grace period.
-    """
+    """Builds Konductor's containers for one pod."""
 
     requested: ParsedAnnotations
     defaults: Defaults
     environment: Sequence[dict[str, Any]]
+    """The variables of each added container."""
     resources: Sequence[Amount]
     user: int | None
+    """The user ID of added containers. None leaves it to the image or the pod."""
     host_network: bool
     token: Sequence[Json] = ()
+    """The mount of the ServiceAccount's token, if the pod's own containers have one. See `token_mounts`."""
     is_current: bool = True
+    """False if the image may be of an earlier release. Its containers then get none of the newer options."""
     app: Sequence[str] = ()
+    """The names of the pod's own containers, without its init containers."""
     hold: str = ""
+    """The holder name of the pod's `hold-until` locks; empty if it has none."""
     role: PodRole | None = None
+    """The pod's part in that hold."""
     restarts_always: bool = False
+    """True if the pod has `restartPolicy: Always`."""
     grace_ms: int = 0
+    """The pod's termination grace period."""
 
     @property
     def hands_over(self) -> bool:
-        """True if the keeper starts before the acquire, whose end then holds back the app: no hook or probe does."""
+        """True if the keeper starts before the acquire container, which hands its grants over to the keeper.
+
+        The app then waits for the acquire container to exit, and not for a hook or probe of the keeper.
+        """
         return self.is_current and self.requested.keeper and bool(self.requested.acquires)
 
     def init_containers(self, plan: Plan) -> list[Json]:
-        """Return the pod's own init containers with a container for each step of Konductor.
+        """Return the pod's own init containers, with a container for each of Konductor's steps in the plan.
 
-        Each container delays the pod by about a second. So adjacent waits share one, or the acquire does them.
+        Each container delays the pod by about a second. So adjacent waits share one container, and waits right before
+        the acquire run in the acquire container.
         """
         containers: list[Json] = []
         waits: list[AwaitedLatch] = []
@@ -187,6 +197,7 @@ class ContainerBuilder:
         return [*containers, self.wait(waits)] if waits else containers
 
     def _for_leases(self, step: LeaseStep, plan: Plan, waits: Sequence[AwaitedLatch]) -> list[Json]:
+        """Return the containers of one step of the pod's leases, in their order. An acquire first does the `waits`."""
         if step is LeaseStep.END_INIT:
             return [self.end_init(plan)]
         acquire: list[Json] = [self.acquire(waits)] if step is LeaseStep.ACQUIRE else []
@@ -194,7 +205,7 @@ class ContainerBuilder:
         return keeper + acquire if self.hands_over else acquire + keeper
 
     def wait(self, waits: Sequence[AwaitedLatch]) -> dict[str, Any]:
-        """Return the container that waits for one object after the other. The first one names it."""
+        """Return the container that waits for one object after the other. It is named after the first object."""
         args = []
         for wait in waits:
             args += [wait.id] if wait.timeout_ms is None else [wait.id, "--timeout", to_text(wait.timeout_ms)]
@@ -205,9 +216,9 @@ class ContainerBuilder:
         return self._container(container_name("arrive", arrive), "arrive", arrive.id)
 
     def acquire(self, after: Sequence[AwaitedLatch] = ()) -> dict[str, Any]:
-        """Return the container that acquires all permits, `after` these waits, and writes the grants to the volume."""
+        """Return the container that does the waits in `after`, acquires all permits, and writes the grants to files."""
         requested = self.requested
-        args = [amounts.named(each.kind, each.name, each.permits, each.key) for each in requested.acquires]
+        args = [amounts.named(lock.kind, lock.name, lock.permits, lock.key) for lock in requested.acquires]
         if requested.ttl_ms is not None:
             args += ["--ttl", to_text(requested.ttl_ms)]
         if requested.acquire_timeout_ms is not None:
@@ -228,11 +239,11 @@ class ContainerBuilder:
 
     @property
     def _acquires_in_keeper(self) -> bool:
-        """True if the keeper runs the acquire. One with the API does not: it answers while the pod waits."""
+        """True if the keeper runs the acquire. A keeper with the API does not: it must answer while the pod waits."""
         return self.hands_over and not self.requested.api
 
     def _acquire_variables(self) -> list[dict[str, str]]:
-        """Return the variables of the acquire. They are no options, because an image of 0.2.0 would refuse those."""
+        """Return settings of the acquire as variables. As options, an image of 0.2.0 would refuse them."""
         variables = {}
         if self.role:
             variables[HOLD_ROLE] = str(self.role)
@@ -245,19 +256,19 @@ class ContainerBuilder:
     def keeper(self, plan: Plan) -> dict[str, Any]:
         """Return the native sidecar that renews the leases and serves the API."""
         args = ["--on-lost", self.requested.on_lost]
-        start: Json = {"startupProbe": _PROBE}
+        start_fields: Json = {"startupProbe": _STARTUP_PROBE}
         if self.hands_over:
-            args, start = [*args, "--before-acquire"], {}
+            args, start_fields = [*args, "--before-acquire"], {}
             # An older image loads all its modules for the hook, which the keeper's memory limit may not allow.
             if self.requested.image in {None, self.defaults.image}:
-                start = {"lifecycle": _SIGNAL_HOOK}
+                start_fields = {"lifecycle": _SIGNAL_HOOK}
             args += [f"--release-after={name}" for name in self.requested.releases_after(self.app)]
             if LeaseStep.END_INIT in plan.init:
                 args += ["--init-grace", to_text(self.grace_ms)]
             if plan.releases_after_init:
                 args += ["--release-after-init"]
         elif self.is_current:
-            args, start = [*args, "--no-wait"], {"lifecycle": _HOOK}
+            args, start_fields = [*args, "--no-wait"], {"lifecycle": _READY_HOOK}
         if self.requested.acquire_namespace:
             args += ["--namespace", self.requested.acquire_namespace]
         if self.requested.api:
@@ -267,7 +278,7 @@ class ContainerBuilder:
         container = self._container(KEEPER, "keep", *args)
         if self._acquires_in_keeper:
             container["env"] += self._acquire_variables()
-        return {**container, "restartPolicy": "Always", **start}
+        return {**container, "restartPolicy": "Always", **start_fields}
 
     def end_init(self, plan: Plan) -> dict[str, Any]:
         """Return the container that tells the keeper that the init containers under the leases have succeeded."""
@@ -276,7 +287,7 @@ class ContainerBuilder:
         return self._container(name, "end-init", *options)
 
     def idle(self) -> dict[str, Any]:
-        """Return the container that stands in for work that is done."""
+        """Return a container that succeeds at once, for a pod whose work an earlier attempt has done."""
         return self._container(f"{PREFIX}done-before", "--version")
 
     def _container(self, name: str, *args: str) -> dict[str, Any]:
@@ -289,15 +300,15 @@ class ContainerBuilder:
             "args": list(args),
             "env": list(self.environment),
             "resources": {
-                "requests": {each.resource: each.request for each in self.resources},
-                "limits": {each.resource: each.limit for each in self.resources},
+                "requests": {amount.resource: amount.request for amount in self.resources},
+                "limits": {amount.resource: amount.limit for amount in self.resources},
             },
-            "securityContext": self._security(),
+            "securityContext": self._security_context(),
             "terminationMessagePolicy": "FallbackToLogsOnError",
             "volumeMounts": [{"name": VOLUME_NAME, "mountPath": RUN_DIRECTORY}, FILES_MOUNT, *self.token],
         }
 
-    def _security(self) -> dict[str, Any]:
+    def _security_context(self) -> dict[str, Any]:
         context: dict[str, Any] = {
             "allowPrivilegeEscalation": False,
             "capabilities": {"drop": ["ALL"]},
@@ -310,10 +321,10 @@ class ContainerBuilder:
 
 
 def token_mounts(spec: Json) -> list[Json]:
-    """Return the mount by which the API server gives a pod's containers the token of its ServiceAccount, if it does.
+    """Return the mount of the ServiceAccount's token that the pod's containers have, in a list of at most one.
 
-    It adds the mount to each container that has none. If that happened to containers that the webhook has added, the
-    pod would have changed once more, and the API server would ask for a second review.
+    The API server adds that mount to each container that lacks it. If it had to add it to Konductor's containers, the
+    pod would change once more, and the API server would ask for a second review.
     """
     mounts = (
         mount
@@ -322,10 +333,12 @@ def token_mounts(spec: Json) -> list[Json]:
         for mount in items(container, "volumeMounts", f"spec.{key}.")
     )
     prefix, path = _API_ACCESS
-    return [each for each in mounts if each.get("mountPath") == path and str(each.get("name")).startswith(prefix)][:1]
+    return [mount for mount in mounts if mount.get("mountPath") == path and str(mount.get("name")).startswith(prefix)][
+        :1
+    ]
 
 
-_DECISIVE: Final = ("cpu", "memory")
+_QOS_RESOURCES: Final = ("cpu", "memory")
 """Resources that determine the quality of service class."""
 
 
@@ -335,33 +348,39 @@ def resources_for(spec: Json, defaults: Iterable[Amount], requested: Iterable[Am
     In a Guaranteed pod each request equals its limit, so that the pod keeps its quality of service class. Defaults are
     left out for resources that the pod sets as a whole: see `pod_resources`.
     """
-    of_pod = mapping(spec, "resources", "spec.")
-    shared = {name for key in ("requests", "limits") for name in mapping(of_pod, key, "spec.resources.")}
-    chosen = {each.resource: each for each in defaults if each.resource not in shared}
-    chosen |= {each.resource: each for each in requested}
-    if of_pod or not _is_guaranteed(spec):
+    pod_resources = mapping(spec, "resources", "spec.")
+    pod_level_names = {
+        name for key in ("requests", "limits") for name in mapping(pod_resources, key, "spec.resources.")
+    }
+    chosen = {amount.resource: amount for amount in defaults if amount.resource not in pod_level_names}
+    chosen |= {amount.resource: amount for amount in requested}
+    if pod_resources or not _is_guaranteed(spec):
         return tuple(chosen.values())
-    complete = {each.resource: each for each in RESOURCES} | chosen
+    complete = {amount.resource: amount for amount in RESOURCES} | chosen
     return tuple(
-        replace(each, request=each.limit) if each.resource in _DECISIVE else each for each in complete.values()
+        replace(amount, request=amount.limit) if amount.resource in _QOS_RESOURCES else amount
+        for amount in complete.values()
     )
 
 
 def _is_guaranteed(spec: Json) -> bool:
     """Return whether all containers have CPU and memory limits that equal their requests."""
     return all(
-        _is_fixed(mapping(container, "resources", f"spec.{key}."))
+        _requests_equal_limits(mapping(container, "resources", f"spec.{key}."))
         for key in ("initContainers", "containers")
         for container in named(spec, key, "spec.")
     )
 
 
-def _is_fixed(resources: Json) -> bool:
+def _requests_equal_limits(resources: Json) -> bool:
     limits, requests = mapping(resources, "limits", "resources."), mapping(resources, "requests", "resources.")
-    return all(name in limits and _same(requests.get(name, limits[name]), limits[name]) for name in _DECISIVE)
+    return all(
+        name in limits and _are_equal_quantities(requests.get(name, limits[name]), limits[name])
+        for name in _QOS_RESOURCES
+    )
 
 
-def _same(request: object, limit: object) -> bool:
+def _are_equal_quantities(request: object, limit: object) -> bool:
     """Compare two quantities by value, or as text if Konductor cannot parse them."""
     try:
         return milli(str(request), "request") == milli(str(limit), "limit")

@@ -1,4 +1,8 @@
-"""Copies of injected pods, as `kubectl debug --copy-to` makes them: they lack owner, and labels or annotations."""
+"""Handles copies of injected pods, such as those of `kubectl debug --copy-to`.
+
+A copy has the original's containers and variables, but no owner, and it lacks the labels or the annotations. Left as it
+is, it could arrive at a barrier in the original's name.
+"""
 
 from __future__ import annotations
 
@@ -17,15 +21,19 @@ if TYPE_CHECKING:
 __all__ = ["MARKS", "as_copy"]
 
 MARKS: Final = (VARIABLES["name"], "KONDUCTOR_POD_UID")
-"""The variables by which a container is known to come from an injected pod."""
+"""A container that has all of these variables comes from an injected pod."""
 
-_OF_THE_WORK: Final = frozenset({*ARRIVES.values(), Annotation.ARRIVE_ON, Annotation.ARRIVAL_ID, Annotation.HOLD_UNTIL})
+_DROPPED_ANNOTATIONS: Final = frozenset(
+    {*ARRIVES.values(), Annotation.ARRIVE_ON, Annotation.ARRIVAL_ID, Annotation.HOLD_UNTIL}
+)
+"""The annotations with which a copy would arrive, or join a `hold-until` lock."""
 
 
 def as_copy(pod: Json) -> Json:
-    """Return a copy without Konductor's containers and scheduling gate, and unable to arrive; any other pod as it is.
+    """Return a copied pod without Konductor's containers and scheduling gate, and unable to arrive.
 
-    It waits and acquires only if it has kept those annotations, and joins no hold.
+    The copy waits and acquires only if it has kept those annotations, and it joins no hold. A pod that is no copy is
+    returned unchanged.
     """
     copy = KubeObject(pod)
     spec, annotations = copy.spec, copy.annotations
@@ -36,16 +44,21 @@ def as_copy(pod: Json) -> Json:
     if not any({v["name"] for v in named(each, "env", "spec.containers.")}.issuperset(MARKS) for each in containers):
         return pod
     changed = {
-        "containers": list(map(_marked, containers)),
-        "initContainers": list(map(_marked, own_init_containers(spec))),
+        "containers": list(map(_marked_as_copy, containers)),
+        "initContainers": list(map(_marked_as_copy, own_init_containers(spec))),
         "schedulingGates": [
             each for each in items(spec, "schedulingGates", "spec.") if each != {"name": SCHEDULING_GATE}
         ],
     }
-    kept = {name: value for name, value in annotations.items() if name not in _OF_THE_WORK}
+    kept = {name: value for name, value in annotations.items() if name not in _DROPPED_ANNOTATIONS}
     return {**pod, "metadata": {**copy.metadata, "annotations": kept}, "spec": {**spec, **changed}}
 
 
-def _marked(container: Json) -> Json:
-    own = [each for each in named(container, "env") if each["name"] not in {COPY, JOB_STAMP, *VARIABLES.values()}]
+def _marked_as_copy(container: Json) -> Json:
+    """Return a container without the variables that identify the original's work, and with the variable `COPY`."""
+    own = [
+        variable
+        for variable in named(container, "env")
+        if variable["name"] not in {COPY, JOB_STAMP, *VARIABLES.values()}
+    ]
     return {**container, "env": [*own, {"name": COPY, "value": "true"}]}

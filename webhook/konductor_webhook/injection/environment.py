@@ -1,4 +1,8 @@
-"""Environment variables for the containers of a pod: the connection to Redis and the pod's identity."""
+"""Environment variables for the containers of a pod: the connection to Redis and the pod's identity.
+
+Variables are added in *groups*. A container that sets the last variable of a group itself gets none of that group. For
+example, one with its own `KONDUCTOR_REDIS_URL` does not get Konductor's certificate authority for Redis.
+"""
 
 from __future__ import annotations
 
@@ -50,25 +54,26 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class PodJob:
-    """The Job of a pod, as far as the pod depends on it.
-
-    `completions` are None if unknown, and 0 for a work queue of several pods. `scheduled` is the time for
-    which it was scheduled, in the zone of its CronJob, or the reason why there is none. `work` is the name that its
-    attempts share, if known. It `is_unread` if the API did not answer. `created_ms` is the creation of its first
-    attempt, and `rerun_ms` its own if it is a later one. `admitted_ms` is the creation of the pod, which dates a task.
-    """
+    """What the injection of a pod needs to know of the Job that owns the pod."""
 
     completions: int | None = None
+    """None if unknown. For a work queue, which has no `completions`, it is 1 with one pod, and 0 with several."""
     scheduled: datetime | str = "only pods of Jobs have a scheduled time"
+    """The time for which the Job was scheduled, in its CronJob's time zone; or a text that says why it has none."""
     work: str = ""
+    """The name that the Job shares with the Jobs that repeat it; empty if unknown."""
     is_unread: bool = False
+    """True if the API did not answer."""
     created_ms: int = 0
+    """When the first attempt of the Job was created."""
     rerun_ms: int = 0
+    """When this Job was created if it is a later attempt; else 0."""
     parallelism: int = 1
     admitted_ms: int = 0
+    """When the pod was admitted. For a pod without a Job, this takes the place of the Job's time in its stamp."""
 
     def stamp(self, uid: str) -> JobStamp:
-        """Return how new the Job with this uid is."""
+        """Return the stamp of the Job with this UID, by which a mutex's `onConflict` tells which Job is newer."""
         time_ms = self.created_ms if isinstance(self.scheduled, str) else int(self.scheduled.timestamp()) * 1000
         return JobStamp(uid, max(0, time_ms), self.rerun_ms)
 
@@ -92,7 +97,7 @@ CONNECTION: Final = (
     _from_secret("KONDUCTOR_MIN_REPLICAS", MIN_REPLICAS_KEY, optional=True),
     _from_secret("KONDUCTOR_REDIS_URL", URL_KEY, optional=False),
 )
-"""The variables of the connection to Redis, as a group of `with_missing`.
+"""The group of variables for the connection to Redis.
 
 The URL is not optional: containers do not start before the Secret has it.
 """
@@ -102,10 +107,10 @@ _IDENTITY: Final = (
     _from_field("KONDUCTOR_POD_UID", "metadata.uid"),
     _from_field("KONDUCTOR_NODE_NAME", "spec.nodeName"),
 )
-"""The prefix protects the app's variables: `env` overrides equal names from `envFrom` and the image."""
-_PLAIN: Final = tuple({**each, "name": each["name"].removeprefix("KONDUCTOR_")} for each in _IDENTITY)
-"""The same without the prefix, for apps and for koncli of the first release."""
-POD_VARIABLES: Final[tuple[str, ...]] = tuple(each["name"] for each in _PLAIN)
+"""The pod's identity. The prefix protects the app's variables, as `env` overrides those of `envFrom` and the image."""
+_UNPREFIXED_IDENTITY: Final = tuple({**each, "name": each["name"].removeprefix("KONDUCTOR_")} for each in _IDENTITY)
+"""The variables of `_IDENTITY` without `KONDUCTOR_`, for apps and for koncli of the first release."""
+POD_VARIABLES: Final[tuple[str, ...]] = tuple(each["name"] for each in _UNPREFIXED_IDENTITY)
 
 
 def job_of(metadata: Json) -> JobId:
@@ -115,9 +120,10 @@ def job_of(metadata: Json) -> JobId:
 
 
 def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
-    """Return the annotations that name a pod's work: that of its Job, else its own name unless that is generated.
+    """Return the annotations with the name under which barriers and wait groups count a pod.
 
-    Without known completions, all pods of a Job share one ID. A barrier may then stay closed, but never opens early.
+    That is the name of its Job's work. A pod without a Job uses its own name, unless that is yet to be generated. If a
+    Job's completions are unknown, all its pods share one ID. A barrier may then stay closed, but never opens early.
     """
     job_name, job_uid = job_of(metadata)
     if not job_uid:
@@ -128,7 +134,7 @@ def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
 
 
 def role_in_hold(metadata: Json, requested: ParsedAnnotations, job: PodJob) -> PodRole:
-    """Return the role of a pod with its `work_annotations`."""
+    """Return a pod's part in its `hold-until` lock. `metadata` must include the `work_annotations`."""
     annotations = mapping(metadata, "annotations", "metadata.")
     step, (job_name, job_uid) = annotations.get(WORK, ""), job_of(metadata)
     if not job_uid:
@@ -140,7 +146,7 @@ def role_in_hold(metadata: Json, requested: ParsedAnnotations, job: PodJob) -> P
 def environment(
     metadata: Json, requested: ParsedAnnotations, job: PodJob = NO_JOB, installation: str = ""
 ) -> list[tuple[dict[str, Any], ...]]:
-    """Return the variables for all containers of a pod with its `work_annotations`, in groups of `with_missing`."""
+    """Return the groups of variables for all containers of a pod. `metadata` must include the `work_annotations`."""
     groups = [(variable,) for variable in _IDENTITY]
     if installation:
         groups.append(({"name": INSTALLATION, "value": installation},))
@@ -150,11 +156,15 @@ def environment(
         groups.append((_from_field("KONDUCTOR_RUN", f"metadata.annotations['{Annotation.RUN}']"),))
     if stamp := _stamp(metadata, requested, job):
         groups.append(({"name": JOB_STAMP, "value": str(stamp)},))
-    return [*groups, _arrival(metadata)]
+    return [*groups, _participant_variables(metadata)]
 
 
 def _stamp(metadata: Json, requested: ParsedAnnotations, job: PodJob) -> JobStamp | None:
-    """Return the stamp of a pod's Job or task. A mutex keeps the time of the first pod of a task that asks for it."""
+    """Return the stamp that tells a mutex how new the pod's Job or task is; None if the pod has neither.
+
+    A *task* is the pods without a Job that share a run and an arrival ID. A mutex keeps the time of the task's first
+    pod that asks for it.
+    """
     if uid := job_of(metadata).uid:
         return job.stamp(uid)
     arrival_id = mapping(metadata, "annotations", "metadata.").get(Annotation.ARRIVAL_ID, "").strip()
@@ -167,9 +177,9 @@ def _stamp(metadata: Json, requested: ParsedAnnotations, job: PodJob) -> JobStam
 def plain_identity(
     container: Json, path: str, names: Collection[str] = POD_VARIABLES
 ) -> list[tuple[dict[str, Any], ...]]:
-    """Return the variables of these `names` in groups of `with_missing`, except those that the `envFrom` may define."""
+    """Return a group for each unprefixed variable in `names`, unless the container's `envFrom` may define it."""
     prefixes = tuple(text(each, "prefix", f"{path}envFrom.") for each in items(container, "envFrom", path))
-    return [(each,) for each in _PLAIN if each["name"] in names and not each["name"].startswith(prefixes)]
+    return [(each,) for each in _UNPREFIXED_IDENTITY if each["name"] in names and not each["name"].startswith(prefixes)]
 
 
 _FIELDS: Final = {
@@ -181,16 +191,19 @@ _FIELDS: Final = {
     "KONDUCTOR_JOB_WORK": f"metadata.annotations['{WORK}']",
     "KONDUCTOR_ARRIVAL_ID": f"metadata.annotations['{Annotation.ARRIVAL_ID}']",
 }
-"""The fields of a pod that its participant is made of, by the variables that stand for them."""
+"""Variable → the field of the pod that it stands for. A pod's participant is built from these fields."""
 
 
-def _arrival(metadata: Json) -> tuple[dict[str, Any], ...]:
-    """Return the variables of the pod's participant. The kubelet fills in the values: a new pod has no uid yet."""
+def _participant_variables(metadata: Json) -> tuple[dict[str, Any], ...]:
+    """Return the group of variables that name the pod's participant, which is what a barrier counts.
+
+    Their values refer to fields of the pod, which the kubelet fills in, because a new pod has no UID yet.
+    """
     annotations = mapping(metadata, "annotations", "metadata.")
     labels, job = mapping(metadata, "labels", "metadata."), job_of(metadata)
     is_indexed = bool(job.uid) and JOB_INDEX in annotations
     is_labelled = (labels.get(JOB_NAME, ""), labels.get(JOB_UID)) == job
-    who = participant_of(
+    participant = participant_of(
         ("$(KONDUCTOR_POD_NAME)", "$(KONDUCTOR_POD_UID)"),
         ("$(KONDUCTOR_JOB_NAME)", "$(KONDUCTOR_JOB_UID)") if is_labelled else job,
         work="$(KONDUCTOR_JOB_WORK)" if WORK in annotations else "",
@@ -198,16 +211,18 @@ def _arrival(metadata: Json) -> tuple[dict[str, Any], ...]:
         is_pool=POOL in annotations,
         given="$(KONDUCTOR_ARRIVAL_ID)" if Annotation.ARRIVAL_ID in annotations else "",
     )
-    of_job = ("_JOB_",) if is_labelled else ("_JOB_INDEX", "_JOB_WORK")
-    found = [_from_field(name, path) for name, path in _FIELDS.items() if is_indexed and any(map(name.count, of_job))]
+    job_name_parts = ("_JOB_",) if is_labelled else ("_JOB_INDEX", "_JOB_WORK")
+    variables = [
+        _from_field(name, path) for name, path in _FIELDS.items() if is_indexed and any(map(name.count, job_name_parts))
+    ]
     for field, name in VARIABLES.items():
-        if value := getattr(who, field):
-            path = _FIELDS.get(value[2:-1])
-            found.append(_from_field(name, path) if path else {"name": name, "value": value})
-    return tuple(found)
+        if value := getattr(participant, field):
+            path = _FIELDS.get(value[2:-1])  # a value that is only `$(NAME)` is read directly from its field
+            variables.append(_from_field(name, path) if path else {"name": name, "value": value})
+    return tuple(variables)
 
 
-_OURS: Final = re.compile(f"kon(?:cli|ductor(?<!{re.escape(RUN_DIRECTORY)}))")
+_KONDUCTOR_WORD: Final = re.compile(f"kon(?:cli|ductor(?<!{re.escape(RUN_DIRECTORY)}))")
 """Matches the names of Konductor's programs, packages and variables, but not the directory with a pod's grants.
 
 It is for text in lower case: a pattern that begins with fixed letters is found many times faster.
@@ -219,18 +234,19 @@ def uses_redis(
 ) -> bool:
     """Return whether one of the pod's own containers gets the connection to Redis.
 
-    The annotation `connect` names those. Without it all get it, unless the rule `is_strict` and the pod asks for
-    something: then those get it that name koncli or Konductor. `added` are the variables that all containers get.
+    If the pod has the annotation `connect`, that names the containers. Otherwise all get the connection, with one
+    exception: if `is_strict` and the pod asks for coordination, a container must mention koncli or Konductor in its
+    image, command or variables. The variables named in `added` do not count, because all containers get them.
     """
     if requested.connect is not None:
         return requested.connect == ("*",) or container["name"] in requested.connect
     if not (is_strict and requested.asks):
         return True
-    own = [each for each in named(container, "env", path) if each["name"] not in added]
+    own = [variable for variable in named(container, "env", path) if variable["name"] not in added]
     place = f"{path}env."
-    variables = [f"{each['name']}={text(each, 'value', place)}" for each in own]
+    variables = [f"{variable['name']}={text(variable, 'value', place)}" for variable in own]
     programs = [text(container, "image", path), *words(container, "command", path), *words(container, "args", path)]
-    return _OURS.search("\n".join((*programs, *variables)).lower()) is not None
+    return _KONDUCTOR_WORD.search("\n".join((*programs, *variables)).lower()) is not None
 
 
 def with_missing(container: Json, groups: Sequence[tuple[dict[str, Any], ...]], path: str) -> Json:
@@ -240,8 +256,8 @@ def with_missing(container: Json, groups: Sequence[tuple[dict[str, Any], ...]], 
     replaced: a pod from a backup has that of another cluster.
     """
     given = named(container, "env", path)
-    marks = {group[0]["name"]: group[0] for group in groups if group[0]["name"] == INSTALLATION}
-    own = [marks.get(variable["name"], variable) for variable in given]
+    replacements = {group[0]["name"]: group[0] for group in groups if group[0]["name"] == INSTALLATION}
+    own = [replacements.get(variable["name"], variable) for variable in given]
     names = {variable["name"] for variable in own}
     missing = [
         variable

@@ -1,4 +1,8 @@
-"""The grant files of a pod without a sidecar. The downward API shows the controller's annotations as files."""
+"""Gives a pod without a sidecar the files with its fencing tokens and slots.
+
+The controller acquires for such a pod, and writes the grants to its annotations. A downward API volume shows those
+annotations as files.
+"""
 
 from __future__ import annotations
 

@@ -20,15 +20,15 @@ __all__ = ["check_scope", "order_warnings"]
 
 
 def check_scope(plan: Plan, spec: Json) -> None:
-    """Raise `InvalidInput` if a pod's `acquire-for` has no clear meaning."""
+    """Raise `InvalidInput` if `acquire-for`, which lists the containers that need the locks, has no clear meaning."""
     requested, init = plan.requested, plan.ordinary
     if not requested.acquire_for:
         return
     app = [container["name"] for container in named(spec, "containers", "spec.")]
-    known = [*(container["name"] for container in init), *app]
+    known_names = [*(container["name"] for container in init), *app]
     for name in requested.acquire_for:
-        if name not in {"*", *known}:
-            _refuse_name(name, requested, spec, known)
+        if name not in {"*", *known_names}:
+            _refuse_name(name, requested, spec, known_names)
     sidecars = [container["name"] for container in init if is_sidecar(container)]
     if plan.releases_after_init:
         _check_release(requested, sidecars)
@@ -43,6 +43,7 @@ def _refuse(reason: str) -> NoReturn:
 
 
 def _refuse_name(name: str, requested: ParsedAnnotations, spec: Json, known: list[str]) -> NoReturn:
+    """Refuse a name in `acquire-for` that is not among the `known` ones, with the most specific reason."""
     if " " in name:
         _refuse(f"names {quoted(name)}, which the pod does not have: put commas between the names")
     if all(container["name"] != name for container in named(spec, "initContainers", "spec.")):
@@ -53,7 +54,7 @@ def _refuse_name(name: str, requested: ParsedAnnotations, spec: Json, known: lis
 
 
 def _check_release(requested: ParsedAnnotations, sidecars: list[str]) -> None:
-    """Refuse what contradicts a release before the app starts."""
+    """Raise `InvalidInput` if a pod that releases before its app starts has a setting that needs the locks later."""
     remedy = "or add an ordinary container to the list, so that the pod releases when it ends"
     for name in requested.acquire_for:
         if name in sidecars:
@@ -68,9 +69,13 @@ def _check_release(requested: ParsedAnnotations, sidecars: list[str]) -> None:
 
 
 def order_warnings(plan: Plan) -> Iterator[str]:
-    """Yield a warning if init containers run outside the pod's mutex, and if they run after its gang has met."""
+    """Yield a warning if init containers run outside the pod's mutex, and one if they run after its start barrier."""
     requested, validators = plan.requested, {mesh.validator for mesh in MESHES}
-    names = [each["name"] for each in plan.ordinary if not is_sidecar(each) and each["name"] not in validators]
+    names = [
+        container["name"]
+        for container in plan.ordinary
+        if not is_sidecar(container) and container["name"] not in validators
+    ]
     if not names:
         return
     subject = f"init container {names[0]} runs" if len(names) == 1 else f"init containers {', '.join(names)} run"

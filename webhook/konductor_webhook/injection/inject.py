@@ -1,10 +1,10 @@
-"""Injection: changes a pod as its annotations ask for. Pure, and the same in a cluster and in a local run.
+"""Changes a new pod as its annotations ask, in a cluster and in a local run alike. Does no I/O.
 
 A pod with annotations gets
 
 - the scheduling gate and the init containers of its `Plan`;
-- with bound leases a volume with their tokens and slots;
-- in all its containers: variables for the identity, and with a keeper the shared volume;
+- if it acquires without a sidecar: a volume with the tokens and slots of its leases;
+- in all its containers: variables for its identity, and the volume of the keeper, which is Konductor's sidecar;
 - in its own containers, or those that `uses_redis` chooses: variables for the connection to Redis.
 
 Any other pod gets the variables only. Each changed pod gets a label, by which the controller finds it. The webhook's
@@ -92,13 +92,13 @@ __all__ = ["Injection", "inject", "needs_no_redis"]
 MAX_CONTAINERS: Final = 1_000
 """The most containers of a pod that is injected. No kubelet runs as many."""
 
-_MIRROR: Final = "kubernetes.io/config.mirror"
+_MIRROR_POD: Final = "kubernetes.io/config.mirror"
 """Annotation of mirror pods, which show the static pods of a kubelet: added containers would not run."""
 
 _EVICTABLE: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 """Annotation with the local volumes that do not keep the cluster autoscaler from moving a pod."""
 
-_NAME_CONTAINERS: Final = (
+_CONTAINER_ANNOTATIONS: Final = (
     "container.apparmor.security.beta.kubernetes.io/",
     "container.seccomp.security.alpha.kubernetes.io/",
     "kubectl.kubernetes.io/default-container",
@@ -108,7 +108,7 @@ _NAME_CONTAINERS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Injection:
-    """The changed pod, the coordination that it asks for, and warnings."""
+    """The result of `inject`: the changed pod, its parsed annotations, and warnings for its author."""
 
     pod: Json
     requested: ParsedAnnotations
@@ -120,39 +120,47 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
 
     Raises `InvalidInput` for unknown and malformed annotations, and for a spec that contradicts them.
     """
-    given, pod = pod, as_copy(pod)
+    original, pod = pod, as_copy(pod)
     metadata, spec = mapping(pod, "metadata"), mapping(pod, "spec")
     count = len(items(spec, "containers", "spec.")) + len(items(spec, "initContainers", "spec."))
     if count > MAX_CONTAINERS:
         raise InvalidInput(f"the pod has {count} containers: split it into pods of at most {MAX_CONTAINERS}")
     annotations = mapping(metadata, "annotations", "metadata.")
-    if _MIRROR in annotations:
-        return Injection(given, ParsedAnnotations(inject=False))
+    if _MIRROR_POD in annotations:
+        return Injection(original, ParsedAnnotations(inject=False))
+
+    # Parse the annotations, with their variables replaced.
     replaced = Variables(mapping(metadata, "labels", "metadata."), annotations, job.scheduled).replaced()
-    plain = _with_wait_mode(replaced, defaults, spec)
-    requested = ParsedAnnotations.from_annotations(plain)
-    if defaults.windows.issuperset(each.id for each in requested.acquires):
-        requested = replace(requested, renews=False)
+    resolved = _with_wait_mode(replaced, defaults, spec)
+    requested = ParsedAnnotations.from_annotations(resolved)
+    if defaults.windows.issuperset(acquire.id for acquire in requested.acquires):
+        requested = replace(requested, renews=False)  # the permits of rate limits need no renewal
     if not requested.inject:
-        return Injection(given, requested)
-    doubted = typo_warnings(plain)
-    if _is_done(annotations):
-        return Injection(_without_work(pod, requested, defaults), ParsedAnnotations())
-    if job.is_unread and (requested.arrives or any(each.verb == "arrive" for each in called(spec, ""))):
+        return Injection(original, requested)
+    typos = typo_warnings(resolved)
+    if _is_index_done(annotations):
+        return Injection(_as_idle_pod(pod, requested, defaults), ParsedAnnotations())
+    if job.is_unread and (requested.arrives or any(step.verb == "arrive" for step in called(spec, ""))):
         raise InvalidInput(f"the pod has no arrival ID yet: {job.scheduled}")
-    plain = {name: value for name, value in plain.items() if name not in {WORK, POOL, STOPPED}}
+
+    # Replace the annotations that Konductor itself writes, which the pod may have from another pod.
+    resolved = {name: value for name, value in resolved.items() if name not in {WORK, POOL, STOPPED}}
     # A copy of a pod, or one from a backup, does not have the leases of its original.
-    plain = {name: value for name, value in plain.items() if not name.startswith(GRANT_PREFIX)}
-    plain |= work_annotations(metadata, job)
-    variables = environment({**metadata, "annotations": plain}, requested, job, defaults.installation)
-    connected = _with_variables(spec, _with_connect(requested, plain, defaults.namespace), variables, defaults)
+    resolved = {name: value for name, value in resolved.items() if not name.startswith(GRANT_PREFIX)}
+    resolved |= work_annotations(metadata, job)
+
+    # Add the variables. A pod that asks for no coordination gets nothing else.
+    variables = environment({**metadata, "annotations": resolved}, requested, job, defaults.installation)
+    connected_spec = _with_variables(spec, _with_connect(requested, resolved, defaults.namespace), variables, defaults)
     if not requested.asks:
-        warned = tuple(f"konductor: {each}" for each in (*unknown_containers(requested, spec), *starved(spec)))
-        return Injection(_with(pod, plain, _with_volumes(connected)), requested, warned)
-    plan = Plan.of(requested, own_init_containers(connected))
+        prefixed = tuple(f"konductor: {warning}" for warning in (*unknown_containers(requested, spec), *starved(spec)))
+        return Injection(_final_pod(pod, resolved, _with_volumes(connected_spec)), requested, prefixed)
+
+    # Check the spec against the annotations, and prepare Konductor's containers.
+    plan = Plan.of(requested, own_init_containers(connected_spec))
     check_pod(plan, spec)
     check_scope(plan, spec)
-    resources, raised = _resources(spec, requested, defaults)
+    resources, resource_warnings = _resources(spec, requested, defaults)
     hold = requested.hold_holder(*job_of(metadata))
     builder = ContainerBuilder(
         requested=requested,
@@ -166,25 +174,37 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         or (requested.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image)),
         restarts_always=spec.get("restartPolicy") == "Always",
         hold=hold,
-        role=role_in_hold({**metadata, "annotations": plain}, requested, job) if hold else None,
+        role=role_in_hold({**metadata, "annotations": resolved}, requested, job) if hold else None,
         app=[container["name"] for container in named(spec, "containers", "spec.")],
         grace_ms=KubePod({"spec": spec}).grace_ms,
     )
-    found = [*doubted, *warnings_about(requested, spec), *starved(spec)]
+
+    # Add those containers, and collect the warnings.
+    warnings = [*typos, *warnings_about(requested, spec), *starved(spec)]
     if requested.early_release and not builder.is_current:
-        found.append(f"{Annotation.EARLY_RELEASE} has no effect with an image that may be of an earlier release")
+        warnings.append(f"{Annotation.EARLY_RELEASE} has no effect with an image that may be of an earlier release")
     if plan.adds_containers:
-        found += [*raised, *mesh_warnings(metadata, spec, defaults), *dns_warnings(spec, defaults.redis_service)]
-    injected = _with_pull_secrets(_with_volumes(_with_plan(connected, plan, builder)), defaults)
-    changed = KubePod({"metadata": metadata, "spec": injected})
-    found += [] if has_tool_init(changed) else order_warnings(plan)
-    found += filter(None, (exit_code_warning(changed, requested), results_warning(changed, plan)))
-    warned = tuple(f"konductor: {each}" for each in (*found, *moved_mounts(injected)))
-    return Injection(_with(pod, {**plain, str(Annotation.STATUS): summary(requested)}, injected), requested, warned)
+        warnings += [
+            *resource_warnings,
+            *mesh_warnings(metadata, spec, defaults),
+            *dns_warnings(spec, defaults.redis_service),
+        ]
+    injected_spec = _with_pull_secrets(_with_volumes(_with_plan(connected_spec, plan, builder)), defaults)
+    injected_pod = KubePod({"metadata": metadata, "spec": injected_spec})
+    warnings += [] if has_tool_init(injected_pod) else order_warnings(plan)
+    warnings += filter(None, (exit_code_warning(injected_pod, requested), results_warning(injected_pod, plan)))
+    prefixed = tuple(f"konductor: {warning}" for warning in (*warnings, *moved_mounts(injected_spec)))
+    return Injection(
+        _final_pod(pod, {**resolved, str(Annotation.STATUS): summary(requested)}, injected_spec), requested, prefixed
+    )
 
 
 def needs_no_redis(annotations: Json) -> bool:
-    """Tell if the controller does all for a pod: it has no sidecar, or only `wait-for`. Raises `InvalidInput`."""
+    """Return whether the controller does everything for a pod, so that the pod needs no connection to Redis.
+
+    That holds if it has neither a sidecar nor the annotation `connect`, or if it only has `wait-for`. Raises
+    `InvalidInput`.
+    """
     values = AnnotationValues(annotations)
     if not wants_sidecar(values):
         return Annotation.CONNECT not in values
@@ -192,7 +212,10 @@ def needs_no_redis(annotations: Json) -> bool:
 
 
 def _with_connect(requested: ParsedAnnotations, annotations: Json, namespace: Json) -> ParsedAnnotations:
-    """Withhold the Redis password from a pod that needs no Redis, unless its namespace is enabled or unreadable."""
+    """Withhold the Redis password from a pod that needs no Redis, by connecting none of its containers.
+
+    The pod still gets it if its namespace has the label `ENABLED_LABEL`, or if the namespace's metadata is unknown.
+    """
     if needs_no_redis(annotations) and namespace and mapping(namespace, "labels").get(ENABLED_LABEL) not in TRUE:
         return replace(requested, connect=())
     return requested
@@ -206,12 +229,15 @@ def _resources(spec: Json, requested: ParsedAnnotations, defaults: Defaults) -> 
     return amounts, [*warnings, *conflicts]
 
 
-def _is_done(annotations: Mapping[str, str]) -> bool:
-    """Tell if `koncli rerun` has marked the pod's index as complete. A new Job cannot leave an index out."""
+def _is_index_done(annotations: Mapping[str, str]) -> bool:
+    """Return whether `koncli rerun` has marked the pod's completion index as done in an earlier attempt.
+
+    A new Job cannot leave an index out, so it creates this pod nevertheless.
+    """
     return is_within(str(annotations.get(JOB_INDEX, "")), ranges_of(str(annotations.get(DONE_INDEXES, ""))))
 
 
-def _without_work(pod: Json, requested: ParsedAnnotations, defaults: Defaults) -> Json:
+def _as_idle_pod(pod: Json, requested: ParsedAnnotations, defaults: Defaults) -> Json:
     """Return the pod with one container that succeeds at once. It neither waits, nor acquires, nor arrives."""
     spec, annotations = mapping(pod, "spec"), mapping(pod["metadata"], "annotations")
     resources, _ = _resources(spec, requested, defaults)
@@ -219,12 +245,14 @@ def _without_work(pod: Json, requested: ParsedAnnotations, defaults: Defaults) -
     idle = ContainerBuilder(
         requested, defaults, (), resources, user, host_network=False, token=token_mounts(spec)
     ).idle()
-    if any(each["name"] == idle["name"] for each in named(spec, "containers", "spec.")):
+    if any(container["name"] == idle["name"] for container in named(spec, "containers", "spec.")):
         return pod
-    kept = {name: value for name, value in annotations.items() if not name.startswith((PREFIX, *_NAME_CONTAINERS))}
-    kept[str(Annotation.STATUS)] = "does nothing: its index has succeeded in an earlier attempt"
+    kept_annotations = {
+        name: value for name, value in annotations.items() if not name.startswith((PREFIX, *_CONTAINER_ANNOTATIONS))
+    }
+    kept_annotations[str(Annotation.STATUS)] = "does nothing: its index has succeeded in an earlier attempt"
     spec = _with_volumes({**spec, "initContainers": [], "containers": [idle]})
-    return _with(pod, kept, _with_pull_secrets(spec, defaults))
+    return _final_pod(pod, kept_annotations, _with_pull_secrets(spec, defaults))
 
 
 def _with_pull_secrets(spec: Json, defaults: Defaults) -> Json:
@@ -240,28 +268,29 @@ def _with_pull_secrets(spec: Json, defaults: Defaults) -> Json:
 
 
 def _with_wait_mode(annotations: Mapping[str, str], defaults: Defaults, spec: Json) -> Mapping[str, str]:
-    """Return the annotations with the default mode if that is `schedule`, and the pod names none and can wait so.
+    """Return the annotations with `wait-mode: schedule` if that is the default, and applies to this pod.
 
-    The controller reads the mode there.
+    It applies if the pod names no mode, and can wait unscheduled. The mode is written down because the controller reads
+    it from the pod.
     """
     if defaults.wait_mode == "init" or Annotation.WAIT_MODE in annotations or spec.get("nodeName"):
         return annotations
-    found = {**annotations, str(Annotation.WAIT_MODE): defaults.wait_mode}
+    with_mode = {**annotations, str(Annotation.WAIT_MODE): defaults.wait_mode}
     try:
-        return found if ParsedAnnotations.from_annotations(found).is_unscheduled else annotations
-    except InvalidInput:  # for another mode, or for both
+        return with_mode if ParsedAnnotations.from_annotations(with_mode).is_unscheduled else annotations
+    except InvalidInput:  # the annotations are invalid in this mode, or in both modes
         return annotations
 
 
-def _with(pod: Json, annotations: Json, spec: Json) -> Json:
+def _final_pod(pod: Json, annotations: Json, spec: Json) -> Json:
     """Return the pod with this spec, the controller's label and, if it has any, these annotations.
 
     A value that the pod has for the label stays, because the selector of the pod's workload may ask for it.
     """
     metadata = mapping(pod, "metadata")
-    if any(each.get("name") == VOLUME["name"] for each in items(spec, "volumes", "spec.")):
-        listed = [name for name in str(annotations.get(_EVICTABLE, "")).split(",") if name]
-        annotations = {**annotations, _EVICTABLE: ",".join(dict.fromkeys([*listed, str(VOLUME["name"])]))}
+    if any(volume.get("name") == VOLUME["name"] for volume in items(spec, "volumes", "spec.")):
+        evictable_volumes = [name for name in str(annotations.get(_EVICTABLE, "")).split(",") if name]
+        annotations = {**annotations, _EVICTABLE: ",".join(dict.fromkeys([*evictable_volumes, str(VOLUME["name"])]))}
     changed: dict[str, Any] = {"labels": {COORDINATED_LABEL: "true", **mapping(metadata, "labels", "metadata.")}}
     if annotations:
         changed["annotations"] = annotations
@@ -271,24 +300,24 @@ def _with(pod: Json, annotations: Json, spec: Json) -> Json:
 def _with_variables(
     spec: Json, requested: ParsedAnnotations, variables: Sequence[tuple[dict[str, Any], ...]], defaults: Defaults
 ) -> Json:
-    """Return the spec with these variables in all containers but those of meshes, and the connection where needed."""
-    added = {variable["name"] for group in variables for variable in group}
+    """Return the spec with `variables` in all containers but those of meshes, and the Redis connection where needed."""
+    added_names = {variable["name"] for group in variables for variable in group}
 
     def connected(container: Json, path: str) -> Json:
         if container["name"] in PROXIES:
             return container
         is_added = path == "spec.initContainers." and is_ours(container)
-        plain = () if is_added else plain_identity(container, path, defaults.pod_variables)
-        known = with_missing(container, [*variables, *plain], path)
-        if not uses_redis(container, requested, added, path, is_strict=defaults.connect == "detected"):
-            return known
-        found = with_missing(known, [CONNECTION], path)
-        return known if found is known else with_mount(found, FILES_MOUNT, spec)
+        unprefixed = () if is_added else plain_identity(container, path, defaults.pod_variables)
+        with_identity = with_missing(container, [*variables, *unprefixed], path)
+        if not uses_redis(container, requested, added_names, path, is_strict=defaults.connect == "detected"):
+            return with_identity
+        with_connection = with_missing(with_identity, [CONNECTION], path)
+        return with_identity if with_connection is with_identity else with_mount(with_connection, FILES_MOUNT, spec)
 
     changed = {}
     for key in ("initContainers", "containers"):
         if containers := named(spec, key, "spec."):
-            changed[key] = [connected(each, f"spec.{key}.") for each in containers]
+            changed[key] = [connected(container, f"spec.{key}.") for container in containers]
     return {**spec, **changed}
 
 
@@ -308,18 +337,24 @@ def _with_volumes(spec: Json) -> Json:
 
 
 def _with_plan(spec: Json, plan: Plan, builder: ContainerBuilder) -> Json:
+    """Return the spec with the plan's init containers and scheduling gate, and the mounts and settings for them."""
     requested, covered = plan.requested, plan.covered
     changed: dict[str, Any] = {}
     containers = place(spec, builder.init_containers(plan))
     if requested.keeper:
-        containers = [with_mount(each, RUN_MOUNT, spec) if each["name"] in covered else each for each in containers]
-        changed["containers"] = [with_mount(each, RUN_MOUNT, spec) for each in named(spec, "containers", "spec.")]
+        containers = [
+            with_mount(container, RUN_MOUNT, spec) if container["name"] in covered else container
+            for container in containers
+        ]
+        changed["containers"] = [
+            with_mount(container, RUN_MOUNT, spec) for container in named(spec, "containers", "spec.")
+        ]
     if containers or "initContainers" in spec:
         changed["initContainers"] = containers
     if any(plan.scheduling_gate):
-        gates = items(spec, "schedulingGates", "spec.")
-        if not any(gate.get("name") == SCHEDULING_GATE for gate in gates):
-            changed["schedulingGates"] = [*gates, {"name": SCHEDULING_GATE}]
+        scheduling_gates = items(spec, "schedulingGates", "spec.")
+        if not any(gate.get("name") == SCHEDULING_GATE for gate in scheduling_gates):
+            changed["schedulingGates"] = [*scheduling_gates, {"name": SCHEDULING_GATE}]
     if requested.on_lost == "signal" or (requested.early_release and builder.hands_over):
         changed["shareProcessNamespace"] = True
     spec = {**spec, **changed}

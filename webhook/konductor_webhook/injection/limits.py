@@ -1,7 +1,7 @@
-"""Limits of a namespace for the containers that Konductor adds: its LimitRanges and ResourceQuotas. Pure.
+"""Fits the containers that Konductor adds into a namespace's LimitRanges and ResourceQuotas. Does no I/O.
 
-Requests and limits are fitted into a LimitRange. What cannot be fitted becomes a warning, because the refusal of the
-pod would name no annotation.
+Requests and limits are adjusted to a LimitRange. What cannot be adjusted becomes a warning, because Kubernetes' own
+refusal of the pod would not name the annotation to change.
 """
 
 from __future__ import annotations
@@ -34,45 +34,49 @@ LEAST_MEMORY: Final = "48Mi"
 
 @dataclass(frozen=True, slots=True)
 class Total:
-    """The most that a pod, or all pods together, may ask for: `part` is requests or limits. `source` sets it."""
+    """An upper bound for the sum of one resource: over a pod's containers, or over all pods of a namespace."""
 
     source: str
+    """The object that sets the bound, such as `ResourceQuota compute`."""
     part: str
+    """`requests` or `limits`."""
     resource: str
     most: str
+    """The bound, as a quantity."""
     is_quota: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """The bounds of each container by resource, the resources with defaults, and the totals.
-
-    A ratio for pods counts as one for each container. `demanded` has the resources that each container must name, or
-    gets a default for.
-    """
+    """What the LimitRanges and ResourceQuotas of a namespace allow. The mappings are by resource name."""
 
     minimum: Mapping[str, str] = field(default_factory=dict)
+    """The least that each container must ask for."""
     maximum: Mapping[str, str] = field(default_factory=dict)
+    """The most that each container may ask for."""
     ratio: Mapping[str, str] = field(default_factory=dict)
+    """The `maxLimitRequestRatio` for each container. A ratio for whole pods is applied to each container too."""
     filled: frozenset[str] = frozenset()
+    """The resources for which a LimitRange gives containers a default request or limit."""
     totals: tuple[Total, ...] = ()
     default_requests: Mapping[str, str] = field(default_factory=dict)
     demanded: frozenset[str] = frozenset()
+    """The resources that each container must name, or gets a default for."""
 
 
 def limits_of(ranges: Iterable[Json], quotas: Iterable[Json]) -> Limits:
     """Return the limits that LimitRanges and ResourceQuotas set. The strictest bound of each resource counts."""
-    containers: list[Json] = []
-    pods: list[Json] = []
+    container_entries: list[Json] = []
+    pod_entries: list[Json] = []
     totals: list[Total] = []
     for document in ranges:
         source = f"LimitRange {mapping(document, 'metadata').get('name')}"
-        for each in items(mapping(document, "spec"), "limits", "spec."):
-            if each.get("type") == "Container":
-                containers.append(each)
-            elif each.get("type") == "Pod":
-                pods.append(each)
-                most = mapping(each, "max")
+        for entry in items(mapping(document, "spec"), "limits", "spec."):
+            if entry.get("type") == "Container":
+                container_entries.append(entry)
+            elif entry.get("type") == "Pod":
+                pod_entries.append(entry)
+                most = mapping(entry, "max")
                 totals += [Total(source, "limits", name, str(value), is_quota=False) for name, value in most.items()]
     for document in quotas:
         source = f"ResourceQuota {mapping(document, 'metadata').get('name')}"
@@ -80,21 +84,25 @@ def limits_of(ranges: Iterable[Json], quotas: Iterable[Json]) -> Limits:
             part, _, name = key.rpartition(".")
             if name in RESOURCE_NAMES and part in {"", *_PARTS}:
                 totals.append(Total(source, part or "requests", name, str(value), is_quota=True))
-    filled = {name for each in containers for name in (*mapping(each, "default"), *mapping(each, "defaultRequest"))}
-    minimum, maximum, ratio = (_strictest(containers, key) for key in ("min", "max", "maxLimitRequestRatio"))
-    requests = {name: str(value) for each in containers for name, value in mapping(each, "defaultRequest").items()}
+    filled = {
+        name for entry in container_entries for name in (*mapping(entry, "default"), *mapping(entry, "defaultRequest"))
+    }
+    minimum, maximum, ratio = (_strictest(container_entries, key) for key in ("min", "max", "maxLimitRequestRatio"))
+    requests = {
+        name: str(value) for entry in container_entries for name, value in mapping(entry, "defaultRequest").items()
+    }
     demanded = frozenset({*filled, *minimum, *maximum, *ratio})
-    ratio = _strictest([*containers, *pods], "maxLimitRequestRatio")
+    ratio = _strictest([*container_entries, *pod_entries], "maxLimitRequestRatio")
     return Limits(minimum, maximum, ratio, frozenset(filled), tuple(totals), requests, demanded)
 
 
-def _strictest(containers: Iterable[Json], key: str) -> dict[str, str]:
+def _strictest(entries: Iterable[Json], key: str) -> dict[str, str]:
     """Return the largest minimum, or the smallest of any other bound, for each resource."""
-    found: dict[str, str] = {}
-    for name, value in (pair for each in containers for pair in mapping(each, key).items()):
-        if name not in found or (size_of(value) > size_of(found[name])) == (key == "min"):
-            found[name] = str(value)
-    return found
+    bounds: dict[str, str] = {}
+    for name, value in (pair for entry in entries for pair in mapping(entry, key).items()):
+        if name not in bounds or (size_of(value) > size_of(bounds[name])) == (key == "min"):
+            bounds[name] = str(value)
+    return bounds
 
 
 def size_of(amount: object) -> int:
@@ -105,9 +113,12 @@ def size_of(amount: object) -> int:
 
 
 def fitted(amounts: Iterable[Amount], limits: Limits, own: Iterable[Amount]) -> tuple[Amount, ...]:
-    """Return the resources of added containers within the bounds of the namespace. `own`, which the pod names, stay."""
-    fixed = {each.resource for each in own}
-    return tuple(each if each.resource in fixed else fit(each, limits) for each in amounts)
+    """Return the resources of added containers within the namespace's bounds. Those in `own` are left unchanged.
+
+    `own` has the resources that the pod's annotation sets.
+    """
+    own_names = {amount.resource for amount in own}
+    return tuple(amount if amount.resource in own_names else fit(amount, limits) for amount in amounts)
 
 
 def enough_memory(amounts: Iterable[Amount], limits: Limits) -> tuple[tuple[Amount, ...], list[str]]:
@@ -115,20 +126,20 @@ def enough_memory(amounts: Iterable[Amount], limits: Limits) -> tuple[tuple[Amou
 
     A request that equals the limit is raised too, since the pod's quality of service class depends on that.
     """
-    found, warnings = [], []
-    for each in amounts:
-        if each.resource != "memory" or size_of(each.limit) >= size_of(LEAST_MEMORY):
-            found.append(each)
+    adjusted, warnings = [], []
+    for amount in amounts:
+        if amount.resource != "memory" or size_of(amount.limit) >= size_of(LEAST_MEMORY):
+            adjusted.append(amount)
             continue
-        request = LEAST_MEMORY if size_of(each.request) == size_of(each.limit) else each.request
-        found.append(raised := fit(Amount("memory", request, LEAST_MEMORY), limits))
+        request = LEAST_MEMORY if size_of(amount.request) == size_of(amount.limit) else amount.request
+        adjusted.append(raised := fit(Amount("memory", request, LEAST_MEMORY), limits))
         warnings.append(
-            f"the memory limit of added containers is raised from {each.limit} to {raised.limit}, which they need: "
+            f"the memory limit of added containers is raised from {amount.limit} to {raised.limit}, which they need: "
             f"set that in {Annotation.RESOURCES}"
             if raised.limit == LEAST_MEMORY
             else f"added containers need {LEAST_MEMORY} of memory, and a LimitRange allows {raised.limit}: raise that"
         )
-    return tuple(found), warnings
+    return tuple(adjusted), warnings
 
 
 def starved(spec: Json) -> list[str]:
@@ -149,11 +160,12 @@ def starved(spec: Json) -> list[str]:
 def fit(amount: Amount, limits: Limits) -> Amount:
     """Return an amount within the bounds that a namespace has for each container."""
     name = amount.resource
-    request, limit = (_clamped(each, limits, name) for each in (amount.request, amount.limit))
+    request, limit = (_clamped(value, limits, name) for value in (amount.request, amount.limit))
     ratio = size_of(limits.ratio.get(name))
     if ratio and size_of(limit) * 1_000 > size_of(request) * ratio:
-        least = -(-size_of(limit) * 1_000 // ratio)  # the limit stays, since a slow start would delay the pod
-        request = quantity(name, -(-least // 1_000) * 1_000 if name != "cpu" else least)
+        # Raise the request and keep the limit, because a slow start would delay the pod. `-(-a // b)` rounds up.
+        least_request = -(-size_of(limit) * 1_000 // ratio)
+        request = quantity(name, -(-least_request // 1_000) * 1_000 if name != "cpu" else least_request)
     return replace(amount, request=request, limit=limit)
 
 
@@ -166,6 +178,7 @@ def quantity(name: str, thousandths: int) -> str:
 
 
 def _clamped(amount: str, limits: Limits, name: str) -> str:
+    """Return a quantity of the resource `name`, moved into the range that the namespace allows for a container."""
     least, most = limits.minimum.get(name), limits.maximum.get(name)
     if least is not None and size_of(amount) < size_of(least):
         return least
@@ -175,26 +188,33 @@ def _clamped(amount: str, limits: Limits, name: str) -> str:
 
 
 def problems(before: Json, after: Json, limits: Limits) -> Iterator[str]:
-    """Yield why the namespace would refuse a pod with Konductor's containers that it takes without. Both are specs."""
-    own = {each["name"] for each in containers_of(before)}
-    added = [each for each in containers_of(after) if each["name"] not in own]
+    """Yield each reason why the namespace would refuse a pod only because of Konductor's containers.
+
+    `before` and `after` are the pod's spec without and with those containers.
+    """
+    own = {container["name"] for container in containers_of(before)}
+    added = [container for container in containers_of(after) if container["name"] not in own]
     if not added or mapping(after, "resources", "spec."):
         return
     for total in limits.totals:
         name, most = total.resource, size_of(total.most)
-        if total.is_quota and name not in limits.filled and any(_of(each, total) == 0 for each in added):
+        if (
+            total.is_quota
+            and name not in limits.filled
+            and any(_container_amount(container, total) == 0 for container in added)
+        ):
             yield (
                 f"{total.source} wants {total.part}.{name} of each container, which Konductor's lack: "
                 f"add it to {Annotation.RESOURCES}"
             )
-        elif _sum(before, total) <= most < _sum(after, total):
+        elif _pod_amount(before, total) <= most < _pod_amount(after, total):
             yield (
                 f"with Konductor's containers a pod asks for more {total.part}.{name} than {total.source} allows, "
                 f"{total.most}: lower that in {Annotation.RESOURCES}"
             )
 
 
-def _of(container: Json, total: Total) -> int:
+def _container_amount(container: Json, total: Total) -> int:
     """Return what a container asks for. A missing request is its limit."""
     resources = mapping(container, "resources", "spec.containers.")
     limit = mapping(resources, "limits", "resources.").get(total.resource)
@@ -202,13 +222,16 @@ def _of(container: Json, total: Total) -> int:
     return size_of(limit if asked is None else asked)
 
 
-def _sum(spec: Json, total: Total) -> int:
+def _pod_amount(spec: Json, total: Total) -> int:
     """Return what a pod asks for: its containers together, or if that is more, one init container and its sidecars."""
-    sidecars = most = 0
-    for each in named(spec, "initContainers", "spec."):
-        if each.get("restartPolicy") == "Always":
-            sidecars += _of(each, total)
-            most = max(most, sidecars)
+    sidecars = init_peak = 0
+    for container in named(spec, "initContainers", "spec."):
+        if container.get("restartPolicy") == "Always":
+            sidecars += _container_amount(container, total)
+            init_peak = max(init_peak, sidecars)
         else:
-            most = max(most, sidecars + _of(each, total))
-    return max(most, sidecars + sum(_of(each, total) for each in named(spec, "containers", "spec.")))
+            init_peak = max(init_peak, sidecars + _container_amount(container, total))
+    return max(
+        init_peak,
+        sidecars + sum(_container_amount(container, total) for container in named(spec, "containers", "spec.")),
+    )

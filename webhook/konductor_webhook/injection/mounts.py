@@ -23,50 +23,56 @@ __all__ = ["RUN_MOUNT", "moved_mounts", "with_mount"]
 
 RUN_MOUNT: Final = {"name": VOLUME_NAME, "mountPath": RUN_DIRECTORY, "readOnly": True}
 
-_ELSEWHERE: Final = {
+_FALLBACKS: Final = {
     RUN_DIRECTORY: ("KONDUCTOR_RUN_DIRECTORY", "/konductor-run"),
     CONNECTION_DIRECTORY: ("KONDUCTOR_CONNECTION_DIR", "/konductor-connection"),
 }
-"""The variable that names each directory, and its other path."""
-_ABOVE: Final = frozenset({"/var", "/var/run", "/run"})
+"""Usual path → the variable that tells a container the path, and the path to use if the usual one is blocked."""
+_PARENT_DIRECTORIES: Final = frozenset({"/var", "/var/run", "/run"})
 """The directories that contain the usual paths. In most images, /var/run is a link to /run."""
-_READ_ONLY: Final = frozenset({"configMap", "downwardAPI", "image", "projected", "secret"})
+_READ_ONLY_TYPES: Final = frozenset({"configMap", "downwardAPI", "image", "projected", "secret"})
 """The types of volumes that are always mounted read-only."""
 
 
 def with_mount(container: Json, ours: Json, spec: Json) -> Json:
-    """Return a container of a pod with one of Konductor's mounts, unless it has that mount or uses its path."""
+    """Return a container with Konductor's mount `ours`, unless it has a mount at the usual or the fallback path."""
     mounts = items(container, "volumeMounts", "spec.containers.")
-    variable, other = _ELSEWHERE[ours["mountPath"]]
-    if any(_path(mount) in {ours["mountPath"], other} for mount in mounts):
+    variable, fallback_path = _FALLBACKS[ours["mountPath"]]
+    if any(_normalized_path(mount) in {ours["mountPath"], fallback_path} for mount in mounts):
         return container
     if not any(_blocks(mount, ours, spec) for mount in mounts):
         return {**container, "volumeMounts": [*mounts, ours]}
-    usual, moved = ({"name": variable, "value": path} for path in (ours["mountPath"], other))
+    usual, moved = ({"name": variable, "value": path} for path in (ours["mountPath"], fallback_path))
     env = [moved if entry == usual else entry for entry in named(container, "env", "spec.containers.")]
     env += [] if any(entry["name"] == variable for entry in env) else [moved]
-    return {**container, "env": env, "volumeMounts": [*mounts, {**ours, "mountPath": other}]}
+    return {**container, "env": env, "volumeMounts": [*mounts, {**ours, "mountPath": fallback_path}]}
 
 
 def moved_mounts(spec: Json) -> Iterator[str]:
     """Yield a warning for each container of an injected pod whose grants are not at the documented path."""
-    variable, other = _ELSEWHERE[RUN_DIRECTORY]
+    variable, fallback_path = _FALLBACKS[RUN_DIRECTORY]
     for container in containers_of(spec):
-        if any(_path(mount) == other for mount in items(container, "volumeMounts", "spec.containers.")):
+        if any(
+            _normalized_path(mount) == fallback_path for mount in items(container, "volumeMounts", "spec.containers.")
+        ):
             yield (
                 f"container {container['name']} has a read-only mount above {RUN_DIRECTORY}, so its grants are in "
-                f"{other}: read that path from {variable}"
+                f"{fallback_path}: read that path from {variable}"
             )
 
 
-def _path(mount: Json) -> str:
+def _normalized_path(mount: Json) -> str:
     return posixpath.normpath("/" + str(mount.get("mountPath")).lstrip("/"))
 
 
 def _blocks(mount: Json, ours: Json, spec: Json) -> bool:
-    """Tell if a mount leaves no room for ours. The connection also avoids a writable one, which may be the node's."""
-    if _path(mount) not in _ABOVE:
+    """Return whether one of the container's mounts keeps `ours` from its usual path.
+
+    A read-only mount of a parent directory does. For the connection's files, a writable one does too, because it may be
+    a directory of the node.
+    """
+    if _normalized_path(mount) not in _PARENT_DIRECTORIES:
         return False
-    volume = next((each for each in named(spec, "volumes", "spec.") if each["name"] == mount.get("name")), {})
+    volume = next((entry for entry in named(spec, "volumes", "spec.") if entry["name"] == mount.get("name")), {})
     is_read_only = any(isinstance(source, dict) and source.get("readOnly") for source in (mount, *volume.values()))
-    return is_read_only or not _READ_ONLY.isdisjoint(volume) or ours["name"] == FILES_NAME
+    return is_read_only or not _READ_ONLY_TYPES.isdisjoint(volume) or ours["name"] == FILES_NAME

@@ -1,6 +1,7 @@
 """Merges the added containers with those of an earlier injection.
 
-Added containers are recognised by their names and content. Fields from other webhooks are kept, missing ones are
+A pod may have them already, because the API server calls the webhook again after other webhooks, and because users copy
+pods. Added containers are recognised by their names and content. Fields from other webhooks are kept, missing ones are
 restored, and containers that the annotations no longer ask for are removed.
 """
 
@@ -20,10 +21,10 @@ if TYPE_CHECKING:
 
 __all__ = ["is_earlier_injection", "is_ours", "own_init_containers", "place", "with_volume"]
 
-_ESSENTIAL: Final = ("command", "args", "restartPolicy", "startupProbe", "lifecycle")
+_ESSENTIAL_FIELDS: Final = ("command", "args", "restartPolicy", "startupProbe", "lifecycle")
 """Fields that an added container needs to work: changes by other webhooks are undone."""
 
-_MERGED: Final = {"env": "name", "volumeMounts": "mountPath"}
+_MERGED_LISTS: Final = {"env": "name", "volumeMounts": "mountPath"}
 """Lists that other webhooks may extend, with the key that identifies an entry."""
 
 
@@ -39,8 +40,13 @@ def place(spec: Json, planned: Sequence[Json]) -> list[Json]:
             raise InvalidInput(f"container {quoted(container['name'])} has a name that Konductor uses: give it another")
     if not ours:
         return own
-    present = {each["name"]: each for each in named(spec, "initContainers", "spec.") if is_ours(each)}
-    return [completed(present.get(each["name"]), each) if each["name"] in ours else each for each in planned]
+    present = {
+        container["name"]: container for container in named(spec, "initContainers", "spec.") if is_ours(container)
+    }
+    return [
+        completed(present.get(container["name"]), container) if container["name"] in ours else container
+        for container in planned
+    ]
 
 
 def own_init_containers(spec: Json) -> list[Json]:
@@ -49,8 +55,12 @@ def own_init_containers(spec: Json) -> list[Json]:
 
 
 def is_earlier_injection(spec: Json, image: str) -> bool:
-    """Return whether an earlier release may have added containers, as to a pod from a backup. They keep their image."""
-    ours = {each["name"]: each for each in named(spec, "initContainers", "spec.") if is_ours(each)}
+    """Return whether an earlier release may have added containers, as to a pod from a backup.
+
+    Such containers keep their image. They are recognised by a keeper that has a startup probe or follows the acquire
+    container, or else by an acquire container with another image and none of the newer options.
+    """
+    ours = {container["name"]: container for container in named(spec, "initContainers", "spec.") if is_ours(container)}
     acquire = ours.get(f"{PREFIX}acquire")
     if keeper := ours.get(f"{PREFIX}keeper"):
         order = list(ours.values())
@@ -71,30 +81,32 @@ def is_ours(container: Json) -> bool:
 
 
 def completed(present: Json | None, ours: Json) -> Json:
-    """Return `present` with all fields that `ours` needs; an equal container if none was missing."""
+    """Return the container `present`, which the pod has already, with all that the planned container `ours` needs."""
     if present is None:
         return ours
-    essential = {key: _settled(present.get(key), ours[key]) for key in _ESSENTIAL if key in ours}
-    merged = {key: _merged(named(present, key, by=by), ours[key], by) for key, by in _MERGED.items()}
+    essential = {key: _present_or_ours(present.get(key), ours[key]) for key in _ESSENTIAL_FIELDS if key in ours}
+    merged = {key: _merged(named(present, key, by=by), ours[key], by) for key, by in _MERGED_LISTS.items()}
     return {**ours, **present, **essential, **merged}
 
 
 def _merged(present: list[Json], ours: list[Json], by: str) -> list[Json]:
-    """Return the entries of both lists; `ours` wins for equal keys."""
+    """Return the entries of both lists, matched by their field `by`. Where they conflict, `ours` wins."""
     wanted = {entry[by]: entry for entry in ours}
     names = [entry.get(by) for entry in present]
     kept = [
-        _settled(entry, wanted[name]) if name in wanted else entry for name, entry in zip(names, present, strict=True)
+        _present_or_ours(entry, wanted[name]) if name in wanted else entry
+        for name, entry in zip(names, present, strict=True)
     ]
     return [*kept, *(entry for entry in ours if entry[by] not in names)]
 
 
-def _settled(present: Any, ours: Any) -> Any:  # noqa: ANN401 - any value of a manifest
+def _present_or_ours(present: Any, ours: Any) -> Any:  # noqa: ANN401 - any value of a manifest
     """Return `present` if it includes `ours`: the API server adds defaults between two calls. Else return `ours`."""
     return present if _includes(present, ours) else ours
 
 
 def _includes(present: object, ours: object) -> bool:
+    """Return whether `present` equals `ours`, apart from further keys in its mappings."""
     if isinstance(ours, Mapping) and isinstance(present, Mapping):
         return all(key in present and _includes(present[key], value) for key, value in ours.items())
     return present == ours
@@ -104,4 +116,4 @@ def with_volume(volumes: list[Json], ours: Json) -> list[Json]:
     """Return the pod's volumes with one of Konductor's."""
     if not any(volume["name"] == ours["name"] for volume in volumes):
         return [*volumes, ours]
-    return [_settled(volume, ours) if volume["name"] == ours["name"] else volume for volume in volumes]
+    return [_present_or_ours(volume, ours) if volume["name"] == ours["name"] else volume for volume in volumes]

@@ -1,7 +1,7 @@
-"""Resources of added containers in a pod that sets resources as a whole, in `spec.resources`. Pure.
+"""Resources of added containers in a pod that has pod-level resources, in `spec.resources`. Does no I/O.
 
-The requests of its containers must not add up to more than the pod's, and no limit may exceed the pod's. Added
-containers name no such resource, unless a LimitRange would then give them its defaults, or refuse them.
+The requests of its containers must not add up to more than the pod's, and no limit may exceed the pod's. So added
+containers leave such a resource out, unless a LimitRange would then give them its defaults, or refuse them.
 """
 
 from __future__ import annotations
@@ -29,23 +29,25 @@ def within_pod(
     spec: Json, amounts: Iterable[Amount], defaults: Defaults, *, has_sidecar: bool
 ) -> tuple[tuple[Amount, ...], list[str]]:
     """Return the resources of added containers within those of the pod, and a warning for each that cannot be."""
-    of_pod, limits = mapping(spec, "resources", "spec."), defaults.limits
-    requests, maxima = (mapping(of_pod, part, "spec.resources.") for part in ("requests", "limits"))
-    shared = requests.keys() | maxima.keys()
-    usual = (amount for amount in (*RESOURCES, *defaults.resources) if amount.resource in shared & limits.demanded)
+    pod_resources, limits = mapping(spec, "resources", "spec."), defaults.limits
+    pod_requests, pod_limits = (mapping(pod_resources, part, "spec.resources.") for part in ("requests", "limits"))
+    pod_level_names = pod_requests.keys() | pod_limits.keys()
+    usual = (
+        amount for amount in (*RESOURCES, *defaults.resources) if amount.resource in pod_level_names & limits.demanded
+    )
     chosen = {amount.resource: amount for amount in (*(fit(amount, limits) for amount in usual), *amounts)}
     warnings = []
-    for name in sorted(shared & chosen.keys()):
+    for name in sorted(pod_level_names & chosen.keys()):
         amount = chosen[name]
-        limit = min(amount.limit, str(maxima.get(name, amount.limit)), key=size_of)
-        # Without a request, the API server gives the pod that of its own containers.
-        whole = size_of(requests.get(name, 0))
-        room = whole - _requested(spec, name, limits, beside_app=has_sidecar)
+        limit = min(amount.limit, str(pod_limits.get(name, amount.limit)), key=size_of)
+        # A pod without a request has no room to spare: the API server sets it to the sum of its own containers.
+        pod_request = size_of(pod_requests.get(name, 0))
+        room = pod_request - _requested(spec, name, limits, beside_app=has_sidecar)
         if has_sidecar:  # the keeper also runs beside another added container
-            room = min(room, (whole - _requested(spec, name, limits, beside_app=False)) // 2)
+            room = min(room, (pod_request - _requested(spec, name, limits, beside_app=False)) // 2)
         request = min(amount.request, limit, quantity(name, max(0, room)), key=size_of)
         chosen[name] = replace(amount, request=request, limit=limit)
-        # A ratio is first met by a lower CPU limit, which only slows the start. Memory has no such choice.
+        # Meet a `maxLimitRequestRatio` for CPU with a lower limit, which only slows the start. Memory cannot be cut so.
         if (ratio := size_of(limits.ratio.get(name))) and name == "cpu" and room > 0:
             chosen[name] = replace(
                 chosen[name], limit=min(limit, quantity(name, size_of(request) * ratio // 1_000), key=size_of)
@@ -59,7 +61,10 @@ def within_pod(
 
 
 def _requested(spec: Json, name: str, limits: Limits, *, beside_app: bool) -> int:
-    """Return what those containers request that may run together with an added one, in thousandths."""
+    """Return the sum of the requests for a resource, in thousandths, of the pod's own native sidecars.
+
+    With `beside_app`, the app's containers count too. These are the containers that may run beside an added one.
+    """
     own = [container for container in named(spec, "initContainers", "spec.") if not is_ours(container)]
     sidecars = [container for container in own if container.get("restartPolicy") == "Always"]
     total = 0

@@ -1,1 +1,1 @@
-"""What a review reads from the Kubernetes API, and the tombstones that it writes."""
+"""The webhook's calls of the Kubernetes API: lookups during an admission review, and records of deletions."""

@@ -27,14 +27,14 @@ READ_RULES: Final = (
     | rules("list", "Job", "LimitRange", "ResourceQuota")
     | rules("create list", "ConfigMap")
 )
-"""Permissions that RBAC must always grant. The ConfigMaps are tombstones, in its own namespace."""
+"""Permissions that RBAC must always grant. The ConfigMaps are tombstones, in the webhook's namespace."""
 
 RULES: Final = READ_RULES | rules("get create patch", "Secret") | rules("get patch", *_CONFIGURATIONS)
 """Permissions of a webhook that creates its certificate; the Secret is in its own namespace."""
 
 
 class Cluster:
-    """Calls from the webhook in `namespace`. The Secret and the configurations have the webhook's name.
+    """The Kubernetes client of the webhook that runs in `namespace`.
 
     Calls are not retried: a review cannot wait, and the certificate is checked again soon.
     """
@@ -42,6 +42,7 @@ class Cluster:
     def __init__(self, configuration: Configuration, namespace: str) -> None:
         self.api = KubernetesClient(configuration, WEBHOOK, RULES, backoff=())
         self.secret = ObjectRef("Secret", namespace, WEBHOOK)
+        """The Secret with the webhook's certificate. It has the webhook's name, as both configurations do."""
 
     async def __aenter__(self) -> Self:
         return self
@@ -55,10 +56,10 @@ class Cluster:
 
     async def jobs(self, namespace: str) -> list[dict[str, Any]]:
         """Return the metadata of a namespace's Jobs."""
-        found, _ = await self.api.snapshot(
+        metadata, _ = await self.api.snapshot(
             Scope("Job", namespace), lambda job: {**job["metadata"], "managedFields": ()}
         )
-        return list(found)
+        return list(metadata)
 
     async def cron_job(self, namespace: str, name: str) -> dict[str, Any] | None:
         """Return a CronJob, or None if it does not exist."""
@@ -81,7 +82,7 @@ class Cluster:
         return await self.api.get(ObjectRef("Namespace", "", name), within=REVIEW_TIMEOUT)
 
     async def publish(self, bundle: bytes) -> None:
-        """Write these certificate authorities into both configurations, so that the API server trusts the webhook."""
+        """Write certificate authorities to `caBundle` in both configurations, so that the API server trusts them."""
         encoded = base64.b64encode(bundle).decode()
         for kind in _CONFIGURATIONS:
             configuration = ObjectRef(kind, "", WEBHOOK)
@@ -95,12 +96,15 @@ class Cluster:
                 raise ApiError(f"{configuration.id} changes faster than it can be updated: find out what writes it")
 
     async def is_published(self, bundle: bytes) -> bool:
-        """Tell if each webhook of the configurations that exist has these certificate authorities."""
+        """Return whether every webhook has this `caBundle`. A configuration that does not exist is ignored."""
         documents = [await self.api.get(ObjectRef(kind, "", WEBHOOK)) or {} for kind in _CONFIGURATIONS]
-        bundles = {hook["clientConfig"].get("caBundle") for each in documents for hook in each.get("webhooks") or ()}
+        bundles = {
+            hook["clientConfig"].get("caBundle") for document in documents for hook in document.get("webhooks") or ()
+        }
         return bundles <= {base64.b64encode(bundle).decode()}
 
     async def _publish(self, configuration: ObjectRef, encoded: str) -> None:
+        """Set `caBundle` in all webhooks of one configuration. Raises `Conflict` if it changes after it was read."""
         document = await self.api.get(configuration)
         if document is None:
             raise ApiError(f"{configuration.id} does not exist: install Konductor again")
@@ -110,5 +114,9 @@ class Cluster:
             if webhook["clientConfig"].get("caBundle") != encoded
         ]
         if patch:
-            seen = {"op": "test", "path": "/metadata/resourceVersion", "value": document["metadata"]["resourceVersion"]}
-            await self.api.patch(configuration, [seen, *patch])
+            version_test = {
+                "op": "test",
+                "path": "/metadata/resourceVersion",
+                "value": document["metadata"]["resourceVersion"],
+            }
+            await self.api.patch(configuration, [version_test, *patch])

@@ -1,4 +1,8 @@
-"""Writes the tombstone of a pod or Job that owes an arrival, as the API server deletes it. No deletion is refused."""
+"""Writes a tombstone when the API server deletes a pod or Job whose arrival may not be counted yet.
+
+A Job can finish and be deleted while no controller runs. Its barrier would then never count it. A *tombstone* is a
+ConfigMap that records how the object ended, so that a controller can count it later. No deletion is refused.
+"""
 
 from __future__ import annotations
 
@@ -28,73 +32,79 @@ log = logging.getLogger(__name__)
 
 _KINDS: Final = frozenset({("", "Pod"), ("batch", "Job")})
 RECOUNT_AFTER: Final = 10.0
+"""Seconds after which a namespace's tombstones are listed again, because other replicas write some too."""
 RECOUNT_EVERY: Final = 50
-"""Seconds, and own tombstones, after which those of a namespace are counted again. Other replicas write some, too."""
+"""The weight of tombstones that this replica may add for a namespace before it lists them again."""
 
 
 @dataclass(slots=True)
-class _Count:
-    """The weight of a namespace's tombstones: as `listed` before `until`, and `added` by this replica since."""
+class _Usage:
+    """How much of its limit for tombstones a namespace has used, by weight. A large tombstone counts several times."""
 
     listed: int = 0
+    """The weight of the tombstones in the last list from the API."""
     added: int = 0
+    """The weight that this replica has added since that list."""
     until: float = 0.0
+    """When that list becomes too old, by `monotonic`."""
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
 class TombstoneWriter:
-    """Writes tombstones into the webhook's own namespace, up to the limit of the namespace that they are from."""
+    """Writes tombstones into the webhook's own namespace, up to a limit for each namespace of deleted objects."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._counts: dict[str, _Count] = {}
+        self._usages: dict[str, _Usage] = {}
 
     async def record(self, request: Request) -> tuple[str, ...]:
-        """Write the tombstone for a request, if it needs one. Return warnings for the client.
+        """Write a tombstone if the request deletes an object that needs one. Return warnings for the client.
 
-        The object is read from the API: a review that another client has sent must not make anything arrive.
+        The object is read from the API, not from the request. Otherwise a client other than the API server could forge
+        a review, and make something arrive.
         """
         if request.operation != "DELETE" or request.kind not in _KINDS or request.dry_run:
             return ()
         ref = ObjectRef(request.kind[1], request.namespace, text(mapping(request.old, "metadata"), "name"))
         try:
             body = await self._cluster.object(ref) if ref.name else None
-            if body is None or (deleted := _debtor(ref.kind, body)) is None:
+            if body is None or (deleted := _to_record(ref.kind, body)) is None:
                 return ()
             data = tombstones.data_of(deleted)
             if not await self._admit(ref.namespace, tombstones.weight_of(data)):
                 log.warning("%s: %s", ref, tombstones.limit_reached())
                 return (f"konductor: {tombstones.limit_reached()}",)
-            name = ObjectRef("ConfigMap", self._cluster.secret.namespace, f"konductor-tombstone-{deleted.uid}")
+            config_map = ObjectRef("ConfigMap", self._cluster.secret.namespace, f"konductor-tombstone-{deleted.uid}")
             labels = {tombstones.LABEL: "true", tombstones.NAMESPACE_LABEL: ref.namespace}
-            with suppress(Conflict):  # it is deleted a second time
-                await self._cluster.api.create(name, {"data": data}, labels)
+            with suppress(Conflict):  # an earlier DELETE of this object has written the tombstone
+                await self._cluster.api.create(config_map, {"data": data}, labels)
         except ApiError as error:
             log.warning("%s: %s; only controllers that run now know how it has ended", ref, error)
         return ()
 
     async def _admit(self, namespace: str, weight: int) -> bool:
-        """Count another tombstone of a namespace, unless that is at its limit."""
+        """Count a new tombstone for a namespace and return True, or return False if the namespace is at its limit."""
         now = monotonic()
-        if namespace not in self._counts:
-            self._counts = {name: kept for name, kept in self._counts.items() if kept.until > now or kept.lock.locked()}
-        count = self._counts.setdefault(namespace, _Count())
-        async with count.lock:
-            is_full = count.listed + count.added >= tombstones.LIMIT
-            if monotonic() >= count.until or count.added >= RECOUNT_EVERY or (is_full and count.added):
+        if namespace not in self._usages:
+            # Forget the namespaces whose numbers are too old to be used.
+            self._usages = {name: kept for name, kept in self._usages.items() if kept.until > now or kept.lock.locked()}
+        usage = self._usages.setdefault(namespace, _Usage())
+        async with usage.lock:
+            is_full = usage.listed + usage.added >= tombstones.LIMIT
+            if monotonic() >= usage.until or usage.added >= RECOUNT_EVERY or (is_full and usage.added):
                 scope = Scope("ConfigMap", self._cluster.secret.namespace, f"{tombstones.NAMESPACE_LABEL}={namespace}")
                 weights, _ = await self._cluster.api.snapshot(
                     scope, lambda body: tombstones.weight_of(body.get("data"))
                 )
-                count.listed, count.added, count.until = sum(weights), 0, monotonic() + RECOUNT_AFTER
-            if count.listed + count.added >= tombstones.LIMIT:
+                usage.listed, usage.added, usage.until = sum(weights), 0, monotonic() + RECOUNT_AFTER
+            if usage.listed + usage.added >= tombstones.LIMIT:
                 return False
-            count.added += weight
+            usage.added += weight
             return True
 
 
-def _debtor(kind: str, body: Json) -> Attempt | Job | None:
-    """Return a Job whose pods arrive somewhere, or such a pod if it has ended; None for any other object."""
+def _to_record(kind: str, body: Json) -> Attempt | Job | None:
+    """Return what a tombstone records: a Job whose pods arrive somewhere, or such a pod if it has ended; else None."""
     if kind == "Job":
         return Job.of(body) if owes_arrivals(KubeJob(body)) else None
     pod = Attempt.of(body)

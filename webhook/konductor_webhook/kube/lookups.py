@@ -1,4 +1,4 @@
-"""Lookups in the cluster during a review: the Job of a pod, and the gates behind a gate."""
+"""Lookups in the cluster during an admission review: the Job of a pod, and the Gates that a Gate depends on."""
 
 from __future__ import annotations
 
@@ -30,67 +30,73 @@ __all__ = ["GateLookup", "JobLookup"]
 log = logging.getLogger(__name__)
 
 MAX_CACHED: Final = 10_000
-"""Jobs that are kept in memory."""
+"""The most Jobs in the cache. A full cache is emptied."""
 SEARCH_TIMEOUT: Final = 2.0
-"""Seconds for a search. The controller reports the remaining cycles in the status of their gates."""
+"""Seconds for a search for cycles. The controller reports a cycle that is missed here in the status of its Gates."""
 
 
 class JobLookup:
-    """Looks up the Jobs of pods, each once: what the pods need of a Job does not change.
+    """Looks up the Job of a pod, and caches it if nothing that its pods need can change.
 
-    The pods of a Job are created at one time, so that their reviews share a lookup that is under way.
+    A Job creates many pods at once, so their reviews share one running lookup.
     """
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._known: dict[str, PodJob] = {}
-        self._asked: dict[tuple[str, str, str], asyncio.Task[PodJob]] = {}
+        self._cache: dict[str, PodJob] = {}
+        """By the Job's UID."""
+        self._running: dict[tuple[str, str, str], asyncio.Task[PodJob]] = {}
+        """The lookups in progress, by the Job's namespace, name and UID."""
 
     async def of(self, namespace: str, body: Json) -> PodJob:
-        """Return the Job of a pod, as far as the pod depends on it. Raises `InvalidInput` for malformed metadata."""
+        """Return what a pod needs to know of the Job that owns it. Raises `InvalidInput` for malformed metadata."""
         pod = KubePod(body)
         name, uid = job_of(pod.metadata)
         if not any(owner.get("uid") == uid for owner in pod.owners):
             return NO_JOB
-        if uid in self._known:
-            return self._known[uid]
-        asked = namespace, name, uid
-        if asked not in self._asked:
-            self._asked[asked] = asyncio.create_task(self._look_up(*asked, pod))
-            self._asked[asked].add_done_callback(lambda _: self._asked.pop(asked))
-        return await asyncio.shield(self._asked[asked])  # a review that is given up ends no lookup of others
+        if uid in self._cache:
+            return self._cache[uid]
+        job_key = namespace, name, uid
+        if job_key not in self._running:
+            self._running[job_key] = asyncio.create_task(self._look_up(*job_key, pod))
+            self._running[job_key].add_done_callback(lambda _: self._running.pop(job_key))
+        # A review that is cancelled must not cancel the lookup that other reviews wait for.
+        return await asyncio.shield(self._running[job_key])
 
     async def _look_up(self, namespace: str, name: str, uid: str, pod: KubePod) -> PodJob:
+        """Read a Job from the API. If it is gone or cannot be read, the result's `scheduled` has the reason."""
         try:
             job = KubeJob(await self._cluster.job(namespace, name) or {})
             if job.uid != uid:
                 return PodJob(scheduled=f"its Job {name} does not exist any more")
-            found = await self._describe(job, pod)
+            pod_job = await self._describe(job, pod)
         except ApiError as error:
             log.warning("%s/job/%s: %s; pods that depend on it are refused", namespace, name, error)
             return PodJob(scheduled=f"its Job cannot be read: {error}", is_unread=True)
-        if len(self._known) >= MAX_CACHED:
-            self._known.clear()
-        # The parallelism can change: a work queue of one pod may get more, and a hold admits as many as it says.
-        is_single_queue = not job.spec.get("completions") and found.completions == 1
-        is_pool_in_hold = found.completions != 1 and not job.is_indexed and Annotation.HOLD_UNTIL in pod.annotations
+        if len(self._cache) >= MAX_CACHED:
+            self._cache.clear()
+        # A Job's parallelism can change, so a Job whose pods depend on it is not cached. A work queue of one pod may
+        # get more pods, and a `hold-until` lock admits as many pods of a Job without indexes as its parallelism says.
+        is_single_queue = not job.spec.get("completions") and pod_job.completions == 1
+        is_pool_in_hold = pod_job.completions != 1 and not job.is_indexed and Annotation.HOLD_UNTIL in pod.annotations
         if not is_single_queue and not is_pool_in_hold:
-            self._known[uid] = found
-        return found
+            self._cache[uid] = pod_job
+        return pod_job
 
     async def _describe(self, job: KubeJob, pod: KubePod) -> PodJob:
-        """Return what pods need of a Job. Its CronJob has the time zone and the schedule."""
+        """Return what pods need to know of a Job. Its CronJob is read too, for the time zone and the schedule."""
         metadata, namespace = job.metadata, job.namespace
         cron_job = await self._cluster.cron_job(namespace, name) if (name := cron_job_of(metadata)) else None
-        others = await self._cluster.jobs(namespace) if cron_job and SCHEDULED not in job.annotations else []
-        annotations = {**pod.annotations, **job.template.annotations}  # a second review finds no variables
-        scheduled, work = time_and_work(metadata, {**pod.metadata, "annotations": annotations}, cron_job, others)
-        first, is_rerun = first_created(metadata), FIRST_CREATED in job.annotations
+        other_jobs = await self._cluster.jobs(namespace) if cron_job and SCHEDULED not in job.annotations else []
+        # The template's annotations win: in a second review of the pod, its variables are replaced already.
+        annotations = {**pod.annotations, **job.template.annotations}
+        scheduled, work = time_and_work(metadata, {**pod.metadata, "annotations": annotations}, cron_job, other_jobs)
+        first_created_at, is_rerun = first_created(metadata), FIRST_CREATED in job.annotations
         return PodJob(
             job.spec.get("completions") or int(job.size == 1),
             scheduled,
             work,
-            created_ms=int(first.timestamp()) * 1000 if first else 0,
+            created_ms=int(first_created_at.timestamp()) * 1000 if first_created_at else 0,
             rerun_ms=job.created_ms if is_rerun else 0,
             parallelism=job.parallelism,
         )
@@ -116,5 +122,6 @@ class GateLookup:
         refuse_cycle(search)
 
     async def _targets(self, gate: ObjectRef) -> list[ObjectRef]:
+        """Return the Gates that a Gate waits for; none if it does not exist."""
         document = await self._cluster.object(gate)
         return [] if document is None else referred(document, gate.namespace)

@@ -1,4 +1,8 @@
-"""Looks up whether an earlier run has left the barriers of a new Job, or of a CronJob, open."""
+"""Warns if an earlier run has left a barrier open that a new Job or a CronJob uses.
+
+A barrier stays open until it is reset. If a pipeline is applied again, its second stage would start before the first
+has run.
+"""
 
 from __future__ import annotations
 
@@ -26,13 +30,13 @@ __all__ = ["open_barrier_warnings"]
 log = logging.getLogger(__name__)
 
 LOOKED_UP: Final = 5
-"""Barriers of one Job that are looked up."""
+"""The most barriers that are looked up for one Job."""
 TIMEOUT: Final = 1.0
 """Seconds for the lookups. A warning must not make the review of a Job time out."""
 
 
 async def open_barrier_warnings(cluster: Cluster, request: Request) -> list[str]:
-    """Return the warnings for a valid workload. What cannot be looked up is left to the controller's Event."""
+    """Return the warnings for a valid workload. If a lookup fails, return none: the controller also writes an Event."""
     try:
         job = _new_job(request)
         if job is None:
@@ -45,7 +49,7 @@ async def open_barrier_warnings(cluster: Cluster, request: Request) -> list[str]
 
 
 def _new_job(request: Request) -> KubeJob | None:
-    """Return the Job that a user creates, or one that a new or changed CronJob would make."""
+    """Return the Job that a user creates, or one that a new or changed CronJob would create; else None."""
     metadata = {"name": "", **mapping(request.object, "metadata"), "namespace": request.namespace, "uid": "new"}
     if request.kind == ("batch", "Job") and request.operation == "CREATE":
         is_scheduled = cron_job_of(metadata) and not is_by_hand(metadata)  # no user would see its warning
@@ -57,6 +61,7 @@ def _new_job(request: Request) -> KubeJob | None:
 
 
 async def _warnings(cluster: Cluster, job: KubeJob, request: Request) -> list[str]:
+    """Look up the Job's barriers concurrently, and return a warning for each that an earlier run has left open."""
     is_cron_job = request.kind[1] == "CronJob"
     cron_job = request.object if is_cron_job else None
     if not is_cron_job and (name := cron_job_of(job.metadata)):

@@ -1,4 +1,4 @@
-"""Lookups of what a namespace has: the objects that pods and templates name, and the limits for containers."""
+"""Lookups during an admission review: the objects that annotations name, and a namespace's limits for containers."""
 
 from __future__ import annotations
 
@@ -36,24 +36,28 @@ __all__ = ["NamespaceLimits", "ObjectLookup"]
 log = logging.getLogger(__name__)
 
 KEPT: Final = 30.0
-"""Seconds for which a fact is kept in memory."""
+"""Seconds for which the result of a lookup is cached."""
 MAX_CACHED: Final = 10_000
-"""Facts of one sort that are kept in memory."""
+"""The most entries in one cache. A full cache is emptied."""
 NAMED: Final = 5
-"""Objects of a template that are looked up."""
+"""The most objects that are looked up for one check of a pod or template."""
 POD_WARNINGS_TIMEOUT: Final = 1.0
 """Seconds for the lookups behind a pod's warnings. A pod is refused if its review times out."""
 
 
 class ObjectLookup:
-    """Looks up the objects that a pod or a template names."""
+    """Looks up the semaphores, barriers and other objects that a pod or a pod template names, and checks their use."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._windows: dict[ObjectRef, tuple[float, bool]] = {}
+        """Semaphore → when the entry expires by `monotonic`, and whether the semaphore has `spec.window`."""
 
     async def with_window(self, namespace: str, pod: Json) -> frozenset[str]:
-        """Return those semaphores with a window that the pod acquires, like `semaphore/api`."""
+        """Return the IDs, like `semaphore/api`, of the semaphores that the pod acquires and that have `spec.window`.
+
+        Such a semaphore is a rate limit, whose permits need no renewal.
+        """
         values = AnnotationValues(mapping(mapping(pod, "metadata"), "annotations", "metadata."))
         acquired = values.targets_with_amounts(Annotation.ACQUIRE_SEMAPHORE, Kind.SEMAPHORE)
         namespace = values.namespace(Annotation.ACQUIRE_NAMESPACE) or namespace
@@ -61,28 +65,31 @@ class ObjectLookup:
         return frozenset([ref.id for ref in refs if await self._has_window(ref.parent)])
 
     async def _has_window(self, ref: ObjectRef) -> bool:
-        until, known = self._windows.get(ref, (0.0, False))
-        if monotonic() < until:
-            return known
+        """Return whether a semaphore has `spec.window`. If it cannot be read, return the last answer, or else False."""
+        expires_at, has_window = self._windows.get(ref, (0.0, False))
+        if monotonic() < expires_at:
+            return has_window
         try:
-            known = "window" in mapping(await self._cluster.object(ref) or {}, "spec")
+            has_window = "window" in mapping(await self._cluster.object(ref) or {}, "spec")
         except ApiError as error:
             log.warning("%s: %s; the pod gets a keeper", ref, error)
         if len(self._windows) >= MAX_CACHED:
             self._windows.clear()
-        self._windows[ref] = monotonic() + KEPT, known
-        return known
+        self._windows[ref] = monotonic() + KEPT, has_window
+        return has_window
 
     async def check_sharing(self, namespace: str, requested: ParsedAnnotations) -> None:
-        """Raise `InvalidInput` unless pods of a namespace can acquire in the other one that they name.
+        """Raise `InvalidInput` unless the pods of `namespace` can acquire their locks in their `acquire-namespace`.
 
-        Nothing is cached, so that a withdrawn invitation counts at once. Without an answer of the API, Redis decides.
+        Nothing is cached, so that pods are refused as soon as that namespace stops sharing. If the API does not answer,
+        the pod is admitted, and Redis checks the access when the pod acquires.
         """
         if requested.acquire_namespace in {"", namespace}:
             return
-        refs = [*dict.fromkeys(each.ref(namespace).parent for each in requested.acquires)][:NAMED]
+        refs = [*dict.fromkeys(acquire.ref(namespace).parent for acquire in requested.acquires)][:NAMED]
         try:
             refuse_uninvited(requested, namespace, await self._cluster.namespace(requested.acquire_namespace))
+            # With several locks, some may exist only in the shared namespace, and others only in the pod's own.
             shared = await self._existing(refs) if len(refs) > 1 else set()
             own = [ref._replace(namespace=namespace) for ref in refs if shared and ref not in shared]
             refuse_spanning(requested, namespace, shared | await self._existing(own))
@@ -90,7 +97,10 @@ class ObjectLookup:
             log.warning("namespace %s: %s; its guests are admitted without a check", requested.acquire_namespace, error)
 
     async def check_hold(self, namespace: str, requested: ParsedAnnotations) -> None:
-        """Raise `InvalidInput` if the barrier of a hold might never end it. The acquire container checks that again."""
+        """Raise `InvalidInput` if the barrier in `hold-until` might never end the hold.
+
+        A barrier that cannot be read passes. The acquire container checks it again.
+        """
         if not (end := HoldEnd.of(requested.hold_until, namespace)):
             return
         flaw = ""
@@ -105,6 +115,7 @@ class ObjectLookup:
         return await open_barrier_warnings(self._cluster, request)
 
     async def _existing(self, refs: list[ObjectRef]) -> set[ObjectRef]:
+        """Return the references whose objects exist. Raises `ApiError`."""
         documents = await asyncio.gather(*map(self._cluster.object, refs))
         return {ref for ref, document in zip(refs, documents, strict=True) if document}
 
@@ -140,7 +151,7 @@ class ObjectLookup:
         return [each for each in dict.fromkeys(found) if each]
 
     async def pod_warnings(self, namespace: str, requested: ParsedAnnotations) -> list[str]:
-        """Return the `guess_warnings` for a pod that a user creates. Most pods need no lookup for them."""
+        """Return warnings about likely mistakes in a pod that a user creates. Most pods need no lookup for them."""
         try:
             async with asyncio.timeout(POD_WARNINGS_TIMEOUT):
                 documents = await self._read(objects_to_read(namespace, requested))
@@ -150,7 +161,7 @@ class ObjectLookup:
         return guess_warnings(namespace, requested, documents)
 
     async def _read(self, refs: list[ObjectRef]) -> dict[ObjectRef, Json | None]:
-        """Return the first objects, with None for one that does not exist. One that cannot be read is left out."""
+        """Read the first `NAMED` objects. A missing one maps to None, and an unreadable one is left out."""
         documents: dict[ObjectRef, Json | None] = {}
 
         async def read(ref: ObjectRef) -> None:
@@ -164,6 +175,7 @@ class ObjectLookup:
 
     @staticmethod
     def _warning(ref: ObjectRef, namespace: str, target: Target, run: str, document: Json | None) -> str:
+        """Return a warning if an object is missing, or its spec does not suit the pod's `target`; else ""."""
         name = ref.relative_to(namespace)
         if document is None:
             if advice := kind_advice(target.ref(namespace)):
@@ -195,20 +207,21 @@ class NamespaceLimits:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._known: dict[str, tuple[float, Limits]] = {}
+        """Namespace → when the entry expires by `monotonic`, and its limits."""
 
     async def of(self, namespace: str, *, fresh: bool = False) -> Limits:
-        """Return the limits of a namespace, none if they cannot be read. The namespace's own admission decides.
+        """Return the limits of a namespace. They may be `KEPT` seconds old, unless `fresh` is set.
 
-        They may be `KEPT` seconds old, unless they must be `fresh`.
+        If they cannot be read, return the last known limits, or else empty ones. Kubernetes enforces them either way.
         """
-        until, known = self._known.get(namespace, (0.0, Limits()))
-        if monotonic() < until and not fresh:
-            return known
+        expires_at, limits = self._known.get(namespace, (0.0, Limits()))
+        if monotonic() < expires_at and not fresh:
+            return limits
         try:
-            known = limits_of(*await self._cluster.limits(namespace))
+            limits = limits_of(*await self._cluster.limits(namespace))
         except (ApiError, InvalidInput, TimeoutError) as error:
             log.warning("namespace %s: %s; its limits are not considered", namespace, str(error) or "no answer in time")
         if len(self._known) >= MAX_CACHED:
             self._known.clear()
-        self._known[namespace] = monotonic() + KEPT, known
-        return known
+        self._known[namespace] = monotonic() + KEPT, limits
+        return limits

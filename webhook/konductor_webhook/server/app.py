@@ -1,6 +1,7 @@
-"""The HTTP servers: `/mutate` and `/validate` for the API server, and another port for probes and metrics.
+"""The HTTP handlers: `/mutate` and `/validate` for the API server, and probes and metrics for another port.
 
-Each request gets an AdmissionReview or a JSON error as its answer.
+The decisions in `admit` do no I/O. These handlers first look up what a decision needs from the cluster, and afterwards
+run the checks that need further lookups. Each review is answered with an AdmissionReview or a JSON error.
 """
 
 from __future__ import annotations
@@ -59,6 +60,7 @@ _BUCKETS: Final = (0.001, 0.0025, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 1.0)
 
 
 Namespaces: TypeAlias = "Callable[[str], Awaitable[dict[str, Any] | None]]"
+"""A function that returns the Namespace with a name, or None if it does not exist."""
 
 
 class Metrics:
@@ -73,7 +75,8 @@ class Metrics:
             registry=self.registry,
         )
         for path, outcome in product((MUTATE, VALIDATE), _OUTCOMES):
-            self.reviews.labels(path, outcome)  # Prometheus does not see the increase of a series that begins with 1
+            # Start each series at 0: Prometheus does not see the increase of a series that begins with 1.
+            self.reviews.labels(path, outcome)
         self.seconds = Histogram(
             "konductor_webhook_review_seconds",
             "Time to answer a review.",
@@ -90,23 +93,25 @@ class Metrics:
 
 @dataclass(slots=True)
 class Server:
-    """The request handlers. `state` is the answer to the readiness probe; only "ok" is ready.
-
-    `jobs` looks up the Jobs of pods, `gates` searches for dependency cycles, `namespaces` returns a namespace by its
-    name, `limits` has the limits of namespaces, and `objects` looks up what templates name. Without one of them, its
-    check is left out. `deletions` writes tombstones.
-    """
+    """The request handlers of one webhook replica. If a lookup is None, the checks that need it are left out."""
 
     defaults: Defaults
     certificate: Certificate
     jobs: JobLookup | None = None
+    """Looks up the Job that owns a pod."""
     gates: GateLookup | None = None
+    """Searches for dependency cycles among Gates."""
     namespaces: Namespaces | None = None
     limits: NamespaceLimits | None = None
+    """Looks up a namespace's LimitRanges and ResourceQuotas."""
     objects: ObjectLookup | None = None
+    """Looks up the semaphores, barriers and other objects that annotations name."""
     deletions: TombstoneWriter | None = None
+    """Records how a pod or Job ended, as it is deleted."""
     stall_s: float = 300.0
+    """The liveness probe fails if the certificate has not been checked for this long."""
     state: Literal["no certificate yet", "ok", "ending"] = "no certificate yet"
+    """The answer to the readiness probe. Only "ok" is ready."""
     metrics: Metrics = field(default_factory=Metrics)
     budget: Budget = field(default_factory=lambda: Budget(MAX_BODIES))
 
@@ -128,6 +133,8 @@ class Server:
     def _handler(
         self, path: str, decide: Callable[[Request], Awaitable[Verdict]]
     ) -> Callable[[web.Request], Awaitable[web.Response]]:
+        """Return the handler of a path. It reads a body within limits of size and time, and passes it on."""
+
         async def handle(request: web.Request) -> web.Response:
             if request.content_type != "application/json":
                 return self._error(path, 415, InvalidInput("the content type is not application/json: send JSON"))
@@ -147,9 +154,12 @@ class Server:
         return handle
 
     async def _mutate(self, request: Request) -> Verdict:
+        """Look up what the injection of a new pod depends on, inject, and check the objects that the pod names."""
         if not is_new_pod(request):
             return Verdict()
         admitted_ms = time.time_ns() // 1_000_000  # noqa: TID251 - a pod gets its creation time after admission
+
+        # Look up what the injection depends on.
         job = PodJob(scheduled="the webhook has no access to the Kubernetes API")
         if self.jobs is not None:
             with suppress(InvalidInput):  # `mutate` reports a malformed pod
@@ -162,21 +172,27 @@ class Server:
         if self.objects is not None:
             with suppress(InvalidInput):
                 defaults = replace(defaults, windows=await self.objects.with_window(request.namespace, request.object))
+
         verdict = mutate(request, defaults, replace(job, admitted_ms=admitted_ms))
+
+        # Check the objects that an admitted pod names.
         if self.objects is not None and verdict.requested is not None:
             try:
                 await self.objects.check_sharing(request.namespace, verdict.requested)
                 await self.objects.check_hold(request.namespace, verdict.requested)
             except InvalidInput as error:
                 return Verdict(refusal=error.message)
-            # No user sees the warnings of a pod that a controller creates. Its template has had them.
+            # No user sees the warnings of a pod that a controller creates. They were shown for its template.
             if not mapping(request.object, "metadata").get("ownerReferences"):
                 warnings = await self.objects.pod_warnings(request.namespace, verdict.requested)
                 return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {text}" for text in warnings)))
         return verdict
 
     async def _read_installation(self) -> None:
-        """Read the ID of this cluster, which never changes. A pod without it counts once a controller has seen it."""
+        """Put this cluster's ID into `defaults`. The ID never changes, so one successful read is enough.
+
+        A pod that is admitted without the ID counts as this cluster's once a controller has seen the pod.
+        """
         if self.defaults.installation or self.namespaces is None:
             return
         try:
@@ -189,7 +205,8 @@ class Server:
     async def _with_limits(self, request: Request) -> Defaults:
         """Return the defaults with the limits of the request's namespace.
 
-        A new LimitRange makes a pod with resources of its own invalid unless it is known, so such a pod uses no cache.
+        For a pod with `spec.resources`, the cache is bypassed: its injection would be invalid under a new LimitRange
+        that the webhook does not know yet.
         """
         if self.limits is None:
             return self.defaults
@@ -199,14 +216,17 @@ class Server:
         return replace(self.defaults, limits=await self.limits.of(request.namespace, fresh=bool(pod)))
 
     async def _validate(self, request: Request) -> Verdict:
+        """Record a deletion, or validate the object and then run the checks that need other objects of the cluster."""
         if self.deletions is not None and (warnings := await self.deletions.record(request)):
             return Verdict(warnings=warnings)
         verdict = validate(request, await self._defaults_in(request))
         if self.objects is not None and verdict.refusal is None and request.kind in TEMPLATES:
-            verdict, still_open = await asyncio.gather(
+            verdict, barrier_warnings = await asyncio.gather(
                 self._with_references(self.objects, request, verdict), self.objects.open_barriers(request)
             )
-            return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {each}" for each in still_open)))
+            return replace(
+                verdict, warnings=(*verdict.warnings, *(f"konductor: {warning}" for warning in barrier_warnings))
+            )
         if self.gates is None or verdict.refusal is not None or (search := gate_search(request)) is None:
             return verdict
         try:
@@ -216,9 +236,11 @@ class Server:
         return verdict
 
     async def _with_references(self, objects: ObjectLookup, request: Request, verdict: Verdict) -> Verdict:
-        """Add warnings about the objects that a new or changed template names, or refuse it if they are not shared.
+        """Return the verdict on a new or changed template, with the checks of the objects that it names.
 
-        A workload whose invitation was withdrawn can still be changed, for example suspended.
+        The template is refused if its pods may not acquire in the namespace that they name, or if the barrier of their
+        `hold-until` might never end the hold. An update that keeps `acquire-namespace` only gets a warning. So a
+        workload can still be changed, for example suspended, after that namespace has stopped sharing its locks.
         """
         where = TEMPLATES[request.kind]
         if request.operation == "DELETE" or is_known(where, request.object, request.old):
@@ -227,20 +249,21 @@ class Server:
         try:
             await objects.check_sharing(request.namespace, requested)
             await objects.check_hold(request.namespace, requested)
-            found = await objects.warnings(request.namespace, requested, {**request.object, "kind": where.kind})
+            warnings = await objects.warnings(request.namespace, requested, {**request.object, "kind": where.kind})
         except InvalidInput as error:
             if not request.old or acquire_namespace(where, request.old) != requested.acquire_namespace:
                 return Verdict(refusal=f"{'.'.join(where.template)}: {error.message}")
-            found = [f"its new pods are refused: {error.message}"]
-        return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {each}" for each in found)))
+            warnings = [f"its new pods are refused: {error.message}"]
+        return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {warning}" for warning in warnings)))
 
     async def _defaults_in(self, request: Request) -> Defaults:
-        """Return the defaults for a template, with the metadata of its namespace if the API provides it."""
+        """Return the defaults for a validation. For a workload, they have the limits and metadata of its namespace."""
         if request.kind not in TEMPLATES or request.operation == "DELETE":
             return self.defaults
         return await self._with_namespace(request, await self._with_limits(request))
 
     async def _with_namespace(self, request: Request, defaults: Defaults) -> Defaults:
+        """Return `defaults` with the metadata of the request's namespace, if that can be read."""
         if self.namespaces is None:
             return defaults
         try:
@@ -251,11 +274,12 @@ class Server:
         return replace(defaults, namespace=mapping(namespace or {}, "metadata"))
 
     async def _review(self, path: str, decide: Callable[[Request], Awaitable[Verdict]], body: bytes) -> web.Response:
-        begun = perf_counter()
+        """Parse a body, have `decide` judge it, and count the outcome. Every error becomes an error response."""
+        started_at = perf_counter()
         try:
             request = read(body)
             verdict = await decide(request)
-            text = answer(request, verdict)
+            response_body = answer(request, verdict)
         except InvalidInput as error:
             return self._error(path, 400, error)
         except RecursionError:
@@ -265,12 +289,13 @@ class Server:
             return self._error(path, 500, KonductorError("the review could not be answered: see the webhook's log"))
         outcome = "refused" if verdict.refusal is not None else "changed" if verdict.patch else "allowed"
         self.metrics.reviews.labels(path, outcome).inc()
-        self.metrics.seconds.labels(path).observe(perf_counter() - begun)
+        self.metrics.seconds.labels(path).observe(perf_counter() - started_at)
         if verdict.refusal is not None:
             log.info("refused %s %s in %s: %s", request.operation, request.resource, request.namespace, verdict.refusal)
-        return web.Response(body=text, content_type="application/json")
+        return web.Response(body=response_body, content_type="application/json")
 
     def _error(self, path: str, status: int, error: KonductorError) -> web.Response:
+        """Count a request that gets no AdmissionReview, and return its JSON error."""
         self.metrics.reviews.labels(path, "malformed" if status < 500 else "failed").inc()
         return web.json_response(error.to_dict(), status=status)
 

@@ -1,4 +1,4 @@
-"""A bound for the memory of reviews: a review waits unread until its size fits."""
+"""Limits the memory that admission reviews take together. A request's body stays unread until its size fits."""
 
 from __future__ import annotations
 
@@ -14,15 +14,16 @@ __all__ = ["Budget"]
 
 
 class Budget:
-    """A number of bytes that requests share, in the order of their arrival."""
+    """A semaphore of bytes. Requests get their bytes in the order of their arrival."""
 
     def __init__(self, size: int) -> None:
         self._free = size
         self._waiting: deque[tuple[int, asyncio.Future[None]]] = deque()
+        """The size of each queued request, and the future that is resolved when it gets its bytes."""
 
     @asynccontextmanager
     async def reserve(self, size: int) -> AsyncIterator[None]:
-        """Wait until `size` bytes are free, and keep them during the body. `size` must not exceed the budget's."""
+        """Wait until `size` bytes are free, and keep them during the `with` block. `size` must fit the whole budget."""
         turn = asyncio.get_running_loop().create_future()
         self._waiting.append((size, turn))
         self._admit()
@@ -35,6 +36,7 @@ class Budget:
             self._admit()
 
     def _admit(self) -> None:
+        """Give bytes to the requests at the head of the queue, until one does not fit. Drop cancelled requests."""
         while self._waiting and (self._waiting[0][1].cancelled() or self._waiting[0][0] <= self._free):
             size, turn = self._waiting.popleft()
             if not turn.cancelled():

@@ -1,7 +1,8 @@
-"""The webhook configurations: which requests the API server sends, and what it does without an answer.
+"""Builds the webhook configurations: which requests the API server sends, and what it does if no answer comes.
 
-Pods with annotations are refused while the webhook is down (`Fail`), all other requests are allowed (`Ignore`).
-Deletions of Jobs and of ended pods are sent for their tombstones, and are never refused.
+While the webhook is down, pods with Konductor's annotations are refused (`Fail`), and all other requests are allowed
+(`Ignore`). Deletions of Jobs and of ended pods are never refused. They are sent so that the webhook can write a
+*tombstone*, a ConfigMap that records how the object ended.
 """
 
 from __future__ import annotations
@@ -33,11 +34,11 @@ VALIDATE: Final = "/validate"
 SERVICE_PORT: Final = 443
 
 _API: Final = "admissionregistration.k8s.io/v1"
-_NAMESPACE: Final = "kubernetes.io/metadata.name"
+_NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _AKS_OPT_OUT: Final = "admissions.enforcer/disabled"
-"""Without it, AKS rewrites the selectors of each webhook, and the next server-side apply fails with a conflict."""
+"""Without this annotation, AKS rewrites each webhook's selectors, and the next server-side apply has a conflict."""
 _AKS_MANAGED: Final = "kubernetes.azure.com/managedby"
-"""The label of the namespaces that the rewritten selectors would have spared."""
+"""The label of AKS's own namespaces. Its rewritten selectors would have excluded them, so ours do."""
 _LABELS: Final = {"app.kubernetes.io/name": "konductor", "app.kubernetes.io/component": "webhook"}
 
 Json = dict[str, Any]
@@ -46,7 +47,7 @@ Json = dict[str, Any]
 def configurations(namespace: str, labels: dict[str, str] | None = None) -> tuple[Json, Json]:
     """Return the mutating and the validating configuration of a webhook that runs in `namespace`.
 
-    They have no bundle of certificate authorities: the webhook or cert-manager adds it.
+    They have no `caBundle`: the webhook or cert-manager adds it.
     """
     return (
         _configuration("MutatingWebhookConfiguration", [_pods(namespace), _environment(namespace)], labels),
@@ -76,23 +77,26 @@ def _configuration(kind: str, webhooks: list[Json], labels: dict[str, str] | Non
 
 
 def _pods(namespace: str) -> Json:
-    """Pods with annotations, and copies of injected pods: refused while the webhook is down."""
-    marked = " && ".join(f"c.env.exists(v, v.name == '{name}')" for name in MARKS)
+    """Return the webhook for pods with Konductor's annotations, and for ownerless copies of injected pods."""
+    has_marks = " && ".join(f"c.env.exists(v, v.name == '{name}')" for name in MARKS)
     is_bare = "!has(object.metadata.ownerReferences) && type(object.spec.containers) == list"
-    copied = f"{is_bare} && object.spec.containers.exists(c, has(c.env) && {marked})"
+    is_copy = f"{is_bare} && object.spec.containers.exists(c, has(c.env) && {has_marks})"
     return {
         **_webhook(namespace, "pods", MUTATE, "Fail"),
         "rules": [_rule("", VERSION, ["CREATE"], "pods")],
-        "matchConditions": [{"name": "annotated", "expression": f"({_annotated('object.metadata')}) || ({copied})"}],
+        "matchConditions": [
+            {"name": "annotated", "expression": f"({_has_our_annotation('object.metadata')}) || ({is_copy})"}
+        ],
         "reinvocationPolicy": "IfNeeded",
         "timeoutSeconds": 10,
     }
 
 
 def _environment(namespace: str) -> Json:
-    """All pods of enabled namespaces: they start without the connection while the webhook is down.
+    """Return the webhook that gives all pods of enabled namespaces the connection to Redis.
 
-    A pod with the status annotation has just been changed by the other webhook, which the API server also calls again.
+    While the webhook is down, they start without the connection. A pod with the status annotation is skipped: the
+    webhook of `_pods` has just changed it, and the API server reinvokes that one too.
     """
     webhook = _webhook(namespace, "environment", MUTATE, "Ignore")
     selector = webhook["namespaceSelector"]
@@ -109,15 +113,19 @@ def _environment(namespace: str) -> Json:
 
 
 def _templates(namespace: str, name: str, path: str, resources: list[tuple[str, ...]]) -> Json:
-    """Workloads with annotations on the pod template, or by mistake above it, among labels or misspelt."""
+    """Return the webhook for workloads whose pod template is at `path`. Each of `resources` is a group and its plurals.
+
+    A workload is sent if any metadata on the way to its template has an annotation or label that resembles Konductor's.
+    That includes names that are misspelt or in the wrong place.
+    """
     parts = path.split(".")
-    above = ["object." + ".".join(parts[:depth]) for depth in range(1, len(parts) + 1)]
-    found = [_meant("object.metadata")]
-    for depth, part in enumerate(above, start=1):
-        if not part.endswith("spec"):
-            there = " && ".join(f"has({each})" for each in [*above[:depth], f"{part}.metadata"])
-            found.append(f"{there} && ({_meant(f'{part}.metadata')})")
-    expression = " || ".join(f"({each})" for each in found)
+    prefixes = ["object." + ".".join(parts[:depth]) for depth in range(1, len(parts) + 1)]
+    alternatives = [_has_resembling_name("object.metadata")]
+    for depth, prefix in enumerate(prefixes, start=1):
+        if not prefix.endswith("spec"):
+            exists = " && ".join(f"has({each})" for each in [*prefixes[:depth], f"{prefix}.metadata"])
+            alternatives.append(f"{exists} && ({_has_resembling_name(f'{prefix}.metadata')})")
+    expression = " || ".join(f"({each})" for each in alternatives)
     return {
         **_webhook(namespace, name, VALIDATE, "Ignore"),
         "rules": [_rule(group, "v1", ["CREATE", "UPDATE"], *names) for group, *names in resources],
@@ -126,12 +134,13 @@ def _templates(namespace: str, name: str, path: str, resources: list[tuple[str, 
 
 
 def _bare_pods(namespace: str) -> Json:
-    """Pods created by a user, who sees warnings, with annotations that are misspelt or among the labels.
+    """Return the webhook for pods without an owner whose annotations are misspelt, or among the labels.
 
-    Their correct annotations were checked when the pod was changed, and the label is the webhook's own.
+    A user creates such a pod, and sees its warnings. Names with the correct prefix are skipped, because they were
+    checked when the pod was mutated. So are the annotation and the label that the webhook itself has added.
     """
     metadata = "object.metadata"
-    meant = _meant(
+    expression = _has_resembling_name(
         metadata, annotations=f"!k.startsWith('{PREFIX}') && k != '{WORK}'", labels=f"k != '{COORDINATED_LABEL}'"
     )
     return {
@@ -139,13 +148,13 @@ def _bare_pods(namespace: str) -> Json:
         "rules": [_rule("", VERSION, ["CREATE"], "pods")],
         "matchConditions": [
             {"name": "bare", "expression": f"!has({metadata}.ownerReferences)"},
-            {"name": "meant", "expression": meant},
+            {"name": "meant", "expression": expression},
         ],
     }
 
 
 def _objects(namespace: str) -> Json:
-    """Konductor's own objects. Deletions are sent only of those that have holders or waiters."""
+    """Return the webhook for Konductor's own objects. A deletion is sent only if the object has holders or waiters."""
     counts = [f"(has(oldObject.status.{name}) && oldObject.status.{name} > 0)" for name in IN_USE]
     in_use = f"has(oldObject.status) && ({' || '.join(counts)})"
     return {
@@ -156,21 +165,24 @@ def _objects(namespace: str) -> Json:
 
 
 def _ended_pods(namespace: str) -> Json:
-    """Deletions of injected pods that have failed, or may have succeeded and either arrive or can be stopped."""
+    """Return the webhook for deletions of injected pods that may need a tombstone.
+
+    Those are all failed pods, and the pods that may have succeeded if they arrive somewhere or can be stopped.
+    """
     annotations = "oldObject.metadata.?annotations.orValue({})"
     names = [str(name) for name in (*ARRIVES.values(), Annotation.ON_LOST, STOPPED)]
-    matters = f"{annotations}.exists(k, k in {names})"
+    arrives_or_stops = f"{annotations}.exists(k, k in {names})"
     phase = "oldObject.?status.?phase.orValue('')"
     may_have_succeeded = f"{phase} == 'Succeeded' || '{Annotation.MAIN_CONTAINER}' in {annotations}"
     return {
-        **_deletions(namespace, "", "pods", f"{phase} == 'Failed' || (({may_have_succeeded}) && {matters})"),
+        **_deletions(namespace, "", "pods", f"{phase} == 'Failed' || (({may_have_succeeded}) && {arrives_or_stops})"),
         "objectSelector": {"matchExpressions": [{"key": COORDINATED_LABEL, "operator": "Exists"}]},
     }
 
 
 def _ended_jobs(namespace: str) -> Json:
-    """Deletions of Jobs whose pods have annotations. A deletion ends a Job that has not finished."""
-    return _deletions(namespace, "batch", "jobs", _annotated("oldObject.spec.template.metadata"))
+    """Return the webhook for deletions of Jobs whose pods have annotations. A deletion ends an unfinished Job."""
+    return _deletions(namespace, "batch", "jobs", _has_our_annotation("oldObject.spec.template.metadata"))
 
 
 def _deletions(namespace: str, group: str, resource: str, expression: str) -> Json:
@@ -183,7 +195,8 @@ def _deletions(namespace: str, group: str, resource: str, expression: str) -> Js
 
 
 def _webhook(namespace: str, name: str, path: str, policy: str) -> Json:
-    excluded = {"key": _NAMESPACE, "operator": "NotIn", "values": sorted({"kube-system", namespace})}
+    """Return the fields that all of Konductor's webhooks share. `policy` is the `failurePolicy`."""
+    excluded = {"key": _NAMESPACE_NAME_LABEL, "operator": "NotIn", "values": sorted({"kube-system", namespace})}
     opted_out = {"key": ENABLED_LABEL, "operator": "NotIn", "values": [*FALSE]}
     managed = {"key": _AKS_MANAGED, "operator": "NotIn", "values": ["aks"]}
     return {
@@ -210,10 +223,10 @@ def _rule(group: str, version: str, operations: list[str], *resources: str) -> J
     }
 
 
-def _meant(metadata: str, **only: str) -> str:
-    """Return a CEL expression that finds annotations and labels like Konductor's in `metadata`.
+def _has_resembling_name(metadata: str, **only: str) -> str:
+    """Return a CEL expression that is true if `metadata` has an annotation or a label that resembles Konductor's.
 
-    `only` has a further condition for the names `k` of annotations or of labels.
+    The keywords `annotations` and `labels` each take a further CEL condition on the name `k`.
     """
     return " || ".join(
         f"(has({metadata}.{names}) && {metadata}.{names}.exists(k, {condition}))"
@@ -222,6 +235,6 @@ def _meant(metadata: str, **only: str) -> str:
     )
 
 
-def _annotated(metadata: str) -> str:
+def _has_our_annotation(metadata: str) -> str:
     """Return a CEL expression that finds Konductor's annotations in `metadata`."""
     return f"has({metadata}.annotations) && {metadata}.annotations.exists(k, k.startsWith('{PREFIX}'))"

@@ -1,4 +1,4 @@
-"""Loading of the server's certificate: from the Secret that all replicas share and renew, or from files."""
+"""Keeps the server's TLS certificate current: from the Secret that all replicas share and renew, or from files."""
 
 from __future__ import annotations
 
@@ -30,11 +30,11 @@ __all__ = ["Certificate", "CertificateFiles", "CertificateSource", "SharedCertif
 log = logging.getLogger(__name__)
 
 LOOK_INTERVAL: Final = 2.0
-"""Seconds between two looks at the CA bundles, which a tool removes when it replaces the configurations from git."""
+"""Seconds between two checks of `caBundle`. A tool that replaces the webhook configurations from git removes it."""
 
 
 class CertificateSource(Protocol):
-    """A source of certificates."""
+    """Where the server gets its certificate and key."""
 
     async def pair(self) -> tuple[bytes, bytes]:
         """Return the current certificate chain and key as PEM. Raises `ApiError`, `OSError` or `ValueError`."""
@@ -57,7 +57,11 @@ class CertificateFiles(CertificateSource):
 
 
 class SharedCertificate(CertificateSource):
-    """The Secret that all replicas share and renew. The API server trusts its authorities."""
+    """The certificate in the Secret that all replicas share and renew.
+
+    Its certificate authorities are written to `caBundle` in the webhook configurations, so that the API server trusts
+    it.
+    """
 
     def __init__(
         self,
@@ -69,6 +73,7 @@ class SharedCertificate(CertificateSource):
         self._cluster = cluster
         self._secret = CertificateSecret(cluster.api, cluster.secret, names, lifetimes, clock)
         self._bundle = b""
+        """The certificate authorities that were last published, as PEM."""
 
     async def pair(self) -> tuple[bytes, bytes]:
         """Renew the certificate if it is due, publish its authorities, and return the chain and key."""
@@ -92,8 +97,8 @@ class SharedCertificate(CertificateSource):
 class Certificate:
     """The server's TLS context. A new certificate applies to new connections only.
 
-    With `client_ca`, certificates as PEM, only clients with a certificate of these authorities can connect. Raises
-    `ValueError` if that is no certificate.
+    If `client_ca` has certificate authorities as PEM, a client must present a certificate that one of them has signed.
+    Raises `ValueError` if `client_ca` cannot be parsed.
     """
 
     def __init__(self, client_ca: str = "") -> None:
@@ -104,13 +109,14 @@ class Certificate:
             self.context.load_verify_locations(cadata=client_ca)
             self.context.verify_mode = ssl.CERT_REQUIRED
         self.loaded = asyncio.Event()
+        """Set once the context has a certificate."""
         self.expires: datetime | None = None
         self.looked_at = 0.0
         """The time of the last check of the source, by the event loop's clock."""
         self._chain = b""
 
     def load(self, chain: bytes, key: bytes) -> bool:
-        """Serve this chain from now on; returns whether it is new. Raises `ValueError` for an invalid pair."""
+        """Serve this chain from now on, and return whether it is new. Raises `ValueError` for an invalid pair."""
         if chain == self._chain:
             return False
         certificate = x509.load_pem_x509_certificate(chain)

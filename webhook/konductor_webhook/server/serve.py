@@ -1,4 +1,4 @@
-"""Start and end of the servers: probes first, admission once there is a certificate, and a delayed shutdown."""
+"""Starts and stops the HTTP servers: probes first, admission once there is a certificate, and a delayed shutdown."""
 
 from __future__ import annotations
 
@@ -28,26 +28,26 @@ __all__ = ["ServerOptions", "serve"]
 
 log = logging.getLogger(__name__)
 
-_STALLED_PASSES = 5
+_MAX_MISSED_CHECKS = 5
 """Missed checks of the certificate after which the liveness probe fails."""
 
-_KEEP_ALIVE = 300.0
-"""Seconds for idle connections. API servers close theirs after 90 s: one that ended here first would fail a review."""
+_KEEP_ALIVE_S = 300.0
+"""How long an idle connection stays open. API servers close theirs after 90 s. Closing first could fail a review."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServerOptions:
-    """Addresses, the seconds between checks of the certificate, and the seconds of serving after SIGTERM.
-
-    `client_ca` is that of `Certificate`.
-    """
+    """Where the servers listen, and their timing."""
 
     host: str
     port: int
     health_port: int
     interval_s: float = 60.0
+    """The time between two checks for a new certificate."""
     linger_s: float = 5.0
+    """How long the servers keep answering after SIGTERM."""
     client_ca: str = ""
+    """Certificate authorities as PEM, one of which must have signed a client's certificate. Empty for any client."""
 
 
 async def serve(
@@ -62,46 +62,47 @@ async def serve(
     objects: ObjectLookup | None = None,
     deletions: TombstoneWriter | None = None,
 ) -> None:
-    """Serve until `linger_s` seconds after SIGTERM or SIGINT."""
+    """Serve until `linger_s` seconds after SIGTERM or SIGINT. `Server` describes the lookups."""
     loop = asyncio.get_running_loop()
     certificate = Certificate(listening.client_ca)
     certificate.looked_at = loop.time()
-    stall_s = _STALLED_PASSES * listening.interval_s
+    stall_s = _MAX_MISSED_CHECKS * listening.interval_s
     server = Server(defaults, certificate, jobs, gates, namespaces, limits, objects, deletions, stall_s=stall_s)
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    async with AsyncExitStack() as ends:
-        await _listen(ends, server.health(), listening.host, listening.health_port)
-        keeping = asyncio.create_task(keep_loaded(certificate, source, listening.interval_s))
-        ends.callback(keeping.cancel)
-        if await _before(certificate.loaded, stop, keeping):
-            await _listen(ends, server.admission(), listening.host, listening.port, certificate.context)
+    async with AsyncExitStack() as cleanups:
+        await _listen(cleanups, server.health(), listening.host, listening.health_port)
+        loader = asyncio.create_task(keep_loaded(certificate, source, listening.interval_s))
+        cleanups.callback(loader.cancel)
+        if await _wait_for_event(certificate.loaded, stop, loader):
+            await _listen(cleanups, server.admission(), listening.host, listening.port, certificate.context)
             server.state = "ok"
             log.info("listening on %s:%d", listening.host, listening.port)
-            await _before(stop, None, keeping)
+            await _wait_for_event(stop, None, loader)
             server.state = "ending"
             log.info("shutting down in %g seconds", listening.linger_s)
             await asyncio.sleep(listening.linger_s)  # API servers may still send requests here
 
 
-async def _before(event: asyncio.Event, other: asyncio.Event | None, keeping: asyncio.Task[None]) -> bool:
-    """Wait for one of the events and return whether `event` is set. Raises the error that ends `keeping`."""
-    waits = [asyncio.create_task(each.wait()) for each in (event, other) if each is not None]
+async def _wait_for_event(event: asyncio.Event, other: asyncio.Event | None, loader: asyncio.Task[None]) -> bool:
+    """Wait until `event` or `other` is set, and return whether `event` is. Raises the error of a failed `loader`."""
+    waits = [asyncio.create_task(awaited.wait()) for awaited in (event, other) if awaited is not None]
     try:
-        await asyncio.wait([keeping, *waits], return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait([loader, *waits], return_when=asyncio.FIRST_COMPLETED)
     finally:
         for wait in waits:
             wait.cancel()
-    if keeping.done():
-        keeping.result()
+    if loader.done():
+        loader.result()
     return event.is_set()
 
 
 async def _listen(
-    ends: AsyncExitStack, app: web.Application, host: str, port: int, tls: ssl.SSLContext | None = None
+    cleanups: AsyncExitStack, app: web.Application, host: str, port: int, tls: ssl.SSLContext | None = None
 ) -> None:
-    runner = web.AppRunner(app, access_log=None, shutdown_timeout=10.0, keepalive_timeout=_KEEP_ALIVE)
-    ends.push_async_callback(runner.cleanup)
+    """Serve an application until `cleanups` is closed."""
+    runner = web.AppRunner(app, access_log=None, shutdown_timeout=10.0, keepalive_timeout=_KEEP_ALIVE_S)
+    cleanups.push_async_callback(runner.cleanup)
     await runner.setup()
     await web.TCPSite(runner, host, port, ssl_context=tls).start()

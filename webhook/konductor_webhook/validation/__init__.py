@@ -1,1 +1,1 @@
-"""Checks pod templates and Konductor's objects. Pure."""
+"""Checks pod templates and Konductor's objects. Does no I/O."""

@@ -1,6 +1,8 @@
 """Warnings about valid annotations that a new user is likely to write, and that do not do what they seem to.
 
-They depend on the resources that a pod names. Both pod templates and pods get them. Does no I/O.
+For example, `acquire-semaphore: semaphore/db` names the key `db` of a semaphore called `semaphore`, and a priority may
+have no effect at the lock that the pod acquires. The warnings depend on the resources that a pod names. Both pod
+templates and pods get them. Does no I/O.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ __all__ = ["guess_warnings", "objects_to_read"]
 
 def objects_to_read(namespace: str, requested: ParsedAnnotations) -> list[ObjectRef]:
     """Return the resources on which the `guess_warnings` of a pod depend."""
-    refs = [ref.parent for ref in _named(namespace, requested) if behind_kind(ref)]
+    refs = [ref.parent for ref in _named_objects(namespace, requested) if behind_kind(ref)]
     if requested.priority > 0:
         refs += _locks(namespace, requested)
     return [*dict.fromkeys(refs)]
@@ -37,7 +39,7 @@ def guess_warnings(
 ) -> list[str]:
     """Return the warnings. `documents` has the resources that were looked up, with None for those that do not exist."""
     absent = {ref for ref, document in documents.items() if document is None}
-    warnings = [kind_advice(ref) for ref in _named(namespace, requested) if ref.parent in absent]
+    warnings = [kind_advice(ref) for ref in _named_objects(namespace, requested) if ref.parent in absent]
     for lock in _locks(namespace, requested):
         if document := documents.get(lock):
             with suppress(InvalidInput):  # the resource's own status reports an invalid spec
@@ -46,7 +48,7 @@ def guess_warnings(
     return [warning for warning in dict.fromkeys(warnings) if warning]
 
 
-def _named(namespace: str, requested: ParsedAnnotations) -> list[ObjectRef]:
+def _named_objects(namespace: str, requested: ParsedAnnotations) -> list[ObjectRef]:
     return [target.ref(namespace) for target in (*requested.waits, *requested.arrives, *requested.acquires)]
 
 

@@ -30,31 +30,37 @@ IN_USE: Final = ("holdersTotal", "keysBusy", "waiting")
 
 
 def check_object(kind: str, document: Json, old: Json) -> tuple[str, ...]:
-    """Return warnings about a new or changed object. Raises `InvalidInput` for an invalid one."""
+    """Return warnings about a new or changed object. Raises `InvalidInput` for an invalid one.
+
+    `old` is the object before an update, and empty for a new object.
+    """
     if kind not in SPECS:
         raise InvalidInput(f"kind {quoted(kind)} does not exist in {API_VERSION} of this version of Konductor")
     if old and old.get("spec") == document.get("spec"):
         return ()
     spec = SPECS[Kind(kind)].from_dict(document.get("spec"))
-    before = _former(kind, old)
+    before = _old_spec(kind, old)
     _check_durations(spec, mapping(document, "spec"))
-    found = spec.warnings(document.get("spec"))
+    warnings = spec.warnings(document.get("spec"))
     if isinstance(spec, LEASED):
-        found += _ttl(spec.ttl_ms, before.ttl_ms if isinstance(before, LEASED) else None)
+        warnings += _ttl_warnings(spec.ttl_ms, before.ttl_ms if isinstance(before, LEASED) else None)
     if isinstance(spec, SemaphoreSpec):
-        found += _permits(spec.permits, before.permits if isinstance(before, SemaphoreSpec) else None)
-        found += _slots(spec, mapping(old, "status"), was_named=bool(getattr(before, "slots", ())))
+        warnings += _permit_warnings(spec.permits, before.permits if isinstance(before, SemaphoreSpec) else None)
+        warnings += _slot_warnings(spec, mapping(old, "status"), was_named=bool(getattr(before, "slots", ())))
     if isinstance(spec, GateSpec):
-        found += _gate(spec, before if isinstance(before, GateSpec) else None, old)
+        warnings += _gate_warnings(spec, before if isinstance(before, GateSpec) else None, old)
     if isinstance(spec, BarrierSpec) and isinstance(before, BarrierSpec):
-        found += _barrier(spec, before, mapping(old, "status").get("phase"))
-    return tuple(f"konductor: {each}" for each in found)
+        warnings += _barrier_warnings(spec, before, mapping(old, "status").get("phase"))
+    return tuple(f"konductor: {warning}" for warning in warnings)
 
 
-def _check_durations(spec: Spec, given: Json) -> None:
-    """Raise `InvalidInput` for a duration in a form that the CRD refuses. Only local checks get so far with one."""
-    shapes = {json_name(each): shape_of(each) for each in fields_of(type(spec))} | dict(spec.ignored)
-    for name, value in given.items():
+def _check_durations(spec: Spec, written_spec: Json) -> None:
+    """Raise `InvalidInput` for a duration in a form that the CRD's schema refuses.
+
+    In a cluster, the API server refuses it before the webhook is called. So this matters only for local checks.
+    """
+    shapes = {json_name(field): shape_of(field) for field in fields_of(type(spec))} | dict(spec.ignored)
+    for name, value in written_spec.items():
         shape = shapes[name]
         if shape.form == "duration" and isinstance(value, str) and not re.fullmatch(shape.pattern or "", value):
             raise InvalidInput(f"spec.{name} {quoted(value)} is not in the form of Go: write {to_text(to_ms(value))}")
@@ -65,13 +71,13 @@ def check_deletion(kind: str, old: Json) -> tuple[str, ...]:
     status, name = mapping(old, "status"), f"{kind.lower()}/{mapping(old, 'metadata').get('name')}"
     counts = [status.get(field) for field in IN_USE]
     holders, keys, waiting = (count if isinstance(count, int) else 0 for count in counts)
-    found = []
+    warnings = []
     if holders or keys:
         held = f"{keys} keys in use" if keys else f"{holders} holder{'s' * (holders > 1)}"
-        found.append(f"{name} has {held}: leases stay valid only if it is created again within a minute")
+        warnings.append(f"{name} has {held}: leases stay valid only if it is created again within a minute")
     if waiting:
-        found.append(f"{name} has {waiting} waiter{'s' * (waiting > 1)}: they wait until it is created again")
-    return tuple(f"konductor: {each}" for each in found)
+        warnings.append(f"{name} has {waiting} waiter{'s' * (waiting > 1)}: they wait until it is created again")
+    return tuple(f"konductor: {warning}" for warning in warnings)
 
 
 def search_from(document: Json, namespace: str) -> CycleSearch:
@@ -84,9 +90,9 @@ def referred(document: Json, namespace: str) -> list[ObjectRef]:
     """Return the gates that a gate of this namespace waits for. Malformed conditions are skipped."""
     conditions = mapping(document, "spec").get("conditions")
     return [
-        ObjectRef(Kind.GATE, str(each.get("namespace") or namespace), str(each.get("name")))
-        for each in (conditions if isinstance(conditions, list) else [])
-        if isinstance(each, Mapping) and each.get("type") == Kind.GATE
+        ObjectRef(Kind.GATE, str(condition.get("namespace") or namespace), str(condition.get("name")))
+        for condition in (conditions if isinstance(conditions, list) else [])
+        if isinstance(condition, Mapping) and condition.get("type") == Kind.GATE
     ]
 
 
@@ -96,7 +102,7 @@ def refuse_cycle(search: CycleSearch) -> None:
         raise InvalidInput(f"{search.describe()}: none of them could open; take out one of these conditions")
 
 
-def _former(kind: str, old: Json) -> Spec | None:
+def _old_spec(kind: str, old: Json) -> Spec | None:
     """Return the spec before the change, or None if there is no valid one."""
     try:
         return SPECS[Kind(kind)].from_dict(old.get("spec")) if old else None
@@ -104,24 +110,24 @@ def _former(kind: str, old: Json) -> Spec | None:
         return None
 
 
-def _ttl(ttl_ms: int, before_ms: int | None) -> list[str]:
-    """Return warnings about a new TTL; 0 means no expiry."""
+def _ttl_warnings(ttl_ms: int, before_ms: int | None) -> list[str]:
+    """Return warnings about the TTL of a new object, or one that shrinks. A TTL of 0 means no expiry."""
     if ttl_ms == 0 or (before_ms is not None and 0 < before_ms <= ttl_ms):
         return []
-    found = []
+    warnings = []
     if before_ms is not None:
-        found.append(
+        warnings.append(
             f"ttl shrinks to {to_text(ttl_ms)}: existing leases keep their expiry, but holders that renew less "
             "often lose them"
         )
     if ttl_ms < MIN_KEPT_TTL:
-        found.append(
+        warnings.append(
             f"ttl {to_text(ttl_ms)} is shorter than the {to_text(MIN_KEPT_TTL)} that pods with annotations need"
         )
-    return found
+    return warnings
 
 
-def _permits(permits: int, before: int | None) -> list[str]:
+def _permit_warnings(permits: int, before: int | None) -> list[str]:
     if permits == 0 and before != 0:
         return ["no permits: requests queue until there are some"]
     if before is not None and permits < before:
@@ -129,7 +135,8 @@ def _permits(permits: int, before: int | None) -> list[str]:
     return []
 
 
-def _slots(spec: SemaphoreSpec, status: Json, *, was_named: bool) -> list[str]:
+def _slot_warnings(spec: SemaphoreSpec, status: Json, *, was_named: bool) -> list[str]:
+    """Return warnings about a semaphore's slots. `was_named` is True if it had slots before the change."""
     if spec.slots and not was_named and status.get("holdersTotal"):
         return ["present holders get no slots, and new ones may get what they use: pause it until they are done"]
     if 0 < spec.permits < len(spec.slots):
@@ -137,7 +144,8 @@ def _slots(spec: SemaphoreSpec, status: Json, *, was_named: bool) -> list[str]:
     return []
 
 
-def _barrier(spec: BarrierSpec, before: BarrierSpec, phase: object) -> list[str]:
+def _barrier_warnings(spec: BarrierSpec, before: BarrierSpec, phase: object) -> list[str]:
+    """Return a warning if a change resets a barrier, or comes too late to have an effect."""
     if spec.cyclic != before.cyclic:
         return ["cyclic changes: the barrier is reset and loses its arrivals"]
     if phase in {"Open", "Failed"} and not (spec.cyclic or spec.keyed) and spec != before:
@@ -145,7 +153,8 @@ def _barrier(spec: BarrierSpec, before: BarrierSpec, phase: object) -> list[str]
     return []
 
 
-def _gate(spec: GateSpec, before: GateSpec | None, old: Json) -> list[str]:
+def _gate_warnings(spec: GateSpec, before: GateSpec | None, old: Json) -> list[str]:
+    """Return a warning if a gate has no conditions, if they change, or if a new timeout comes too late."""
     if not spec.conditions and (before is None or before.conditions):
         return ["no conditions: the gate can only be opened manually, with koncli gate open"]
     if before is None:

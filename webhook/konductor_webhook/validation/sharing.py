@@ -1,4 +1,4 @@
-"""Checks of pods that acquire in another namespace than their own. Pure."""
+"""Checks of pods that acquire their locks in another namespace, with `acquire-namespace`. Does no I/O."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ __all__ = ["refuse_spanning", "refuse_uninvited"]
 
 
 def refuse_uninvited(requested: ParsedAnnotations, namespace: str, host: Json | None) -> None:
-    """Raise `InvalidInput` unless the pods of `namespace` may acquire where they want to.
+    """Raise `InvalidInput` unless the namespace in `acquire-namespace` shares its locks with `namespace`.
 
-    `host` is that Namespace, or None if it does not exist.
+    `host` is the Namespace that the annotation names, or None if it does not exist.
     """
     name = requested.acquire_namespace
     if name in {"", namespace}:
@@ -40,8 +40,8 @@ def refuse_uninvited(requested: ParsedAnnotations, namespace: str, host: Json | 
 
 
 def refuse_spanning(requested: ParsedAnnotations, namespace: str, existing: Container[ObjectRef]) -> None:
-    """Raise `InvalidInput` if some objects of a request are in the shared namespace, and others only in the pod's."""
-    refs = [each.ref(namespace).parent for each in requested.acquires]
+    """Raise `InvalidInput` if some of a pod's locks exist in the shared namespace, and others only in the pod's own."""
+    refs = [acquire.ref(namespace).parent for acquire in requested.acquires]
     shared = [ref for ref in refs if ref in existing]
     own = [ref for ref in refs if ref not in existing and ref._replace(namespace=namespace) in existing]
     if shared and own:

@@ -42,10 +42,11 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """The path of the spec that has a kind's pod template, and controls the number of pods."""
+    """Where a kind of workload has its pod template."""
 
     kind: str
     maker: tuple[str, ...] = ("spec",)
+    """The path of the spec that has the pod template, and that sets the number of pods."""
 
     @property
     def template(self) -> tuple[str, ...]:
@@ -67,11 +68,14 @@ TEMPLATES: Final = {
 def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> tuple[str, ...]:
     """Return warnings about a workload; none for an update that does not change its pods.
 
-    Raises `InvalidInput` if its pods would be refused, and for annotations in the wrong place.
+    Raises `InvalidInput` if its pods would be refused, and for annotations in the wrong place. `old` is the workload
+    before an update, and empty for a new one.
     """
     if is_known(where, document, old):
         return ()
-    found = misplaced(document, where.template)
+    warnings = misplaced(document, where.template)
+
+    # Inject a pod made from the template, with stand-ins for what only real pods have: variables' values, and a Job.
     template = KubeObject(_at(document, where.template))
     scheduled = _ANY_TIME if where.kind.endswith("Job") else NO_JOB.scheduled
     variables = TemplateVariables(template.labels, template.annotations, scheduled)
@@ -83,17 +87,18 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
     except InvalidInput as error:
         message = f"{'.'.join(where.template)}: {variables.restored(error.message)}"
         raise InvalidInput(message, hint=error.hint) from None
+
     if injection.requested.inject:
         missing = missing_values(template.labels, template.annotations, where.kind, _at(document, where.maker))
-        found += [missing_value_warning(value) for value in missing]
+        warnings += [missing_value_warning(value) for value in missing]
     if not where.kind.endswith("Job") and template.spec.get("restartPolicy", "Always") == "Always":
-        found += run_warnings(injection.requested, variables)
+        warnings += run_warnings(injection.requested, variables)
     if injection.requested.asks:
-        found += selector_warnings(template.annotations)
-        found += _warnings(where, injection.requested, _at(document, where.maker))
-        found += problems(template.spec, mapping(injection.pod, "spec"), defaults.limits)
-        found += check_alone({**document, "kind": where.kind})
-    return (*map(variables.restored, injection.warnings), *(f"konductor: {each}" for each in found))
+        warnings += selector_warnings(template.annotations)
+        warnings += _workload_warnings(where, injection.requested, _at(document, where.maker))
+        warnings += problems(template.spec, mapping(injection.pod, "spec"), defaults.limits)
+        warnings += check_alone({**document, "kind": where.kind})
+    return (*map(variables.restored, injection.warnings), *(f"konductor: {warning}" for warning in warnings))
 
 
 def missing_value_warning(value: str) -> str:
@@ -105,12 +110,12 @@ def missing_value_warning(value: str) -> str:
 
 
 def is_known(where: Template, document: Json, old: Json) -> bool:
-    """Return whether a template was checked before: another workload's, or one that does not change."""
-    return _is_made_by_another(document) or bool(old and _relevant(where, document) == _relevant(where, old))
+    """Return whether a workload's template was checked before: in the workload that owns it, or before this update."""
+    return _is_made_by_another(document) or bool(old and _checked_parts(where, document) == _checked_parts(where, old))
 
 
 def parse_annotations(where: Template, document: Json) -> ParsedAnnotations:
-    """Return the coordination that the annotations of a valid template ask for."""
+    """Return the parsed annotations of a valid template, with stand-ins for the values of variables."""
     template = KubeObject(_at(document, where.template))
     return ParsedAnnotations.from_annotations(
         TemplateVariables(template.labels, template.annotations, _ANY_TIME).replaced()
@@ -118,25 +123,27 @@ def parse_annotations(where: Template, document: Json) -> ParsedAnnotations:
 
 
 def acquire_namespace(where: Template, document: Json) -> str:
-    """Return the namespace in which a template's pods acquire, as it is written; nothing for their own."""
+    """Return a template's annotation `acquire-namespace`, with variables as written; an empty string if it has none."""
     annotations = KubeObject(_at(document, where.template)).annotations
     return str(annotations.get(Annotation.ACQUIRE_NAMESPACE, "")).strip()
 
 
 _ANY_TIME: Final = datetime(2000, 1, 1, tzinfo=UTC)
-"""The scheduled time of Jobs that a template has not made yet."""
+"""Stands in for the scheduled time of the Jobs that do not exist yet."""
 _ANY_JOB: Final = {"kind": "Job", "name": "any", "uid": "any", "controller": True}
+"""Stands in for the owner reference of a Job's pods."""
 
 
 def _is_made_by_another(document: Json) -> bool:
     """Return whether another workload, whose template was checked already, created the document."""
-    return KubeObject(document).controller.get("kind") in _MAKERS
+    return KubeObject(document).controller.get("kind") in _WORKLOAD_KINDS
 
 
-_MAKERS: Final = frozenset(kind for _, kind in TEMPLATES)
+_WORKLOAD_KINDS: Final = frozenset(kind for _, kind in TEMPLATES)
 
 
 def _at(document: Json, path: tuple[str, ...]) -> Json:
+    """Return the mapping at a path; an empty one if it is missing. Raises `InvalidInput` for any other type."""
     place = ""
     for key in path:
         document = mapping(document, key, place)
@@ -144,48 +151,56 @@ def _at(document: Json, path: tuple[str, ...]) -> Json:
     return document
 
 
-def _relevant(where: Template, document: Json) -> tuple[object, ...]:
+def _checked_parts(where: Template, document: Json) -> tuple[object, ...]:
+    """Return the parts of a workload whose change calls for a new check. Scaling it changes none of them."""
     spec = {key: value for key, value in _at(document, where.maker).items() if key != "replicas"}
     return spec, mapping(mapping(document, "metadata"), "annotations", "metadata.")
 
 
-def _warnings(where: Template, requested: ParsedAnnotations, maker: Json) -> list[str]:
-    found = []
-    pods = [maker.get(key) for key in ("completions", "parallelism", "replicas")]
-    several = where.kind == "DaemonSet" or any(isinstance(number, int) and number > 1 for number in pods)
-    if requested.holder is not None and several and "$(POD_" not in requested.holder:
-        found.append(f"all pods of this template hold as {quoted(requested.holder)}, so that they share one lease")
-    if several and requested.arrival_id and "_variable" not in requested.arrival_id:
-        found.append(
+def _workload_warnings(where: Template, requested: ParsedAnnotations, maker: Json) -> list[str]:
+    """Return the warnings that depend on the workload's spec `maker`, such as on its number of pods."""
+    warnings = []
+    pod_counts = [maker.get(key) for key in ("completions", "parallelism", "replicas")]
+    has_several_pods = where.kind == "DaemonSet" or any(isinstance(number, int) and number > 1 for number in pod_counts)
+    if requested.holder is not None and has_several_pods and "$(POD_" not in requested.holder:
+        warnings.append(f"all pods of this template hold as {quoted(requested.holder)}, so that they share one lease")
+    # `TemplateVariables` has replaced each variable with a word that begins with `_variable`.
+    if has_several_pods and requested.arrival_id and "_variable" not in requested.arrival_id:
+        warnings.append(
             f"all pods of this template arrive as {quoted(requested.arrival_id)}, so that the first counts for all: "
             f"put a variable into {Annotation.ARRIVAL_ID}, or leave it out"
         )
     if not where.kind.endswith("Job"):
-        return found
-    if overran := overrun(requested, maker.get("activeDeadlineSeconds"), ends="the Job"):
-        found.append(overran)
+        return warnings
+    if deadline_warning := overrun(requested, maker.get("activeDeadlineSeconds"), ends="the Job"):
+        warnings.append(deadline_warning)
     if Plan.of(requested).adds_containers:
-        found += _misjudged(maker)
-    if several and requested.arrives and requested.arrive_on == "start" and maker.get("completionMode") != "Indexed":
-        found.append(
+        warnings += _failure_policy_warnings(maker)
+    if (
+        has_several_pods
+        and requested.arrives
+        and requested.arrive_on == "start"
+        and maker.get("completionMode") != "Indexed"
+    ):
+        warnings.append(
             "a pod of this Job that replaces a failed one arrives again: "
             "with completionMode: Indexed, each index arrives once"
         )
-    return found
+    return warnings
 
 
-_CODES: Final = frozenset(
-    each.exit_code for each in vars(errors).values() if isinstance(each, type) and issubclass(each, KonductorError)
+_FAILURE_EXIT_CODES: Final = frozenset(
+    error.exit_code for error in vars(errors).values() if isinstance(error, type) and issubclass(error, KonductorError)
 ) - {Superseded.exit_code}
-"""Exit codes of added containers that fail. A rule for superseded pods is meant for them."""
+"""The exit codes with which Konductor's containers fail, except that of `Superseded`: a rule for it is intended."""
 
 
-def _misjudged(job: Json) -> Iterator[str]:
-    """Yield a warning for each rule that reacts to failures of Konductor's containers, other than by counting them.
+def _failure_policy_warnings(job: Json) -> Iterator[str]:
+    """Yield a warning for each `podFailurePolicy` rule, other than `Count`, that matches Konductor's containers.
 
-    A rule without a containerName applies to all containers, and the first matching rule decides.
+    A rule without a `containerName` applies to all containers, and the first matching rule decides.
     """
-    undecided = _CODES
+    undecided = _FAILURE_EXIT_CODES
     for index, rule in enumerate(items(mapping(job, "podFailurePolicy", "spec."), "rules", "spec.podFailurePolicy.")):
         matched = {code for code in undecided if _matches_any_container(rule, code)}
         undecided -= matched
@@ -197,7 +212,7 @@ def _misjudged(job: Json) -> Iterator[str]:
 
 
 def _matches_any_container(rule: Json, exit_code: int) -> bool:
-    """Tell if a rule of a `podFailurePolicy` applies to an exit code, whichever container ends with it."""
+    """Return whether a rule of a `podFailurePolicy` applies to an exit code, whichever container ends with it."""
     codes = mapping(rule, "onExitCodes", "spec.podFailurePolicy.rules.")
     if codes.get("containerName") or not isinstance(codes.get("values"), list):
         return False
@@ -205,7 +220,7 @@ def _matches_any_container(rule: Json, exit_code: int) -> bool:
 
 
 def superseded_warning(mutex: ObjectRef, workload: Json) -> str:
-    """Return a warning if a Job or CronJob would replace a pod that this mutex has superseded; else nothing."""
+    """Return a warning if a Job or CronJob would retry a pod that the mutex's `onConflict` has ended; else ""."""
     where = TEMPLATES.get(("batch", str(workload.get("kind"))))
     if where is None:
         return ""
@@ -221,32 +236,33 @@ def superseded_warning(mutex: ObjectRef, workload: Json) -> str:
 
 
 SUPERSEDED_RULE: Final = f"{{action: FailJob, onExitCodes: {{operator: In, values: [{Superseded.exit_code}]}}}}"
-"""It names no container: the API server accepts only those of the template."""
+"""The `podFailurePolicy` rule that ends a superseded Job. It has no `containerName`, because the API server accepts
+only names from the template, which lacks Konductor's containers."""
 
-_KNOWN: Final = frozenset(Annotation)
+_ANNOTATION_NAMES: Final = frozenset(Annotation)
 
 
 def misplaced(document: Json, template: tuple[str, ...] = ()) -> list[str]:
     """Return a warning for each annotation or label that resembles an annotation of Konductor.
 
-    `template` is the path of the pod template; a pod is its own. Raises `InvalidInput` for annotations of Konductor
-    above the template and among labels, unless the template has them, too.
+    `template` is the path of the pod template, and empty for a pod. Raises `InvalidInput` if one of Konductor's
+    annotations is among labels or in metadata above the template, unless the template has that annotation too.
     """
     target = ".".join((*template, "metadata.annotations"))
-    levels = list(_metadata(document, template))
-    meant = mapping(levels[-1][1], "annotations", f"{levels[-1][0]}.")
-    found = []
+    levels = list(_metadata_levels(document, template))
+    pod_annotations = mapping(levels[-1][1], "annotations", f"{levels[-1][0]}.")
+    warnings = []
     for place, metadata in levels:
         for what in ("annotation", "label"):
             for name in mapping(metadata, f"{what}s", f"{place}."):
-                if name in _KNOWN and name not in meant:
+                if name in _ANNOTATION_NAMES and name not in pod_annotations:
                     raise InvalidInput(f"{what} {name} stands in {place}, where nothing reads it: move it to {target}")
                 if (similar := resembled(str(name))) is not None:
-                    found.append(f"{what} {name} has no effect: did you mean {similar} in {target}?")
-    return found
+                    warnings.append(f"{what} {name} has no effect: did you mean {similar} in {target}?")
+    return warnings
 
 
-def _metadata(document: Json, template: tuple[str, ...]) -> Iterator[tuple[str, Json]]:
+def _metadata_levels(document: Json, template: tuple[str, ...]) -> Iterator[tuple[str, Json]]:
     """Yield the metadata of the document and of each part on the way to the template, with its path."""
     place = ""
     yield "metadata", mapping(document, "metadata")
