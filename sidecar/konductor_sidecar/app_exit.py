@@ -1,4 +1,8 @@
-"""Notices the end of a pod's own containers in the shared process namespace, a second or so before the kubelet does."""
+"""Notices that a pod's own containers have exited, about a second before the kubelet does.
+
+With `early-release`, the keeper then releases the pod's locks at once. It sees the containers' processes because the
+pod shares one process namespace.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +19,14 @@ if TYPE_CHECKING:
 __all__ = ["AppProcesses", "watch"]
 
 INTERVAL: Final = 0.05
-"""Seconds between two looks at the processes."""
+"""Seconds between two checks of the processes."""
 
 
 class AppProcesses:
-    """The processes of the containers with these names.
+    """Tracks the processes of the containers in `names`.
 
-    A container has exited if one of its processes was seen, and none is left. So one that has not started has not
-    exited, and neither has one that began and ended between two looks.
+    A container has exited if one of its processes was seen, and none is left. So a container that has not started does
+    not count as exited, and neither does one that began and ended between two checks.
     """
 
     def __init__(self, pod_uid: str, names: Collection[str], proc: Path = Path("/proc")) -> None:
@@ -30,10 +34,12 @@ class AppProcesses:
         self._proc = proc
         self._names = frozenset(names)
         self._unseen = set(names)
+        """The containers of which no process was seen yet."""
         self._processes: set[Path] = set()
+        """The folders in /proc of the processes that were seen, and still existed at the last check."""
 
     def have_exited(self) -> bool:
-        """Look at the processes. A known one counts until it is gone, also if it hides its mounts."""
+        """Return whether all containers have exited. A known process counts until it ends, even if it hides mounts."""
         self._processes = {process for process in self._processes if process.exists()}
         if self._unseen or not self._processes:
             for process in self._proc.glob("[0-9]*"):

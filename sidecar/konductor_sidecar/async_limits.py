@@ -1,4 +1,4 @@
-"""Limits for the time of calls, in asyncio. See `limits`."""
+"""Timeouts for calls, for asyncio. `limits` has the same functions for threads."""
 
 from __future__ import annotations
 

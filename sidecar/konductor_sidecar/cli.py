@@ -27,31 +27,33 @@ if TYPE_CHECKING:
 __all__ = ["perform", "report", "sidecar"]
 
 FOREVER: Final = "forever"
-"""In place of the timeout of a wait that has none."""
+"""Stands for "no timeout" in `--after`."""
 ON_LOST: Final = ("continue", "signal", "delete-pod")
 _IN_KEEPER: Final = object()
-"""The object of the context in which the keeper runs the acquire container's command."""
+"""The value of click's `Context.obj` while the keeper runs the acquire container's command."""
 
 
-def _object(kinds: Sequence[Kind], text: str, _what: str) -> ObjectRef:
-    """Parse `barrier/NAME` or `barrier/NAME/KEY`."""
-    word, slash, name = text.partition("/")
+def _parse_object(kinds: Sequence[Kind], text: str, _what: str) -> ObjectRef:
+    """Parse a reference such as `barrier/NAME` or `barrier/NAME/KEY`, whose kind must be one of `kinds`."""
+    kind_name, slash, name = text.partition("/")
     if not slash:
         raise InvalidInput(f"{quoted(text)} names no object: write it like {kinds[0].key}/NAME")
-    kind = Kind.parse(word)
+    kind = Kind.parse(kind_name)
     if kind not in kinds:
-        raise InvalidInput(f"{quoted(text)} can't be used here: use {either([f'{each.key}/NAME' for each in kinds])}")
+        raise InvalidInput(
+            f"{quoted(text)} can't be used here: use {either([f'{allowed.key}/NAME' for allowed in kinds])}"
+        )
     return ObjectRef(kind, "", *split_key(name))
 
 
-def _on_lost(text: str, what: str) -> str:
+def _parse_on_lost(text: str, what: str) -> str:
     if text not in ON_LOST:
         raise InvalidInput(f"{quoted(text)} can't be used here: {what} is {either(ON_LOST)}")
     return text
 
 
-OPENING: Final = Checked("object", partial(_object, (Kind.BARRIER, Kind.GATE, Kind.ONCE, Kind.WAITGROUP)))
-ARRIVED_AT: Final = Checked("object", partial(_object, (Kind.BARRIER, Kind.WAITGROUP)))
+OPENING: Final = Checked("object", partial(_parse_object, (Kind.BARRIER, Kind.GATE, Kind.ONCE, Kind.WAITGROUP)))
+ARRIVED_AT: Final = Checked("object", partial(_parse_object, (Kind.BARRIER, Kind.WAITGROUP)))
 AMOUNT: Final = Checked("object", lambda text, _what: parse_amount(text))
 LIMIT: Final = Checked("duration", lambda text, _what: None if text == FOREVER else DURATION(text))
 
@@ -61,16 +63,18 @@ namespace_option = click.option(
     help="The namespace of semaphores, leases and locks; by default that of the pod.",
 )
 
-_OF_ONE_WAIT: Final = click.Command(
+_WAIT_OPTIONS: Final = click.Command(
     "wait",
     params=[click.Option(["--timeout"], type=DURATION)],
     context_settings={"allow_extra_args": True, "allow_interspersed_args": False},
     add_help_option=False,
 )
-"""Reads the options between one object of `wait` and the next."""
+"""Parses the options between one object of `wait` and the next. click cannot tie an option to an argument."""
 
 
 class _Sidecar(click.Group):
+    """The group of commands. It answers an unknown command with the most similar name."""
+
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
@@ -101,7 +105,7 @@ def wait(words: Sequence[str]) -> None:
         raise InvalidInput("--timeout comes after the object that it is for")
     waits = []
     while words:
-        options = _OF_ONE_WAIT.make_context("wait", [*words[1:]])
+        options = _WAIT_OPTIONS.make_context("wait", [*words[1:]])
         waits.append((OPENING(words[0]), options.params["timeout"]))
         words = options.args
     init_containers.wait_for(waits)
@@ -111,8 +115,8 @@ def wait(words: Sequence[str]) -> None:
 @click.argument("objects", type=ARRIVED_AT, nargs=-1, required=True, metavar="KIND/NAME[/KEY]...")
 def arrive(objects: Sequence[ObjectRef]) -> None:
     """Arrive at a barrier, or mark the pod as done in a wait group. Repeated calls count once."""
-    for each in objects:
-        init_containers.arrive_at(each)
+    for target in objects:
+        init_containers.arrive_at(target)
 
 
 @sidecar.command()
@@ -167,7 +171,7 @@ def acquire(
 @sidecar.command()
 @click.option(
     "--on-lost",
-    type=Checked("action", _on_lost),
+    type=Checked("action", _parse_on_lost),
     default=ON_LOST[0],
     metavar="|".join(ON_LOST),
     help="What happens to the pod when a lease is lost.",
@@ -240,7 +244,7 @@ def ready(context: click.Context, *, waits: bool) -> None:
 
 
 def perform(arguments: Sequence[str], where: object = None) -> int:
-    """Parse and run one command line; return its exit code. Errors are raised."""
+    """Parse and run one command line, and return its exit code. Errors are raised. `where` becomes `Context.obj`."""
     try:
         with sidecar.make_context("konductor-sidecar", list(arguments), obj=where) as context:
             sidecar.invoke(context)
@@ -252,6 +256,7 @@ def perform(arguments: Sequence[str], where: object = None) -> int:
 
 
 def _perform_in_keeper(arguments: list[str]) -> int:
+    """Run the acquire container's command line in the keeper, and return its exit code."""
     try:
         return perform(arguments, _IN_KEEPER)
     except Exception as error:  # noqa: BLE001 - as in the acquire container, it becomes one line and a code
@@ -259,7 +264,7 @@ def _perform_in_keeper(arguments: list[str]) -> int:
 
 
 def report(error: BaseException) -> int:
-    """Print the error that ends the program; returns the exit code."""
+    """Print the error that ends the program, and return the exit code."""
     print_traceback(error)
     if isinstance(error, InvalidInput):
         error.hint = error.hint or "see konductor-sidecar --help"

@@ -1,7 +1,8 @@
-"""The keeper runs the command of the acquire container, which waits in `relay`.
+"""Runs the acquire container's command in the keeper, the pod's sidecar, which has done the slow imports already.
 
-It does so once, at its first start, and shares that container's fate meanwhile. The two therefore never acquire or
-release for the pod at the same time.
+The acquire container waits in `relay`, and gets the log and the exit code through a socket. The keeper runs the command
+only once, at its first start. If the acquire container is stopped or killed meanwhile, the keeper ends too. So the two
+never acquire or release for the pod at the same time.
 """
 
 from __future__ import annotations
@@ -24,9 +25,10 @@ __all__ = ["serve"]
 
 
 def serve(volume: Volume, run: Callable[[list[str]], int]) -> None:
-    """Run the acquire container's command, unless that runs it itself. `run` returns the exit code.
+    """Wait for the acquire container's command, and run it with `run`, which returns the exit code.
 
-    Raises `TerminatedError` if either container is terminated.
+    Returns without running it if the keeper has restarted, if the socket cannot be created, or if that container has
+    acquired by itself. Raises `TerminatedError` if either container is terminated.
     """
     if volume.has("started"):
         return
@@ -52,8 +54,9 @@ def serve(volume: Volume, run: Callable[[list[str]], int]) -> None:
 
 
 def _answer(connection: socket.socket, arguments: list[str], run: Callable[[list[str]], int]) -> None:
+    """Run the command with stderr redirected to the connection, and then send its exit code."""
     is_answered = threading.Event()
-    threading.Thread(target=_follow, args=(connection, is_answered), daemon=True).start()
+    threading.Thread(target=_end_with_acquire_container, args=(connection, is_answered), daemon=True).start()
     log = connection.makefile("w", encoding="utf-8", errors="backslashreplace")
     try:
         with redirect_stderr(log):
@@ -70,8 +73,11 @@ def _answer(connection: socket.socket, arguments: list[str], run: Callable[[list
             log.close()
 
 
-def _follow(connection: socket.socket, is_answered: threading.Event) -> None:
-    """End this process in the way that the acquire container ends."""
+def _end_with_acquire_container(connection: socket.socket, is_answered: threading.Event) -> None:
+    """Wait on the connection, and end this process if the acquire container ends before it has its answer.
+
+    A terminated container sends `STOP`, which becomes a SIGTERM here. A killed one only closes the connection.
+    """
     received = b""
     with suppress(OSError):
         received = connection.recv(1)

@@ -1,7 +1,8 @@
-"""The hand-over of grants from `acquire` to a keeper that was started before it.
+"""Hands grants over from the acquire container to a keeper, the pod's sidecar, that was started before it.
 
-`acquire` offers them in a file. The keeper takes them by renaming that file, and `acquire` withdraws them by removing
-it, so exactly one of the two succeeds. The app starts when `acquire` exits, which it does only after the keeper's turn.
+The acquire container offers the grants in a file. The keeper takes them by renaming that file, and the acquire
+container withdraws them by removing it, so exactly one of the two succeeds. The app starts when the acquire container
+exits, which it does successfully only after the keeper has taken the grants.
 """
 
 from __future__ import annotations
@@ -22,13 +23,13 @@ __all__ = ["LOOK_INTERVAL", "offer", "take"]
 
 OFFER: Final = "offer.json"
 LOOK_INTERVAL: Final = 0.1
-"""Seconds between two looks of a keeper that holds nothing yet. Every container runtime shares plain files."""
+"""Seconds between two checks for an offer. The keeper polls a file because every container runtime can share files."""
 
 
 def offer(volume: Volume, grants: Sequence[Grant], seconds: float, *, is_keeper: bool = False) -> bool:
-    """Return True once a keeper has taken these grants, or False after `seconds`; no keeper takes them then.
+    """Offer grants, and return True once a keeper has taken them. After `seconds`, withdraw them and return False.
 
-    A keeper that acquires takes its own offer.
+    With `is_keeper`, this process is the keeper, and takes its own offer.
     """
     volume.write_grants(grants, OFFER)
     began = boottime()
@@ -43,6 +44,7 @@ def offer(volume: Volume, grants: Sequence[Grant], seconds: float, *, is_keeper:
 
 
 def _withdraw(volume: Volume) -> bool:
+    """Remove the offer. Return False if it is gone, because a keeper has taken it."""
     try:
         os.remove(volume.path(OFFER))  # noqa: PTH107 - pathlib is slow to import
     except FileNotFoundError:

@@ -1,4 +1,8 @@
-"""The acquire container of a pod with `hold-until: barrier/NAME` checks that barrier."""
+"""Checks the barrier of `hold-until: barrier/NAME` in a pod's acquire container.
+
+A *hold* is a lock that belongs to a whole Job or pipeline run, and that its pods join as members. This sort ends when
+the barrier opens or fails. A pod must not start the hold again after that.
+"""
 
 from __future__ import annotations
 
@@ -29,15 +33,20 @@ if TYPE_CHECKING:
 __all__ = ["PodHold"]
 
 RETRY: Final = 1.0
+"""Seconds between two attempts to read a barrier that is missing or unreachable."""
 
 
 class PodHold(NamedTuple):
-    """The hold of this pod. `home` has its barrier, and `host` the objects with these `names`."""
+    """The hold that this pod joins."""
 
     home: Konductor
+    """The client for the pod's own namespace, which has the barrier."""
     host: Konductor
+    """The client for the namespace of the locks."""
     holder: str
+    """The hold's holder name, which says what ends it, such as `barrier/NAME/KEY`."""
     names: Sequence[str]
+    """The IDs of the locks, such as `mutex/db`."""
 
     @property
     def member(self) -> Konductor:
@@ -53,13 +62,13 @@ class PodHold(NamedTuple):
         return holder_in(self.host.namespace, self.home.namespace, self.holder)
 
     def goes_on(self, seconds: float | None) -> bool:
-        """Tell if the hold has not ended yet. Waits for a barrier that is missing, at most `seconds`.
+        """Return whether the hold has not ended yet. Waits at most `seconds` for a barrier that is missing.
 
-        Raises `BarrierFailed`, `Superseded`, `WaitTimeout`, and `InvalidInput` for a barrier that might never end
-        the hold.
+        Raises `BarrierFailed`, `Superseded`, `WaitTimeout`, and `InvalidInput` for a barrier that might never end the
+        hold.
         """
         end = HoldEnd.of(self.holder, self.home.namespace)
-        if end is None or end.uid:
+        if end is None or end.uid:  # no barrier ends this hold
             return True
         status = _await_barrier(self.home, end.ref, seconds)
         if status.spec.keyed and not status.key:
@@ -77,7 +86,7 @@ class PodHold(NamedTuple):
         return status.phase == "Waiting"
 
     def _check_not_superseded(self) -> None:
-        """Raise `Superseded` if the hold has lost at a mutex. No rerun could start that hold again."""
+        """Raise `Superseded` if a mutex's `onConflict` has ended the hold. No rerun could start that hold again."""
         from konductor_core.flows.holds import read_hold  # slow to import, and only a failing pod needs it
 
         for lock in self._locks:
@@ -96,9 +105,10 @@ class PodHold(NamedTuple):
 
 
 def _await_barrier(k: Konductor, ref: ObjectRef, seconds: float | None) -> BarrierStatus:
+    """Return a barrier's status. Retries while it is missing or Redis is unreachable, for at most `seconds`."""
     from konductor_core.flows.holds import barrier_of  # slow to import
 
-    began, told = boottime(), ""
+    began, last_logged = boottime(), ""
     while True:
         try:
             return k.driver.run(barrier_of(ref))
@@ -107,6 +117,6 @@ def _await_barrier(k: Konductor, ref: ObjectRef, seconds: float | None) -> Barri
                 raise
             if seconds is not None and boottime() - began >= seconds:
                 raise WaitTimeout(f"the hold has no barrier: {error.message}", hint=error.hint) from None
-            if told != error.message:
-                message(f"waiting for the barrier that ends the hold: {(told := error.message)}")
+            if last_logged != error.message:
+                message(f"waiting for the barrier that ends the hold: {(last_logged := error.message)}")
             time.sleep(RETRY)  # noqa: TID251 - the backoff between two attempts

@@ -36,7 +36,7 @@ __all__ = ["acquire_all", "arrive_at", "wait_for"]
 
 KEEPER: Final = "konductor-keeper"
 KEEPER_PATIENCE: Final = 10.0
-"""Seconds for which permits wait for a keeper that is starting, or being restarted."""
+"""Seconds for which acquired permits are offered to a keeper that is starting, or being restarted."""
 
 
 class Deadline:
@@ -50,6 +50,7 @@ class Deadline:
         self._name = name
         self._timeout_ms = None if timeout is None else to_ms(timeout, what="--timeout")
         self._until_ms: int | None = None
+        """The deadline that an earlier start of the container has stored, by `boot_ms`; None at the first start."""
         if self._timeout_ms:
             self._until_ms = self._read()
             if self._until_ms is None:
@@ -60,9 +61,9 @@ class Deadline:
 
     @property
     def left(self) -> float | None:
-        """Seconds that are left, as the library takes them; None for no deadline.
+        """The seconds that are left, as a timeout for the library; None for no deadline.
 
-        At least a millisecond after the deadline, because 0 would be a single attempt with another error.
+        After the deadline it is a millisecond, because 0 would mean a single attempt, which fails with another error.
         """
         if self._timeout_ms is None:
             return None
@@ -92,16 +93,19 @@ class Deadline:
 def wait_for(waits: Sequence[tuple[ObjectRef, str | None]]) -> None:
     """Wait for one object after the other, each for at most its timeout. Raises the errors of the library's `wait`.
 
-    The volume keeps what was waited for: a container that is started again continues where it was.
+    The volume records each finished wait, so that a restarted container continues with the next one.
     """
     volume = Volume(root(os.environ))
-    with Konductor(settings=Settings.load()) as k, _passed(k, volume, waits):
+    with Konductor(settings=Settings.load()) as k, _after_waits(k, volume, waits):
         pass
 
 
 @contextmanager
-def _passed(k: Konductor, volume: Volume, waits: Sequence[tuple[ObjectRef, str | None]]) -> Iterator[None]:
-    """Wait for the objects. The volume keeps the waits that have ended until the block has succeeded, too."""
+def _after_waits(k: Konductor, volume: Volume, waits: Sequence[tuple[ObjectRef, str | None]]) -> Iterator[None]:
+    """Wait for the objects, and then run the `with` block.
+
+    Finished waits stay recorded in the volume until the block has succeeded, so a restart does not repeat them.
+    """
     names = [file_name(f"wait-{target.kind.lower()}-{target.target}") for target, _ in waits]
     for name, (target, timeout) in zip(names, waits, strict=True):
         if not volume.has("passed", name):
@@ -153,21 +157,23 @@ def acquire_all(
     is_hold: bool = False,
     is_keeper: bool = False,
 ) -> None:
-    """Wait for the objects of `after`, acquire permits, `semaphore/x` → amount, and write the grants to the volume.
+    """Wait for the objects in `after`, acquire all permits, and write the grants to the volume.
 
-    The permits are those of `namespace`, by default the pod's. A restarted container gets the same grants again.
-    After an error, nothing is held or queued. If it `hands_over`, a keeper runs already, and must take the grants.
-    With `is_hold`, the leases outlast the pod: the holder's name says until when. With `is_keeper`, this process is
-    that keeper.
+    A restarted container gets the same grants again. After an error, nothing is held or queued.
+
+    - `amounts` maps IDs such as `semaphore/db` to permits. The objects are in `namespace`, by default the pod's.
+    - With `hands_over`, the keeper (the pod's sidecar) runs already, and must take the grants before this returns.
+    - With `is_hold`, the leases outlast the pod. The holder's name says until when.
+    - With `is_keeper`, this process is the keeper.
     """
     volume = Volume(root(os.environ))
-    for name in (INIT_ENDED,) if hands_over else ("ready", "started"):  # of a former sandbox of the pod
+    for name in (INIT_ENDED,) if hands_over else ("ready", "started"):  # left by an earlier sandbox of the pod
         volume.remove(name)
     settings = Settings.load()
     holder = holder or settings.holder
     names = sorted(amounts)
     leases: Sequence[Lease] = ()
-    with Konductor(settings=settings) as k, _passed(k, volume, after), Waiting(", ".join(names)) as progress:
+    with Konductor(settings=settings) as k, _after_waits(k, volume, after), Waiting(", ".join(names)) as progress:
         deadline, host = Deadline(volume, "acquire", timeout), k.in_namespace(namespace or k.namespace)
         if host.namespace != k.namespace:
             host.driver.run(guests.await_access(k.namespace, host.namespace), notify=progress)
@@ -181,6 +187,7 @@ def acquire_all(
                 terms = amounts, ttl, deadline.left, priority
                 return _acquire(client, volume, partial(client.acquire_all, *terms, holder=name, on_progress=progress))
 
+            # Acquire until the keeper has taken leases that are still valid.
             while True:
                 if is_hold:
                     from konductor_sidecar.holds import PodHold
@@ -188,11 +195,11 @@ def acquire_all(
                     leases = _join_hold(PodHold(k, host, holder, names), ask, volume, deadline, settings.holder)
                 else:
                     leases = ask(host, holder)
-                if not _pass_on(volume, names, leases, hands_over=hands_over, is_keeper=is_keeper):
+                if not _publish_grants(volume, names, leases, hands_over=hands_over, is_keeper=is_keeper):
                     _release(leases)
                     leases = ()
                     _await_keeper(volume, deadline, is_keeper=is_keeper)
-                elif not hands_over or _seconds_left(leases) > 0:  # else this process was stopped for long
+                elif not hands_over or _seconds_left(leases) > 0:  # else they expired while this was paused
                     break
         except WaitTimeout:
             deadline.forget()
@@ -206,21 +213,26 @@ def acquire_all(
 def _join_hold(
     hold: PodHold, ask: Callable[[Konductor, str], Sequence[Lease]], volume: Volume, deadline: Deadline, own: str
 ) -> Sequence[Lease]:
-    """Acquire as a member of a hold, or under the pod's `own` name if the hold's barrier has opened."""
+    """Acquire as a member of a hold, or under the pod's `own` name if the hold's barrier has opened.
+
+    `ask` acquires with a client and a holder name.
+    """
     # After a restart of this container, the keeper renews what the pod has, so the pod keeps that name.
-    kept_as = next((grant.holder for grant in volume.read_grants()), "")
+    kept_holder = next((grant.holder for grant in volume.read_grants()), "")
     if hold.goes_on(deadline.left):
         with ExitStack() as undo:
             leases = ask(hold.member, hold.holder)
             undo.callback(_release, leases)
-            if hold.goes_on(_seconds_left(leases)) or kept_as:
+            # The barrier may have opened while the pod was queued. The leases are then released again.
+            if hold.goes_on(_seconds_left(leases)) or kept_holder:
                 undo.pop_all()
                 return leases
     hold.cancel_parked_request()
-    return ask(hold.host, kept_as or own)
+    return ask(hold.host, kept_holder or own)
 
 
 def _announce(names: Sequence[str], leases: Sequence[Lease]) -> None:
+    """Log each acquired lease."""
     for ref, lease in zip(names, leases, strict=True):
         expiry = f"expires in {to_text(lease.ttl_ms)} unless renewed" if lease.ttl_ms else "never expires"
         if lease.is_start:
@@ -231,7 +243,10 @@ def _announce(names: Sequence[str], leases: Sequence[Lease]) -> None:
 
 
 def _acquire(k: Konductor, volume: Volume, ask: Callable[[], Sequence[Lease]]) -> Sequence[Lease]:
-    """Acquire, even if an earlier start of this container acquired all and a part has expired since."""
+    """Call `ask`. If Redis denies it, release the grants of an earlier start of this container, and call it again.
+
+    Redis denies the request if that start acquired all permits, and a part of them has expired since.
+    """
     try:
         return ask()
     except WouldBlock:
@@ -246,6 +261,7 @@ def _acquire(k: Konductor, volume: Volume, ask: Callable[[], Sequence[Lease]]) -
 
 
 def _seconds_left(leases: Sequence[Lease]) -> float:
+    """Return the seconds until the first lease expires. A start that a rate limit has counted needs no renewal."""
     return min((lease.expires_in for lease in leases if not lease.is_start), default=inf)
 
 
@@ -257,8 +273,10 @@ def _await_keeper(volume: Volume, deadline: Deadline, *, is_keeper: bool) -> Non
         raise WaitTimeout(f"{KEEPER} does not run, so nothing would renew the leases", hint="see its log for the cause")
 
 
-def _pass_on(volume: Volume, names: list[str], leases: Sequence[Lease], *, hands_over: bool, is_keeper: bool) -> bool:
-    """Write the grants to the volume. Return False if a keeper should have taken them, and has not."""
+def _publish_grants(
+    volume: Volume, names: list[str], leases: Sequence[Lease], *, hands_over: bool, is_keeper: bool
+) -> bool:
+    """Write the grants to the volume. With `hands_over`, return False if the keeper has not taken them in time."""
     grants = [as_grant(*each) for each in zip(names, leases, strict=True)]
     try:
         for grant in grants:

@@ -10,13 +10,14 @@ import os
 from konductor_sidecar.ready import RUN_DIRECTORY, RUN_VARIABLE
 
 INIT_ENDED = "init-ended"
-"""The name of the file in the volume."""
+"""The file in the pod's volume that exists once those init containers have succeeded."""
 
 
 def end_init(*, unless_lost: bool) -> None:
-    """Write the file. With `unless_lost`, raise `LeaseLost` instead if a lease is lost.
+    """Create the file `INIT_ENDED`. With `unless_lost`, raise `LeaseLost` instead if a lease is lost.
 
-    An init container may exit with 0 on the keeper's SIGTERM. The app must not start on such a success.
+    After a loss, the keeper may send SIGTERM to an init container, which may then exit with 0. The app must not start
+    after such a success.
     """
     folder = os.environ.get(RUN_VARIABLE) or RUN_DIRECTORY
     if unless_lost and _has_lost(folder):
@@ -31,6 +32,7 @@ def end_init(*, unless_lost: bool) -> None:
 
 
 def _has_lost(folder: str) -> bool:
+    """Return whether the `state` file of any grant in the volume says `lost`."""
     for grant, _, files in os.walk(f"{folder}/grants"):
         if "state" in files:
             with open(f"{grant}/state", encoding="utf-8") as file:

@@ -38,9 +38,10 @@ STOP_TIMEOUT: Final = 10.0
 
 @contextmanager
 def failing_by_hook() -> Iterator[None]:
-    """Hold back an error of the keeper's start until its postStart hook has failed and the kubelet stops it.
+    """Delay an error of the keeper's start until its postStart hook has failed, and the kubelet stops the keeper.
 
-    If a sidecar exits while its hook runs, the kubelet can still see it as running, and start the app.
+    If a sidecar exits while its hook runs, the kubelet can still see it as running, and start the app. So the keeper
+    stays alive, and creates the file `failed`, which makes the hook fail.
     """
     volume = Volume(root(os.environ))
     volume.remove("failed")
@@ -59,18 +60,25 @@ def failing_by_hook() -> Iterator[None]:
 
 
 class KeeperOptions(NamedTuple):
-    """What a keeper is asked to do. It releases early when the containers in `release_after` have exited."""
+    """The options of `keep`."""
 
     on_lost: str
+    """The reaction to a lost lease: `continue`, `signal` or `delete-pod`."""
     namespace: str | None
+    """The namespace of the locks; None for the pod's own."""
     queues: bool
+    """Whether the keeper may wait to acquire a lease again that has ended before the app started."""
     takes_offers: bool
+    """True if the keeper starts before the acquire container, which hands its grants over."""
     release_after: Sequence[str]
+    """The keeper releases early when all of these containers have exited. If empty, it does not."""
     init_grace_ms: int | None = None
+    """The pod's termination grace period if init containers run under its leases; else None."""
     releases_after_init: bool = False
+    """True if only init containers need the leases."""
 
     def assign(self, pod_leases: Any, pod_uid: str, wake: Callable[[], object]) -> None:  # noqa: ANN401 - for threads or for asyncio
-        """Set up the pod's leases. Another thread may call `wake`."""
+        """Apply the options to `pod_leases`, and start watching for the app's exit. Another thread may call `wake`."""
         pod_leases.host = pod_leases.k.in_namespace(self.namespace or pod_leases.k.namespace)
         pod_leases.is_loss_final = self.on_lost == "signal"
         pod_leases.takes_offers = self.takes_offers
@@ -86,17 +94,18 @@ class KeeperOptions(NamedTuple):
 
 
 def keep(options: KeeperOptions, acquire: Callable[[list[str]], int] | None = None) -> None:
-    """Take over the grants in the volume, renew them until SIGTERM or SIGINT, release them.
+    """Take over the grants in the volume, renew them until SIGTERM or SIGINT, and release them.
 
-    The signals were kept pending until now. From here on, they raise `TerminatedError`. With `acquire`, the keeper
-    first runs the command of the acquire container.
+    `program` has blocked both signals, so one that came earlier is still pending. Once they are unblocked here, they
+    raise `TerminatedError`. With `acquire`, the keeper first runs the command of the acquire container.
     """
     volume, uid = Volume(root(os.environ)), process.owner(os.environ).uid
     volume.remove("ready")
-    calls: SimpleQueue[None] = SimpleQueue()  # whose methods can be left by an exception at any time
+    # A signal can raise `TerminatedError` inside any call. A SimpleQueue stays usable after that.
+    wakeups: SimpleQueue[None] = SimpleQueue()
     with Konductor(settings=Settings.load()) as k:
-        k.driver.claims = False  # the volume tells when a lease ends
-        pod_leases = PodLeases(k, volume, uid, partial(react, options.on_lost, uid), partial(calls.put, None))
+        k.driver.claims = False  # a lease needs its whole TTL from the start, as the volume shows its expiry
+        pod_leases = PodLeases(k, volume, uid, partial(react, options.on_lost, uid), partial(wakeups.put, None))
         options.assign(pod_leases, uid, pod_leases.wake)
         try:
             if os.getpid() == 1:
@@ -109,7 +118,7 @@ def keep(options: KeeperOptions, acquire: Callable[[list[str]], int] | None = No
             while True:
                 pod_leases.check()
                 with suppress(Empty):
-                    calls.get(timeout=pod_leases.interval)
+                    wakeups.get(timeout=pod_leases.interval)
         except TerminatedError:
             volume.remove("ready")
             pod_leases.stop(RELEASE_TIMEOUT)

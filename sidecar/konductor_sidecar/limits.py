@@ -1,4 +1,4 @@
-"""Limits for the time of calls, for threads. `async_limits` is for asyncio."""
+"""Timeouts for calls, for threads. `async_limits` has the same functions for asyncio."""
 
 from __future__ import annotations
 
@@ -39,6 +39,7 @@ def all_in_time(seconds: float, calls: Sequence[Callable[[], Any]]) -> list[obje
 
 
 def _run(call: Callable[[], object], outcome: SimpleQueue[object]) -> None:
+    """Put a call's result, or the exception that it raises, into `outcome`."""
     try:
         outcome.put(call())
     except BaseException as error:  # noqa: BLE001 - for the caller

@@ -1,4 +1,4 @@
-"""The keeper's reaction to the loss of a lease."""
+"""What the keeper, the pod's sidecar, does at once when a lease is lost: it logs, and may signal the app."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ __all__ = ["react"]
 
 TERMINATION_LOG: Final = Path("/dev/termination-log")
 GUARD: Final = "konductor-guard"
+"""The name of the thread that runs `_guard`."""
 GUARD_INTERVAL: Final = 0.05
 """Seconds between two searches for containers that the kubelet has started after the loss."""
 
@@ -26,31 +27,35 @@ def react(on_lost: str, pod_uid: str, grant: Grant, reason: str) -> None:
     """Do immediately what the pod's annotation `on-lost` asks for. The next check reports the loss to Redis."""
     message(f"{grant.object}: the lease of {grant.holder} is lost: {reason}")
     if on_lost == "signal":
-        told = send(pod_uid, signal.SIGTERM) if pod_uid else []
-        if told:
+        signalled = send(pod_uid, signal.SIGTERM) if pod_uid else []
+        if signalled:
             from konductor_core.pods.annotations import LEASE_LOST
 
             _leave_message(f"{LEASE_LOST}: sent TERM to the pod's processes after the loss of {grant.object}")
         message(
-            f"sent TERM to {len(told)} of the pod's processes"
-            if told
+            f"sent TERM to {len(signalled)} of the pod's processes"
+            if signalled
             else "found no process of the pod to send TERM to: it needs shareProcessNamespace and one runAsUser"
         )
-        if pod_uid and not any(each.name == GUARD for each in threading.enumerate()):
-            threading.Thread(target=_guard, args=(pod_uid, {UNKNOWN, *told}), name=GUARD, daemon=True).start()
+        if pod_uid and not any(thread.name == GUARD for thread in threading.enumerate()):
+            threading.Thread(target=_guard, args=(pod_uid, {UNKNOWN, *signalled}), name=GUARD, daemon=True).start()
     elif on_lost == "delete-pod":
         message("the controller deletes this pod")
 
 
 def _leave_message(text: str) -> None:
-    """Write the keeper's termination message. It tells the controller that an exit code of 0 is no success."""
+    """Write the keeper's termination message. It tells the controller that the app's exit code 0 is no success."""
     with suppress(OSError), TERMINATION_LOG.open("r+", encoding="utf-8") as file:  # only a kubelet creates it
         file.write(text)
 
 
 def _guard(pod_uid: str, ending: set[str]) -> None:
-    """Kill each container that starts from now on: the controller, which replaces the pod, may be out of reach."""
+    """Kill each container that starts from now on, because it would run without the lease.
+
+    The controller replaces the pod, but may be out of reach. The containers in `ending` are spared: they have had their
+    SIGTERM, or cannot be identified.
+    """
     never = threading.Event()
     while not never.wait(GUARD_INTERVAL):
-        for container in set(send(pod_uid, signal.SIGKILL, lambda each: each not in ending)):
+        for container in set(send(pod_uid, signal.SIGKILL, lambda name: name not in ending)):
             message(f"killed container {container.partition('/')[0]}, which has started without the lease")

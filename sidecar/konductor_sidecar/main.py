@@ -1,10 +1,10 @@
-"""The `konductor-sidecar` program."""
+"""The entry point of `konductor-sidecar`. Answers the kubelet's hooks and probe itself, to spare them slow imports."""
 
 import sys
 
 
 def main() -> int:
-    """Run the program with its arguments; returns its exit code, never raises."""
+    """Run the program with its arguments, and return its exit code. Never raises."""
     if sys.argv[1:] in (["ready"], ["ready", "--wait"]):  # the app waits for it, so it answers before click is loaded
         from konductor_sidecar.ready import HOOK_PATIENCE, PATIENCE, is_ready
 

@@ -14,35 +14,39 @@ if TYPE_CHECKING:
 __all__ = ["container_of", "send"]
 
 UNKNOWN = ""
+"""Stands for the container of a process that is known to be in the pod, but not in which container."""
 
 
 def send(pod_uid: str, number: int, is_meant: Callable[[str], bool] = lambda _: True) -> list[str]:
-    """Send a signal to the pod's processes, except the sidecar's. Return the container of each that got it.
+    """Send a signal to the pod's processes, except Konductor's. Return the container of each process that got it.
 
-    A container is named by one start of it, or is `UNKNOWN`. Only those get the signal that are meant.
+    `is_meant` selects processes by their container, in the form that `container_of` returns.
     """
-    found = []
+    signalled = []
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit() and int(entry.name) != os.getpid():
             with suppress(OSError):  # it has ended, or belongs to another user
                 container = container_of(entry, pod_uid)
                 if container is not None and is_meant(container) and not _is_sidecar(entry):
                     os.kill(int(entry.name), number)  # not every build of Python, and not every sandbox, has pidfds
-                    found.append(container)
-    return found
+                    signalled.append(container)
+    return signalled
 
 
 def container_of(process: Path, pod_uid: str) -> str | None:
-    """Return the container of a process, or None if it is not of this pod.
+    """Return the container of a process as `NAME/ID`, with a new ID for each start; None if it is not of this pod.
 
     For each start of a container, the kubelet mounts a file of the pod's directory as its termination log. Anybody can
-    read a process's mounts, and no program changes them by accident. The environment serves where a sandbox hides them:
-    only the same group can read it, and a program that sets its title overwrites it.
+    read a process's mounts, and no program changes them by accident.
+
+    If a sandbox hides the mounts, the pod's UID in the environment decides, and the container is `UNKNOWN`. That is
+    only the fallback, because only the same group can read an environment, and a program that sets its title overwrites
+    it.
     """
     uid = pod_uid.encode()
     mounts = (process / "mountinfo").read_bytes()
-    if found := re.search(rb"(?m)^\S+ \S+ \S+ \S*/" + re.escape(uid) + rb"/containers/(\S+) ", mounts):
-        return found[1].decode(errors="replace")
+    if match := re.search(rb"(?m)^\S+ \S+ \S+ \S*/" + re.escape(uid) + rb"/containers/(\S+) ", mounts):
+        return match[1].decode(errors="replace")
     return UNKNOWN if b"KONDUCTOR_POD_UID=" + uid in (process / "environ").read_bytes().split(b"\0") else None
 
 

@@ -1,8 +1,8 @@
-"""Signals, error lines and exit codes around the verbs.
+"""Runs a command of `konductor-sidecar`: handles signals, and turns errors into one line and an exit code.
 
 The program runs as process 1 of its container, where the kernel drops signals that have no handler. So the handlers are
-set before anything else is imported. Even the module `signal` would take as long as Python's own start.
-`signal_hook` covers a keeper until then.
+set before anything else is imported. Even importing `signal` would take as long as Python's own start. Until the
+handlers are set, the hook in `signal_hook` keeps the kubelet from sending SIGTERM to a keeper.
 """
 
 import _signal  # type: ignore[import-not-found,unused-ignore]
@@ -20,8 +20,8 @@ def _terminate(signum: int, _frame: object) -> None:
     raise TerminatedError(signum)
 
 
-def _prepare(arguments: list[str]) -> None:
-    """Handle signals from now on."""
+def _handle_signals(arguments: list[str]) -> None:
+    """Make SIGINT and SIGTERM raise `TerminatedError`. For the keeper, also block them until it unblocks them."""
     if arguments[:1] == ["keep"]:
         _signal.pthread_sigmask(_signal.SIG_BLOCK, SIGNALS)  # they stay pending until the keeper can release its leases
     end_on(dict.fromkeys(SIGNALS, _terminate))
@@ -37,9 +37,9 @@ def _relay(arguments: list[str]) -> int | None:
 
 
 def run(arguments: list[str]) -> int:
-    """Run a command line; returns its exit code, never raises."""
+    """Run a command line, and return its exit code. Never raises."""
     try:
-        _prepare(arguments)
+        _handle_signals(arguments)
         if arguments in (["end-init"], ["end-init", "--unless-lost"]):  # answer before the slow import of click
             from konductor_sidecar.init_end import end_init
 

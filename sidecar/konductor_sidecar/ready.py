@@ -4,7 +4,7 @@ import os
 import time
 
 RUN_DIRECTORY = "/var/run/konductor"
-"""The directory of the volume, as `pods.annotations` has it for the webhook."""
+"""The directory of the pod's shared volume. It repeats the constant in `pods.annotations`, to avoid that import."""
 
 RUN_VARIABLE = "KONDUCTOR_RUN_DIRECTORY"
 """The variable that names the directory of the volume if it is mounted elsewhere."""
@@ -17,7 +17,10 @@ HOOK_PATIENCE = 100.0
 
 
 def is_ready(patience: float) -> bool:
-    """Return whether the keeper renews the pod's leases, now or within `patience` seconds, unless it fails."""
+    """Wait at most `patience` seconds until the keeper renews the pod's leases, and return whether it does.
+
+    Returns False at once if the keeper has marked its start as failed.
+    """
     folder = os.environ.get(RUN_VARIABLE) or RUN_DIRECTORY
     end = time.monotonic() + patience
     while not os.path.exists(f"{folder}/ready"):  # noqa: PTH110 - pathlib is slow

@@ -1,8 +1,8 @@
-"""The acquire container lets the keeper run its command, and relays the log and the exit code.
+"""Lets the keeper, the pod's sidecar, run the acquire container's command, and relays the log and the exit code.
 
-Most of a program's time is the import of redis-py, which the keeper has done anyway. So this imports next to nothing.
-`delegate` is the keeper's end. Whenever the keeper gives no exit code, the container runs the command itself, as it
-would after a restart.
+Most of the command's time is the import of redis-py, which the keeper has done anyway. So this module imports next to
+nothing. `delegate` is the keeper's side. Whenever the keeper gives no exit code, the container runs the command itself,
+as it would after a restart.
 """
 # ruff: noqa: PTH107, PTH110, PTH123 - pathlib is slow to import
 
@@ -14,13 +14,20 @@ from koncli.terminated import TerminatedError
 from konductor_sidecar.ready import RUN_DIRECTORY, RUN_VARIABLE
 
 VARIABLE = "KONDUCTOR_ACQUIRE_IN_KEEPER"
-"""Set in both containers, and only if all their variables are the same. `values.members` has it for the webhook."""
+"""Turns the relay on. The webhook sets it in both containers, and only if all their variables are the same.
+
+It repeats the constant in `values.members`, to avoid that import.
+"""
 SOCKET = "acquire.sock"
 COMMAND = "acquire.args"
-"""The arguments, separated by NUL. They are in a file because the pod's own containers cannot write to the volume."""
+"""The file with the arguments, separated by NUL.
+
+They are not sent through the socket, to which the pod's own containers could connect. Those cannot write to the volume.
+"""
 EXIT = b"\xff"
 """Ends the log, and is followed by one byte with the exit code. No UTF-8 text contains it."""
 STOP = b"s"
+"""Sent by a terminated acquire container, to make the keeper stop too."""
 
 START_PATIENCE = 10.0
 """Seconds for which the container waits for a keeper that is still importing its modules."""
@@ -64,7 +71,7 @@ def read_command(folder: str) -> list[str]:
 
 
 def _connect(connection: _socket.socket, folder: str) -> None:
-    """Connect once the keeper has started. It listens by then, if it ever does."""
+    """Connect once the keeper has started. If it is going to listen at all, it does by then."""
     end = time.monotonic() + START_PATIENCE
     while not os.path.exists(f"{folder}/started") and time.monotonic() < end:
         time.sleep(0.02)  # noqa: TID251 - drivers would take longer to import
@@ -73,18 +80,19 @@ def _connect(connection: _socket.socket, folder: str) -> None:
 
 def _copy_log(connection: _socket.socket) -> int | None:
     """Copy the log to stderr until the keeper closes the connection. Return the exit code, if one has come."""
-    ending = b""
+    trailer = b""
     while received := connection.recv(4096):
-        text, mark, code = (ending + received).partition(EXIT)
-        ending = mark + code
+        text, mark, code = (trailer + received).partition(EXIT)
+        trailer = mark + code
         try:  # noqa: SIM105 - contextlib is slow to import
             os.write(2, text)
         except OSError:
             pass  # without a log, the wait goes on
-    return ending[1] if len(ending) > 1 else None
+    return trailer[1] if len(trailer) > 1 else None
 
 
 def _stop(connection: _socket.socket) -> None:
+    """Ask the keeper to stop, and copy its log until it has, so that the pod leaves the queue before this exits."""
     try:
         connection.settimeout(STOP_PATIENCE)
         connection.send(STOP)

@@ -21,12 +21,14 @@ def await_handler() -> None:
 
 
 def would_miss_term(process: str) -> bool:
-    """Tell if the process with this folder is a keeper without a handler, or is about to become one.
+    """Return whether a process is a keeper without a SIGTERM handler, or is about to become one.
 
-    In a shared process namespace, process 1 is another program. SIGTERM then ends the keeper by default.
+    `process` is its folder in /proc. In a shared process namespace, process 1 is another program, and there is nothing
+    to wait for: SIGTERM then ends the keeper by default.
     """
     try:
-        # The status comes first: the arguments of runc with the name of the keeper would look like another program.
+        # Read the status first. If runc executes the keeper between the two reads, the other order would pair runc's
+        # arguments with the keeper's name, which looks like another program.
         with open(f"{process}/status", "rb") as file:
             fields = dict(line.partition(b":")[::2] for line in file)
         with open(f"{process}/cmdline", "rb") as file:

@@ -10,14 +10,14 @@
     acquire.args    the command of the acquire container, if it asks the keeper to run that
     acquire.sock    where the keeper then sends the log and the exit code
     deadlines/      deadlines of waits, which survive restarts of their containers
-    passed/         waits that have ended, until their container has
+    passed/         finished waits, kept until their container has succeeded
     init-ended      exists once the init containers that run under the leases have succeeded
     ready           exists while the keeper is ready to renew the pod's leases
     failed          exists while a keeper that cannot start waits to be stopped
     started         exists once the pod's own containers may have started
     api.sock        the local API
 
-All users may read it, except the two lists. The pod's own containers mount it read-only.
+All users may read it, except leases.json and offer.json. The pod's own containers mount it read-only.
 """
 # ruff: noqa: PTH102, PTH105, PTH107, PTH110, PTH118, PTH123 - pathlib is slow to import
 
@@ -69,21 +69,22 @@ def expiry_ms(expires_in: float) -> int | None:
 
 
 class Grant(NamedTuple):
-    """A lease as the volume keeps it. `until_ms` is its expiry by `boot_ms` in the boot `boot`, None for no expiry.
-
-    `shown` grants have files of their own: those that the pod's annotations ask for. A `lost` one is kept until its
-    loss is reported to Redis.
-    """
+    """A lease as the volume stores it, with all that a keeper needs to continue the lease."""
 
     object: str
+    """The ID of the lock, such as `semaphore/db`."""
     holder: str
     permits: int
     token: int
     ttl_ms: int
     until_ms: int | None
+    """The expiry by `boot_ms`; None for no expiry."""
     boot: str
+    """The node's boot ID. After a restart of the node, `until_ms` is meaningless."""
     shown: bool = True
+    """True if the grant has files in `grants/`, as those of the pod's annotations do. False for one from the API."""
     lost: bool = False
+    """True for a lost lease, which is kept until its loss is reported to Redis."""
     slots: str = ""
     """The names of its slots, separated by spaces."""
     renewing: bool = True
@@ -102,7 +103,7 @@ class Grant(NamedTuple):
 
 
 def as_grant(name: str, lease: Lease | AsyncLease) -> Grant:
-    """Return the grant for a lease of the object `semaphore/x`."""
+    """Return the grant for a lease. `name` is the ID of its lock, such as `semaphore/db`."""
     until_ms, slots = expiry_ms(lease.expires_in), " ".join(lease.slots)
     return Grant(name, lease.holder, lease.permits, lease.token, lease.ttl_ms, until_ms, boot_id(), slots=slots)
 
@@ -129,11 +130,11 @@ class Volume:
         path = self.path(*parts)
         folder = os.path.dirname(path)  # noqa: PTH120
         self._make_folder(folder)
-        partial = f"{path}.{_thread.get_native_id()}"
-        with open(partial, "w", encoding="utf-8") as file:
+        temporary_path = f"{path}.{_thread.get_native_id()}"
+        with open(temporary_path, "w", encoding="utf-8") as file:
             os.fchmod(file.fileno(), 0o600 if private else 0o644)  # regardless of the umask
             file.write(text)
-        os.replace(partial, path)
+        os.replace(temporary_path, path)
 
     def read(self, *parts: str) -> str:
         """Return a file's text, or an empty string if it does not exist. Never raises."""
@@ -153,6 +154,7 @@ class Volume:
         return os.path.exists(self.path(*parts))
 
     def _make_folder(self, folder: str) -> None:
+        """Create a folder and its missing parents."""
         if not os.path.isdir(folder):  # noqa: PTH112
             self._make_folder(os.path.dirname(folder))  # noqa: PTH120
             with suppress(FileExistsError):
@@ -176,8 +178,8 @@ class Volume:
         import json
 
         try:
-            found: list[dict[str, Any]] = json.loads(self.read(name) or "[]")
-            return [Grant(**each) for each in found]
+            documents: list[dict[str, Any]] = json.loads(self.read(name) or "[]")
+            return [Grant(**document) for document in documents]
         except (ValueError, TypeError):
             return []
 
@@ -212,6 +214,7 @@ class Volume:
 
 
 def _expiry(grant: Grant) -> str:
+    """Return the text of the file `expires-at`: the grant's expiry by the wall clock, or `never`."""
     from konductor_core.values.durations import rfc3339
 
     if grant.until_ms is None:

@@ -1,1 +1,1 @@
-"""The pod's leases, as the keeper holds them."""
+"""The keeper's renewal and release of the pod's leases."""

@@ -1,4 +1,12 @@
-"""The leases of a pod as the keeper holds them: taken over, renewed, lost, released."""
+"""Keeps a pod's leases alive in its sidecar, the *keeper*: takes them over, renews them, reports losses, releases them.
+
+The acquire container gets the locks of the pod's annotations, and then exits. It leaves a `Grant` for each lease in the
+volume that the pod's containers share. The keeper continues these leases under their fencing tokens, and writes them
+back to the volume, so that it can continue them again after a restart.
+
+A grant is `shown` if the pod's annotations asked for it. The app can then read its token and state from files. The
+other grants were acquired through the local API.
+"""
 
 from __future__ import annotations
 
@@ -36,36 +44,38 @@ __all__ = ["AsyncHeldLease", "AsyncPodLeases"]
 CALL_TIMEOUT: Final = 5.0
 """Seconds for a call to Redis that no container of the pod waits for."""
 MAX_LOST: Final = 100
-"""Lost leases that the API still shows, of those acquired through it."""
+"""The most lost leases that the API still lists, of those that were acquired through it."""
 MIN_SHIFT_MS: Final = 500
 """A smaller change of an expiry is not written to the volume."""
 MAX_INTERVAL: Final = 5.0
-"""Seconds between two checks of the leases; a twelfth of the shortest TTL if that is less."""
+"""The most seconds between two checks. The interval is a twelfth of the shortest TTL if that is less."""
 MIN_INTERVAL: Final = 0.1
 IDLE_INTERVAL: Final = 1.0
 """Seconds between two checks after a release. A failed release is repeated, and a new sandbox acquires again."""
 PRESENCE_EVERY: Final = 4_000
-"""Time in ms after which the next check shows again that the keeper runs."""
+"""Milliseconds after which the next check tells Redis again that the keeper runs."""
 GONE_TIMEOUT: Final = 0.5
 """Seconds in which a keeper that stops finds out whether its pod was deleted by force."""
 
 
 class AsyncHeldLease:
-    """One lease. If it is not `renewing`, the container that acquired it must renew it through the API.
-
-    `checked_ms` is the time by `boot_ms` at which Redis last confirmed a lease without expiry.
-    """
+    """One lease of the pod, with its state: `HELD`, `LOST` or `RELEASED`."""
 
     __slots__ = ("checked_ms", "grant", "lease", "renewing", "state")
 
     grant: Grant
     lease: AsyncLease
-    """Both are set after the lease was made, which may be lost by then."""
+    """The library's lease. This and `grant` are set late, because the lease's `on_lost` callback needs this object.
+
+    So the lease may be lost already when they are set.
+    """
 
     def __init__(self, *, renewing: bool = True) -> None:
         self.renewing = renewing
+        """False if the keeper does not renew the lease. The container that acquired it must do so through the API."""
         self.state = HELD
         self.checked_ms = boot_ms()
+        """When the keeper last asked Redis about a lease without expiry, by `boot_ms`."""
 
     @property
     def has_expired(self) -> bool:
@@ -74,10 +84,10 @@ class AsyncHeldLease:
 
 
 class AsyncPodLeases:
-    """All leases of the pod.
+    """All leases of the pod. The keeper calls `adopt_all` and `begin`, then `check` repeatedly, and at last `stop`.
 
-    `on_lost` is called once for each lost lease, with the reason. `wake` is called when `check` should run before its
-    next `interval`.
+    `on_lost` is called once for each lost lease, with the reason. `wake` is called when `check` should run before
+    `interval` has passed.
     """
 
     def __init__(
@@ -89,10 +99,12 @@ class AsyncPodLeases:
         wake: Callable[[], None],
     ) -> None:
         self.k = k.as_pod()
+        """The client for the pod's own namespace."""
         self.host = self.k
         """The client for semaphores, leases and locks, which may be in a shared namespace."""
         self.volume = volume
         self.entries: list[AsyncHeldLease] = []
+        """The leases that are held, and some that were lost or released."""
         self.wake = wake
         self._unreported: list[tuple[Grant, str]] = []
         """Losses that are still to be reported to Redis, with their reasons."""
@@ -103,31 +115,31 @@ class AsyncPodLeases:
         self.app_has_exited = False
         """Once this is true, the next check releases all leases."""
         self.init_grace_ms: int | None = None
-        """The pod's grace period, if init containers run under its leases."""
+        """The pod's termination grace period if init containers run under its leases; else None."""
         self.releases_after_init = False
-        """True if the app runs without the leases."""
+        """True if only init containers need the leases, so that the app runs without them."""
         self._pod_uid = pod_uid
         self._on_lost = on_lost
-        self._shown_ms: dict[str, int] = {}
-        """When the keeper last showed that it runs, in each namespace where it has held a lease."""
+        self._presence_ms: dict[str, int] = {}
+        """Namespace → when the keeper last told Redis that it runs. Has each namespace in which it has held a lease."""
 
     def client_for(self, ref: ObjectRef) -> AsyncKonductor:
         """Return the client of the namespace that an object is in."""
         return self.host if ref.kind in LEASED else self.k
 
     def _handle(self, target: str) -> AsyncPermitHandle:
-        """Return the library's handle for `semaphore/x`."""
+        """Return the library's handle for an object ID such as `semaphore/db`."""
         ref = ObjectRef.parse(target)
         return cast("AsyncPermitHandle", getattr(self.client_for(ref), ref.kind.lower())(ref.name, key=ref.key or None))
 
     @property
     def held(self) -> list[AsyncHeldLease]:
         """The leases that are held now."""
-        return [each for each in self.entries if each.state == HELD]
+        return [entry for entry in self.entries if entry.state == HELD]
 
     @property
     def _is_release_due(self) -> bool:
-        """True once the init containers have succeeded for which alone the pod has acquired."""
+        """True if the pod has acquired only for init containers, and those have succeeded."""
         return self.releases_after_init and self.volume.has(INIT_ENDED)
 
     @property
@@ -137,16 +149,19 @@ class AsyncPodLeases:
             return IDLE_INTERVAL if self._is_release_due else hand_over.LOOK_INTERVAL
         if self.takes_offers and not any(held.grant.shown for held in self.held):
             return hand_over.LOOK_INTERVAL
-        shortest = min((each.lease.ttl_ms / 12_000 for each in self.held if each.lease.ttl_ms), default=MAX_INTERVAL)
-        return max(MIN_INTERVAL, min(shortest, MAX_INTERVAL))
+        shortest_interval = min(
+            (entry.lease.ttl_ms / 12_000 for entry in self.held if entry.lease.ttl_ms), default=MAX_INTERVAL
+        )
+        return max(MIN_INTERVAL, min(shortest_interval, MAX_INTERVAL))
 
-    # ---- beginnings
+    # ---- taking leases over
 
     async def adopt_all(self, *, queues: bool) -> None:
         """Take over the grants in the volume.
 
-        Unless the keeper `queues` for a lease that has ended, this raises `WouldBlock`, and the pod holds nothing. A
-        keeper without a startup probe must not wait: a restarted kubelet takes a running one for ready.
+        A lease that has ended before the app started is acquired again. If that needs a wait and `queues` is False,
+        this releases everything and raises `WouldBlock`. A keeper without a startup probe must not wait, because a
+        restarted kubelet would take the running keeper for ready, and start the app.
         """
         grants = self.volume.read_grants()
         if self.takes_offers:
@@ -169,10 +184,13 @@ class AsyncPodLeases:
             self._announce()
 
     def _announce(self) -> None:
-        message(f"keeping {', '.join(each.grant.object for each in self.held) or 'nothing yet'}")
+        message(f"keeping {', '.join(entry.grant.object for entry in self.held) or 'nothing yet'}")
 
     async def _take_offer(self) -> None:
-        """Take over what the acquire container offers. It runs again after its own restart, and in a new sandbox."""
+        """Take over the grants that the acquire container offers, if there are any.
+
+        There can be several offers, because that container runs again after its own restart and in a new pod sandbox.
+        """
         grants = hand_over.take(self.volume)
         if grants is None:
             return
@@ -180,7 +198,7 @@ class AsyncPodLeases:
             self._unreported = [loss for loss in self._unreported if loss[0].object != grant.object]
             earlier = [held for held in self.entries if held.grant.shown and held.grant.object == grant.object]
             if any((held.state, held.grant.token) == (HELD, grant.token) for held in earlier):
-                continue
+                continue  # the keeper renews this lease already
             for held in earlier:
                 held.state = RELEASED  # Redis has ended it, and no running app relies on it
                 self.entries.remove(held)
@@ -199,14 +217,14 @@ class AsyncPodLeases:
         if grant.lost or (grant.shown and self.volume.state(grant) == LOST and self.volume.has("started")):
             self._unreported.append((grant, "found by a keeper that has ended since"))
             return
-        # To confirm a lease renews it, which must not happen for a container that renews by itself and may hang.
-        left = await self._confirm(grant) if grant.renewing else grant.seconds_left()
-        if left <= 0 and grant.shown and not self.volume.has("started"):
-            grant, left = await self._acquire_again(grant, None if queues else 0)
-        self._keep(grant, left)
+        # Confirming a lease renews it. A lease that its container renews must still expire if that container hangs.
+        seconds_left = await self._confirm(grant) if grant.renewing else grant.seconds_left()
+        if seconds_left <= 0 and grant.shown and not self.volume.has("started"):
+            grant, seconds_left = await self._acquire_again(grant, None if queues else 0)
+        self._keep(grant, seconds_left)
 
-    def _keep(self, grant: Grant, left: float) -> None:
-        """Take over a lease that ends in `left` seconds. Renew it from now on, unless its container does that."""
+    def _keep(self, grant: Grant, seconds_left: float) -> None:
+        """Take over a lease that ends in `seconds_left`. Renew it from now on, unless its container does that."""
         held = AsyncHeldLease(renewing=grant.renewing)
         held.grant = grant
         handle = self._handle(grant.object)
@@ -218,18 +236,21 @@ class AsyncPodLeases:
             grant.token,
             grant.permits,
             ttl=grant.ttl_ms / 1000,
-            expires_in=left,
+            expires_in=seconds_left,
             on_lost=partial(self._note_lost, held),
         )
         self.entries.append(held)
 
     async def _renew(self, grant: Grant) -> AsyncLease:
-        """Renew a lease for the pod's own TTL: other members may have another."""
+        """Renew a lease with the TTL of this pod's grant. Other pods that share the lease may use another TTL."""
         renew = partial(self._handle(grant.object).renew, grant.holder, grant.token, grant.ttl_ms / 1000 or None)
         return await in_time(CALL_TIMEOUT, partial(renew, ends_with_pod=grant.shown))
 
     async def _confirm(self, grant: Grant) -> float:
-        """Renew a lease and return the seconds until it expires: from the volume if Redis does not answer."""
+        """Renew a lease, and return the seconds until it expires; 0 if it is lost.
+
+        If Redis does not answer, the expiry in the volume counts.
+        """
         try:
             renewed = await self._renew(grant)
         except LeaseLost:
@@ -240,6 +261,7 @@ class AsyncPodLeases:
         return renewed.expires_in
 
     async def _acquire_again(self, grant: Grant, timeout: float | None) -> tuple[Grant, float]:
+        """Acquire an ended lease anew. Return the new grant, and the seconds until it expires."""
         message(f"{grant.object}: the lease ended before the pod's own containers started; acquiring it again")
         ttl = grant.ttl_ms / 1000 or None
         lease = await self._handle(grant.object).take(grant.permits, ttl, timeout, holder=grant.holder)
@@ -247,31 +269,37 @@ class AsyncPodLeases:
         self.volume.show(grant, HELD)
         return grant, lease.expires_in
 
-    # ---- while it is held
+    # ---- while leases are held
 
     async def check(self) -> None:
-        """Write changed expiries to the volume, confirm leases without expiry, report losses to Redis."""
+        """Do the keeper's periodic work. The library renews the leases in the background, independently of this."""
         await self._follow_pod()
         self.note_expiries()
-        moved = False
+
+        # Write changed expiries to the volume, and check the leases that have none.
+        has_changed = False
         for held in self.held:
             if held.lease.ttl_ms == 0:
-                await self._check_endless(held)
+                await self._check_without_expiry(held)
                 continue
             expiry = expiry_ms(held.lease.expires_in)
             if abs((expiry or 0) - (held.grant.until_ms or 0)) > MIN_SHIFT_MS:
-                held.grant, moved = held.grant._replace(until_ms=expiry, ttl_ms=held.lease.ttl_ms), True
+                held.grant, has_changed = held.grant._replace(until_ms=expiry, ttl_ms=held.lease.ttl_ms), True
                 if held.grant.shown:
                     with suppress(OSError):
                         self.volume.show_expiry(held.grant)
-        if moved:
+        if has_changed:
             self.save()
         await self._show_presence()
+
+        # Report each loss to Redis, unless Redis turns out to have the lease still.
         for loss in list(self._unreported):
             with suppress(KonductorError, TimeoutError):  # the next check tries again
                 if not await self._resume(*loss):
                     await self._report(*loss)
-        lost = [each for each in self.entries if each.state == LOST and not each.grant.shown]
+
+        # Forget the oldest of the lost leases that were acquired through the API.
+        lost = [entry for entry in self.entries if entry.state == LOST and not entry.grant.shown]
         for held in lost[:-MAX_LOST]:
             self.entries.remove(held)
 
@@ -293,18 +321,19 @@ class AsyncPodLeases:
             await self.release_all(CALL_TIMEOUT)
 
     async def _show_presence(self) -> None:
-        """Tell the controller that the pod still works, in case that it is deleted by force."""
-        for namespace in {self.client_for(each.grant.ref).namespace for each in self.held if self._pod_uid}:
-            if namespace not in self._shown_ms or boot_ms() - self._shown_ms[namespace] >= PRESENCE_EVERY:
-                self._shown_ms[namespace] = boot_ms()
+        """Tell Redis that the keeper runs, so that the controller keeps the leases after a forced deletion."""
+        for namespace in {self.client_for(entry.grant.ref).namespace for entry in self.held if self._pod_uid}:
+            if namespace not in self._presence_ms or boot_ms() - self._presence_ms[namespace] >= PRESENCE_EVERY:
+                self._presence_ms[namespace] = boot_ms()
                 with suppress(KonductorError, TimeoutError):
                     await in_time(CALL_TIMEOUT, partial(self.k.driver.run, presence.show(namespace, self._pod_uid)))
 
-    def _everywhere(self, flow: Callable[[str, str], Flow[object]]) -> list[partial[Any]]:
-        """Return a call of a flow for each namespace in which the keeper has shown that it runs."""
-        return [partial(self.k.driver.run, flow(namespace, self._pod_uid)) for namespace in self._shown_ms]
+    def _in_each_namespace(self, flow: Callable[[str, str], Flow[object]]) -> list[partial[Any]]:
+        """Return a call of `flow(namespace, pod_uid)` for each namespace where the keeper has shown that it runs."""
+        return [partial(self.k.driver.run, flow(namespace, self._pod_uid)) for namespace in self._presence_ms]
 
-    async def _check_endless(self, held: AsyncHeldLease) -> None:
+    async def _check_without_expiry(self, held: AsyncHeldLease) -> None:
+        """Ask Redis whether a lease without a TTL still exists, at most once in each `HEARTBEAT`."""
         if boot_ms() - held.checked_ms < HEARTBEAT:
             return
         held.checked_ms = boot_ms()
@@ -321,9 +350,10 @@ class AsyncPodLeases:
         with suppress(OSError):  # the next keeper takes over the last version
             self.volume.write_grants([*kept, *lost])
 
-    # ---- ends
+    # ---- losses and releases
 
     def _note_lost(self, held: AsyncHeldLease, lease: AsyncLease) -> None:
+        """Mark a lease as lost, queue its report for the next check, and call `on_lost`."""
         if held.state != HELD or self._is_release_due:  # no container relies on the lease any more
             return
         reason = lease.reason or ENDED
@@ -337,7 +367,12 @@ class AsyncPodLeases:
         self._on_lost(held.grant, reason)
 
     async def _resume(self, grant: Grant, reason: str) -> bool:
-        """Keep a lease again that Redis still has after an outage: no other holder has had it, and the app may run."""
+        """Keep a lost lease again if Redis still has it, and return whether it does.
+
+        During an outage, the keeper counts a lease as lost when it cannot renew in time. If Redis still has the lease
+        afterwards, no other holder has had it, and the app may still run. If `on_lost` has stopped the app, the loss is
+        reported nevertheless.
+        """
         if not grant.shown or reason == ENDED:
             return False
         handle = self._handle(grant.object)
@@ -351,11 +386,14 @@ class AsyncPodLeases:
         else:
             with suppress(OSError):
                 self.volume.show_state(grant, HELD)
-        ended = [each for each in self.entries if (each.grant.object, each.grant.token) == (grant.object, grant.token)]
-        # In this order, a signal that stops the keeper at any line finds the lease in one of the two lists.
+        lost_entries = [
+            entry for entry in self.entries if (entry.grant.object, entry.grant.token) == (grant.object, grant.token)
+        ]
+        # Keep this order. A signal can stop the keeper between any two lines, and the lease must then be in `entries`
+        # or in `_unreported`. Otherwise it might not be released.
         self._keep(grant._replace(lost=False), renewed.expires_in)
         self._unreported.remove((grant, reason))
-        self.entries = [each for each in self.entries if each not in ended]
+        self.entries = [entry for entry in self.entries if entry not in lost_entries]
         self.save()
         message(f"{grant.object}: the lease of {grant.holder} has outlasted the outage, and is kept again")
         return True
@@ -369,7 +407,10 @@ class AsyncPodLeases:
             self.save()
 
     async def _write_loss(self, grant: Grant, reason: str) -> None:
-        """Record a loss. The release comes first: a renewal may have reached Redis after the keeper gave it up."""
+        """Release a lost lease, and record its loss in Redis.
+
+        The release is needed because a renewal may have reached Redis after the keeper gave the lease up.
+        """
         handle = self._handle(grant.object)
         await handle.release(grant.holder, grant.token)
         await handle.report_lost(grant.holder, grant.token, lost_detail(reason, self._pod_uid))
@@ -387,24 +428,28 @@ class AsyncPodLeases:
         return outcome
 
     async def stop(self, seconds: float) -> None:
-        """Release all leases within `seconds`, unless the app may still run.
+        """Release all leases within `seconds`, unless a container that needs them may still run.
 
-        The kubelet stops the keeper after the app. Only in a pod that was deleted by force it stops both together.
-        It does not wait for an init container, however, and the keeper cannot see when that container exits.
+        Normally the kubelet stops the keeper after the app. There are two exceptions, in which the controller releases
+        the leases later. The kubelet does not wait for a running init container, and the keeper cannot see when that
+        container exits. And in a pod that was deleted by force, the kubelet stops the app and the keeper together.
         """
         if self.init_grace_ms is not None and not self.volume.has(INIT_ENDED):
             await self._bind_all(self.init_grace_ms)
             return
-        if self.held and self._shown_ms:
+        if self.held and self._presence_ms:
             seconds -= GONE_TIMEOUT
-            if True in await all_in_time(GONE_TIMEOUT, self._everywhere(presence.is_gone)):
+            if True in await all_in_time(GONE_TIMEOUT, self._in_each_namespace(presence.is_gone)):
                 message("the pod was deleted by force: the controller releases its leases when the app has ended")
-                await all_in_time(seconds, self._everywhere(presence.linger))
+                await all_in_time(seconds, self._in_each_namespace(presence.linger))
                 return
         await self.release_all(seconds)
 
     async def _bind_all(self, grace_ms: int) -> None:
-        """Leave the leases to the controller, which releases them when the kubelet reports the pod's end."""
+        """Bind the leases to the pod, so that they need no renewal.
+
+        The controller releases them when the kubelet reports the pod's end.
+        """
         for held in self.held:
             # A renewal that reached Redis after the binding would let the lease expire again. This call waits for one
             # that is under way.
@@ -419,21 +464,21 @@ class AsyncPodLeases:
 
     async def release_all(self, seconds: float) -> None:
         """Release all leases, also those not taken over yet, and report losses, within `seconds`."""
-        adopted = {each.grant.token for each in self.entries}
-        left = [each for each in self.volume.read_grants() if each.token not in adopted and not each.lost]
-        names = [*(each.grant.object for each in self.held), *(each.object for each in left)]
+        adopted_tokens = {each.grant.token for each in self.entries}
+        unadopted = [each for each in self.volume.read_grants() if each.token not in adopted_tokens and not each.lost]
+        names = [*(each.grant.object for each in self.held), *(each.object for each in unadopted)]
         releases = [
             *(partial(self.release, each) for each in self.held),
-            *(partial(self._give_up, each) for each in left),
+            *(partial(self._give_up, each) for each in unadopted),
         ]
         reports = [partial(self._report, *each) for each in self._unreported]
         held_before = len(self.held)
-        outcomes = await all_in_time(seconds, [*releases, *reports, *self._everywhere(presence.leave)])
+        outcomes = await all_in_time(seconds, [*releases, *reports, *self._in_each_namespace(presence.leave)])
         if len(self.held) < held_before:
-            self.save()  # releases save side by side, so an older list may have been written last
+            self.save()  # concurrent releases each save, so an older list may have been written last
         for name, outcome in zip(names, outcomes, strict=False):  # those of the reports come last
-            late = "could not be released (no answer in time); its TTL ends it"
-            message(f"{name}: {late if isinstance(outcome, TimeoutError) else outcome}")
+            timeout_text = "could not be released (no answer in time); its TTL ends it"
+            message(f"{name}: {timeout_text if isinstance(outcome, TimeoutError) else outcome}")
 
     async def _give_up(self, grant: Grant) -> Released:
         """Release a lease that was not taken over yet."""

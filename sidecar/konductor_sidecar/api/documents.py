@@ -1,4 +1,4 @@
-"""The JSON documents of the API: the fields of requests, and the common fields of replies."""
+"""The JSON documents of the keeper's local API: reads the fields of requests, and has helpers for all handlers."""
 
 from __future__ import annotations
 
@@ -20,12 +20,16 @@ MAX_WAIT_MS: Final = 5 * MINUTE
 
 
 class Body:
-    """The fields of a request's body, read by type. `done` refuses the rest. Methods raise `InvalidInput`."""
+    """A request's JSON body. Its methods read one field each, and raise `InvalidInput` for a wrong type.
+
+    A handler reads all the fields that it accepts, and then calls `done`, which refuses any others.
+    """
 
     def __init__(self, data: bytes) -> None:
         self._read: set[str] = set()
+        """The names of the fields that the handler has asked for."""
         try:
-            found = json.loads(data) if data.strip() else {}
+            document = json.loads(data) if data.strip() else {}
         except json.JSONDecodeError as error:
             raise InvalidInput(f"the body is not JSON from line {error.lineno}, column {error.colno} on") from None
         except UnicodeError:
@@ -34,9 +38,9 @@ class Body:
             raise InvalidInput(
                 "the body is not JSON that a request takes: it is nested too deeply, or has a huge number"
             ) from None
-        if not isinstance(found, dict):
-            raise InvalidInput(f"the body is {_shown(found)}: send a JSON object, or nothing")
-        self._fields: dict[str, Any] = found
+        if not isinstance(document, dict):
+            raise InvalidInput(f"the body is {_shown(document)}: send a JSON object, or nothing")
+        self._fields: dict[str, Any] = document
 
     def text(self, name: str) -> str | None:
         """Return a text, or None if it is absent."""
@@ -74,7 +78,7 @@ class Body:
         return value
 
     def timeout(self, default: str) -> str:
-        """Return the duration `timeout`, at most `MAX_WAIT_MS`."""
+        """Return the duration `timeout`, or `default` if it is absent. One above `MAX_WAIT_MS` is refused."""
         given = self.text("timeout")
         value = default if given is None else given
         if to_ms(value, what="timeout") > MAX_WAIT_MS:
@@ -98,7 +102,7 @@ class Body:
 
 
 def _shown(value: object) -> str:
-    """Return a value of a request for a message, in the words of JSON."""
+    """Return a value of a request as an error message shows it: in JSON's spelling, with containers abbreviated."""
     if isinstance(value, list | dict):
         return "[…]" if isinstance(value, list) else "{…}"
     return json.dumps(value) if value is None or isinstance(value, bool | float) else quoted(value)

@@ -26,8 +26,9 @@ PORT: Final = 9632
 """The port on loopback."""
 MAX_CONNECTIONS: Final = 64
 MAX_HEAD: Final = 16 * 1024
+"""The most bytes of a request's first line and headers."""
 MAX_BODY: Final = 64 * 1024
-"""Bytes."""
+"""The most bytes of a request's body."""
 IO_TIMEOUT: Final = 10.0
 """Seconds for a client to send a request, to take its reply, and to reuse an idle connection."""
 CLOSE_TIMEOUT: Final = 1.0
@@ -50,12 +51,13 @@ class Refusal(KonductorError):  # noqa: N818 - named as the library names its ow
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A request; the server closes the connection after the reply to the `last` one."""
+    """One HTTP request."""
 
     method: str
     path: str
     body: bytes
     last: bool
+    """True if the server closes the connection after the reply."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +69,7 @@ class Reply:
     headers: Mapping[str, str] = field(default_factory=dict)
 
     def encode(self, *, last: bool, bodiless: bool = False) -> bytes:
-        """Return the reply as bytes; a reply to HEAD is `bodiless`."""
+        """Return the reply as bytes. `last` announces that the connection closes. A reply to HEAD is `bodiless`."""
         body = json.dumps(self.document, ensure_ascii=False).encode() + b"\n"
         headers = {"Content-Type": "application/json", "Content-Length": str(len(body)), **self.headers}
         if last:
@@ -77,7 +79,10 @@ class Reply:
 
 
 class _Head(BaseHTTPRequestHandler):
-    """The first line and the headers of a request, parsed by the standard library."""
+    """The first line and the headers of a request, parsed by the standard library.
+
+    Only the parser of the base class is used. Its constructor is skipped, because that would serve a socket.
+    """
 
     protocol_version = "HTTP/1.1"  # enables persistent connections and `Expect: 100-continue`
 
@@ -87,7 +92,9 @@ class _Head(BaseHTTPRequestHandler):
         self.requestline = self.request_version = self.command = ""
         self.close_connection = True
         self.continues = False
+        """True if the client waits for `100 Continue` before it sends the body."""
         self.refused = "begin it with a line like GET /v1/held HTTP/1.1"
+        """What to tell the client if `parsed` is False."""
         self.parsed = self.parse_request() and bool(self.command)
 
     def send_error(self, code: int, message: str | None = None, explain: str | None = None) -> None:  # noqa: ARG002
@@ -116,7 +123,7 @@ async def _read_request(reader: asyncio.StreamReader, writer: asyncio.StreamWrit
     head = _Head(data.lstrip(b"\r\n"))
     if not head.parsed:
         raise Refusal(HTTPStatus.BAD_REQUEST, f"the request cannot be read: {head.refused}")
-    size = _size(head)
+    size = _body_size(head)
     if head.continues and size:
         writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
     try:
@@ -126,7 +133,8 @@ async def _read_request(reader: asyncio.StreamReader, writer: asyncio.StreamWrit
     return Request(head.command, head.path, body, last=head.close_connection)
 
 
-def _size(head: _Head) -> int:
+def _body_size(head: _Head) -> int:
+    """Return the request's Content-Length. Raises `Refusal` if it is malformed or too large, and for a chunked body."""
     if head.headers.get("Transfer-Encoding"):
         raise Refusal(HTTPStatus.LENGTH_REQUIRED, "a body in chunks is not read: send it with a Content-Length")
     lengths = set(head.headers.get_all("Content-Length", ["0"]))
@@ -173,6 +181,7 @@ class HttpServer:
         await asyncio.gather(*(end(client) for client in self._clients))
 
     async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Serve one connection and close it. A client beyond `MAX_CONNECTIONS` gets a 503."""
         task = asyncio.current_task()
         assert task is not None  # noqa: S101 - for the type checker: asyncio runs this as a task
         if len(self._clients) >= MAX_CONNECTIONS:
@@ -193,6 +202,7 @@ class HttpServer:
             writer.close()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Answer the requests of one connection in turn, until it ends, is idle for too long, or has a bad request."""
         last = False
         while not last:
             try:

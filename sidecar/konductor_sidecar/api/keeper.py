@@ -1,4 +1,4 @@
-"""`keep --api`: the keeper in asyncio, which also serves the local API."""
+"""`keep --api`: the keeper, the sidecar that renews a pod's leases, in asyncio so that it can serve the local API."""
 
 from __future__ import annotations
 
@@ -23,16 +23,19 @@ __all__ = ["keep"]
 
 
 async def keep(options: KeeperOptions, *, loopback: bool) -> None:
-    """Do what `keeper.keep` does, and serve the API. Raises also if that cannot be served."""
-    stop, calls = asyncio.Event(), asyncio.Event()
+    """Take over the grants in the volume, renew them and serve the API until SIGTERM or SIGINT, and release them.
+
+    Raises `KonductorError` if the API cannot be served.
+    """
+    stop, wakeup = asyncio.Event(), asyncio.Event()
     _handle_signals(stop)
     volume, uid = Volume(root(os.environ)), process.owner(os.environ).uid
     volume.remove("ready")
     async with AsyncKonductor(settings=Settings.load()) as k:
-        k.driver.claims = False  # the API and the volume tell when a lease ends
-        pod_leases = ApiPodLeases(k, volume, uid, partial(react, options.on_lost, uid), calls.set)
-        options.assign(pod_leases, uid, partial(asyncio.get_running_loop().call_soon_threadsafe, calls.set))
-        keeping = asyncio.create_task(_keep(pod_leases, calls, loopback=loopback, queues=options.queues))
+        k.driver.claims = False  # a lease needs its whole TTL from the start, as the API and volume show its expiry
+        pod_leases = ApiPodLeases(k, volume, uid, partial(react, options.on_lost, uid), wakeup.set)
+        options.assign(pod_leases, uid, partial(asyncio.get_running_loop().call_soon_threadsafe, wakeup.set))
+        keeping = asyncio.create_task(_keep(pod_leases, wakeup, loopback=loopback, queues=options.queues))
         stopping = asyncio.create_task(stop.wait())
         await asyncio.wait({keeping, stopping}, return_when=asyncio.FIRST_COMPLETED)
         volume.remove("ready")
@@ -44,7 +47,7 @@ async def keep(options: KeeperOptions, *, loopback: bool) -> None:
 
 
 def _handle_signals(stop: asyncio.Event) -> None:
-    """Handle signals in the event loop, and those that were kept pending until now."""
+    """Make SIGTERM and SIGINT set `stop`, and unblock them. One that came during the program's start arrives now."""
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
@@ -53,16 +56,17 @@ def _handle_signals(stop: asyncio.Event) -> None:
     signal.pthread_sigmask(signal.SIG_UNBLOCK, (signal.SIGTERM, signal.SIGINT))
 
 
-async def _keep(pod_leases: ApiPodLeases, calls: asyncio.Event, *, loopback: bool, queues: bool) -> None:
+async def _keep(pod_leases: ApiPodLeases, wakeup: asyncio.Event, *, loopback: bool, queues: bool) -> None:
+    """Take over the leases, start the API, and check the leases periodically or on `wakeup`, until cancelled."""
     await pod_leases.adopt_all(queues=queues)
     server = HttpServer(Routes(pod_leases).answer, pod_leases.volume.path("api.sock"))
     await server.start(loopback=loopback)
     pod_leases.begin()
     try:
         while True:
-            calls.clear()
+            wakeup.clear()
             await pod_leases.check()
             with suppress(TimeoutError):
-                await asyncio.wait_for(calls.wait(), pod_leases.interval)
+                await asyncio.wait_for(wakeup.wait(), pod_leases.interval)
     finally:
         await server.stop()

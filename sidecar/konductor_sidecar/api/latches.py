@@ -1,4 +1,4 @@
-"""Barriers, wait groups and gates in the API."""
+"""The local API's handlers for the *latches* that processes wait at: barriers, wait groups and gates."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ EXIST_TIMEOUT: Final = "60s"
 
 
 class LatchVerbs:
-    """The verbs of barriers, wait groups and gates."""
+    """The handlers of barriers, wait groups and gates. Each reads a request's body, and calls the library."""
 
     def __init__(self, k: AsyncKonductor) -> None:
         self._k = k
@@ -37,6 +37,7 @@ class LatchVerbs:
             **{(Kind.GATE, verb): partial(self._override, verb) for verb in ("open", "close", "auto")},
             (Kind.GATE, "wait"): self._wait_gate,
         }
+        """The handlers, by kind and the last segment of the path. The empty verb returns the object's status."""
 
     async def _arrive(self, ref: ObjectRef, body: Body) -> Document:
         given, timeout = body.text("arrivalId"), body.timeout(EXIST_TIMEOUT)
@@ -62,10 +63,11 @@ class LatchVerbs:
         return ref.to_dict() | fields
 
     async def _count(self, verb: str, ref: ObjectRef, body: Body) -> Document:
+        """Handle a wait group's `add` or `done`."""
         member, count, timeout = body.text("member"), body.whole("count"), body.timeout(EXIST_TIMEOUT)
         body.done()
-        act = getattr(handle(self._k, ref), verb)
-        counted = await act(member, count=1 if count is None else count, exist_timeout=timeout)
+        method = getattr(handle(self._k, ref), verb)
+        counted = await method(member, count=1 if count is None else count, exist_timeout=timeout)
         return ref.to_dict() | {
             "counted": counted.counted,
             "counter": counted.counter,
@@ -91,6 +93,7 @@ class LatchVerbs:
         return {**ref.to_dict(), **(await handle(self._k, ref).reopen(**options)).to_dict()}
 
     async def _override(self, verb: str, ref: ObjectRef, body: Body) -> Document:
+        """Handle a gate's `open`, `close` or `auto`."""
         body.done()
         overridden = await getattr(handle(self._k, ref), verb)()
         return ref.to_dict() | {"phase": overridden.phase, "changed": overridden.changed}

@@ -1,4 +1,4 @@
-"""Objects in the API that grant leases: semaphores, leases, mutexes, RWMutexes, and onces while they run."""
+"""The local API's handlers for semaphores, leases, mutexes and RWMutexes, and for onces, whose runs are leases too."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ MAX_LEASES: Final = 100
 
 
 class LeaseVerbs:
-    """The verbs of all kinds that grant leases. The keeper renews these leases, and releases them with the pod's."""
+    """The handlers of all kinds that grant leases. The keeper renews these leases, and releases them with the pod's."""
 
     def __init__(self, pod_leases: ApiPodLeases) -> None:
         self._pod_leases = pod_leases
@@ -48,6 +48,7 @@ class LeaseVerbs:
             (Kind.ONCE, "fail"): self._fail,
             (Kind.ONCE, "wait"): self._wait,
         }
+        """The handlers, by kind and the last segment of the path. The empty verb returns the object's status."""
 
     def held(self, body: Body) -> Document:
         """Return all leases of the pod, lost ones included."""
@@ -65,7 +66,7 @@ class LeaseVerbs:
         priority = None if ref.kind is Kind.ONCE else body.whole("priority")
         timeout, renew = body.timeout("0"), body.flag("renew")
         body.done()
-        if sum(not each.grant.shown for each in self._pod_leases.held) >= MAX_LEASES:
+        if sum(not entry.grant.shown for entry in self._pod_leases.held) >= MAX_LEASES:
             what = f"this pod holds {MAX_LEASES} leases already"
             raise Refusal(HTTPStatus.TOO_MANY_REQUESTS, what, hint="release some first")
         held = await self._pod_leases.acquire(
@@ -109,7 +110,11 @@ class LeaseVerbs:
         return ref.to_dict() | {"phase": "Done", "executor": done.executor, "counted": done.counted}
 
     async def _completed(self, ref: ObjectRef, body: Body, result: str) -> Completed:
-        """Complete the pod's run. A client that lost the first reply may repeat the request, with its holder."""
+        """Complete the pod's run of a once.
+
+        A client that lost the first reply may repeat the request. The keeper has forgotten the run by then, so such a
+        request must name its holder, and goes straight to Redis.
+        """
         holder, token = body.text("holder"), body.whole("token")
         try:
             held = self._find(ref, body)
@@ -141,19 +146,22 @@ class LeaseVerbs:
         Raises `InvalidInput` if several match, `NotHolder` if none does.
         """
         holder, token = self._pod_leases.holder(ref.id, body.text("holder")), body.whole("token")
-        found = [
-            each
-            for each in self._pod_leases.held
-            if each.grant.object == ref.id and holder in {None, each.grant.holder} and token in {None, each.grant.token}
+        matches = [
+            entry
+            for entry in self._pod_leases.held
+            if entry.grant.object == ref.id
+            and holder in {None, entry.grant.holder}
+            and token in {None, entry.grant.token}
         ]
-        if len(found) > 1:
-            holders = ", ".join(each.grant.holder for each in found)
+        if len(matches) > 1:
+            holders = ", ".join(entry.grant.holder for entry in matches)
             raise InvalidInput(f"this pod has several leases of {ref.id}", hint=f"say which as holder: {holders}")
-        if not found:
+        if not matches:
             raise NotHolder(f"this pod has no such lease of {ref.id}", hint="GET /v1/held shows its leases")
-        return found[0]
+        return matches[0]
 
     def _ref(self, held: AsyncHeldLease) -> ObjectRef:
+        """Return the reference of a lease's object, with its namespace."""
         return held.grant.ref._replace(namespace=self._pod_leases.client_for(held.grant.ref).namespace)
 
     def _describe(self, held: AsyncHeldLease) -> Document:

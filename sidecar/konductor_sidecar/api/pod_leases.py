@@ -1,4 +1,4 @@
-"""The pod's leases with those that its containers acquire through the API."""
+"""Extends the keeper's leases by those that the pod's containers acquire, renew and finish through the local API."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 
 class ApiPodLeases(AsyncPodLeases):
-    """All leases of the pod."""
+    """All leases of the pod: those of its annotations, and those acquired through the API."""
 
     async def acquire(
         self,
@@ -34,19 +34,20 @@ class ApiPodLeases(AsyncPodLeases):
         renew: bool | None,
         **ask: Any,  # noqa: ANN401 - as the library takes them
     ) -> AsyncHeldLease:
-        """Acquire permits of `semaphore/x` for a container of the pod that calls the API.
+        """Acquire permits of `target`, such as `semaphore/db`, for a container that calls the API.
 
-        If `renew` is None, a new lease is renewed, and a lease that the holder already has keeps its setting.
+        `renew` says whether the keeper renews the lease. If it is None, a new lease is renewed, and a lease that the
+        holder already has keeps its setting. `ask` has further arguments for the library's `take`.
         """
-        known = self.find(target, self.holder(target, holder))
-        held = AsyncHeldLease(renewing=known is None and renew is not False)
-        note_lost = partial(self._note_lost, held) if known is None else None
+        existing = self.find(target, self.holder(target, holder))
+        held = AsyncHeldLease(renewing=existing is None and renew is not False)
+        note_lost = partial(self._note_lost, held) if existing is None else None
         lease = await self._handle(target).take(permits, holder=holder, renew=held.renewing, on_lost=note_lost, **ask)
-        if known is None:
+        if existing is None:
             held.grant, held.lease = as_grant(target, lease)._replace(shown=False), lease
             self.entries.append(held)
         else:
-            held = known
+            held = existing
             if renew and not held.lease._is_given_up:  # noqa: SLF001 - our own
                 # The first request may have declined renewal. The renewal in `_update` starts the background task.
                 held.renewing = held.lease._renewing = True  # noqa: SLF001 - our own
@@ -56,7 +57,10 @@ class ApiPodLeases(AsyncPodLeases):
         return held
 
     async def _update(self, held: AsyncHeldLease, repeated: AsyncLease, ttl: Duration | None) -> None:
-        """Apply a holder's second request, which may change its permits. Raises `LeaseLost`."""
+        """Apply a holder's second request, which may change its permits. Raises `LeaseLost`.
+
+        `held` is the lease of the first request, and `repeated` the one that Redis has returned for the second.
+        """
         if repeated.token == held.grant.token:
             held.grant = as_grant(held.grant.object, repeated)._replace(shown=held.grant.shown)
         try:
@@ -75,7 +79,7 @@ class ApiPodLeases(AsyncPodLeases):
         except LeaseLost:
             if held.lease._is_given_up:  # noqa: SLF001 - our own
                 raise  # the pod's own release has overtaken this renewal
-            # The lease tells only this caller and stops its renewal, so nothing else would notice the loss.
+            # The library raises the loss only here, and stops renewing. So nothing else would notice the loss.
             if held.renewing:
                 self._note_lost(held, held.lease)
             else:
@@ -97,17 +101,20 @@ class ApiPodLeases(AsyncPodLeases):
         self.save()
 
     def holder(self, target: str, name: str | None) -> str | None:
-        """Return the name under which `semaphore/x` lists a holder, if one is named."""
+        """Return the name under which the object `target` lists the holder `name`; None if `name` is None."""
         return None if name is None else self._handle(target).holder_name(name)
 
     def find(self, target: str, holder: str | None) -> AsyncHeldLease | None:
-        """Return the lease of a holder on `semaphore/x`, or None if it has none."""
-        return next((each for each in self.held if (each.grant.object, each.grant.holder) == (target, holder)), None)
+        """Return the lease that a holder has on the object `target`, or None if it has none."""
+        return next(
+            (entry for entry in self.held if (entry.grant.object, entry.grant.holder) == (target, holder)), None
+        )
 
     async def finish(self, held: AsyncHeldLease, end: Callable[[AsyncRun], Awaitable[T]]) -> T:
-        """Complete or fail the run of a once, and forget its lease.
+        """Complete or fail the run of a once by calling `end`, and forget its lease.
 
-        Raises the errors of `end`. The lease is not renewed after one, and the call can be repeated until it expires.
+        Raises the errors of `end`. After an error the lease is no longer renewed, and the call can be repeated until
+        the lease expires.
         """
         try:
             result = await end(cast("AsyncRun", held.lease))

@@ -61,23 +61,27 @@ _STATUS: Final[dict[type[KonductorError], HTTPStatus]] = {
 
 
 def _status(error: KonductorError) -> HTTPStatus:
-    """Return the HTTP status for an error."""
+    """Return the HTTP status for an error: that of its nearest class in `_STATUS`, or else 500."""
     if isinstance(error, Refusal):
         return error.status
-    return next((_STATUS[each] for each in type(error).__mro__ if each in _STATUS), HTTPStatus.INTERNAL_SERVER_ERROR)
+    return next((_STATUS[base] for base in type(error).__mro__ if base in _STATUS), HTTPStatus.INTERNAL_SERVER_ERROR)
 
 
 class Routes:
-    """Finds the verb for a request and runs it."""
+    """Finds the handler for a request and runs it.
+
+    `GET /v1/PLURAL/NAME[/KEY]` returns an object's status, and `POST /v1/PLURAL/NAME[/KEY]/VERB` acts on the object.
+    """
 
     def __init__(self, pod_leases: ApiPodLeases) -> None:
         self._namespace = pod_leases.k.namespace
         self._leases = LeaseVerbs(pod_leases)
         self._verbs: dict[tuple[str, str], tuple[Kind, Verb]] = {
-            (kind.plural, verb): (kind, act)
+            (kind.plural, verb): (kind, handler)
             for verbs in (LatchVerbs(pod_leases.k).verbs, self._leases.verbs)
-            for (kind, verb), act in verbs.items()
+            for (kind, verb), handler in verbs.items()
         }
+        """(plural, verb) → the kind and the handler. The verb is empty for the status."""
 
     async def answer(self, request: Request) -> Reply:
         """Return the reply to a request; errors are replies, too."""
@@ -91,6 +95,7 @@ class Routes:
             return Reply(status, error.to_dict(), headers)
 
     async def _act(self, request: Request) -> Document:
+        """Parse a request's path, and return the document from its handler. Raises `KonductorError`."""
         path, query, _ = request.path.partition("?")
         if query:
             raise InvalidInput(f"the query of {quoted(request.path)} is not read: send a JSON object as body")
@@ -100,19 +105,20 @@ class Routes:
         version, _, rest = path.removeprefix("/").partition("/")
         plural, _, target = rest.partition("/")
         name, _, verb = target.rpartition("/")
+        # The last segment is a verb or a key. A known verb counts in a GET too, which then gets a 405.
         if name and (request.method == "POST" or (plural, verb) in self._verbs):
             target = name
         else:
             verb = ""
-        found = self._verbs.get((plural, verb)) if version == "v1" and target else None
-        if found is None:
+        route = self._verbs.get((plural, verb)) if version == "v1" and target else None
+        if route is None:
             raise self._unknown(path)
         _check_method(request, path, "POST" if verb else "GET")
-        kind, act = found
+        kind, handler = route
         target = re.sub("%2F", "/", target, count=1, flags=re.IGNORECASE) if "/" not in target else target
         name, key = split_key(target)
         log_typo(target)
-        return await act(ObjectRef(kind, self._namespace, name, key), Body(request.body))
+        return await handler(ObjectRef(kind, self._namespace, name, key), Body(request.body))
 
     def _unknown(self, path: str) -> Refusal:
         known = ", ".join(f"/v1/{plural}/NAME{f'/{verb}' if verb else ''}" for plural, verb in self._verbs)
