@@ -49,7 +49,8 @@ def review(document: Json, defaults: Defaults, gates: dict[ObjectRef, list[Objec
             refuse_cycle(search)
     except InvalidInput as error:
         return Verdict(refusal=error.message)
-    mutated, validated = mutate(request, defaults), validate(request, defaults)
+    mutated = mutate(request, defaults)
+    validated = validate(request, defaults)
     return Verdict(mutated.refusal or validated.refusal, (*mutated.warnings, *validated.warnings))
 
 
@@ -77,15 +78,16 @@ def mutate(request: Request, defaults: Defaults, job: PodJob = NO_JOB) -> Verdic
 
 def validate(request: Request, defaults: Defaults) -> Verdict:
     """Validate a workload, a new pod or an object of Konductor. The verdict has warnings for its author."""
-    if request.kind[0] == GROUP and request.operation == "DELETE":
-        return Verdict(warnings=check_deletion(request.kind[1], request.old))
+    group, kind = request.kind
+    if group == GROUP and request.operation == "DELETE":
+        return Verdict(warnings=check_deletion(kind, request.old))
     if not _is_stored(request):
         return _ALLOWED
     try:
         if search := gate_search(request):
             refuse_cycle(search)
-        if request.kind[0] == GROUP:
-            return Verdict(warnings=check_object(request.kind[1], request.object, request.old))
+        if group == GROUP:
+            return Verdict(warnings=check_object(kind, request.object, request.old))
         if request.kind in TEMPLATES:
             return Verdict(warnings=inspect(TEMPLATES[request.kind], request.object, request.old, defaults))
         if is_new_pod(request):

@@ -173,8 +173,9 @@ def _redis_defaults(url: str) -> dict[str, Any]:
     except InvalidInput as error:
         logging.getLogger(__name__).warning("%s; using port %d", error, DEFAULT_PORT)
         return {"redis_ports": (DEFAULT_PORT,)}
-    server_ports = {DEFAULT_PORT, TLS_PORT} if redis.tls else {DEFAULT_PORT}
-    ports = {port for _, port in redis.hosts} | (server_ports if redis.topology == "sentinel" else set())
+    ports = {port for _, port in redis.hosts}
+    if redis.topology == "sentinel":
+        ports |= {DEFAULT_PORT, TLS_PORT} if redis.tls else {DEFAULT_PORT}
     service = next((host for host, _ in redis.hosts if ".svc" in host), "")
     return {"redis_ports": tuple(sorted(ports)), "redis_service": service}
 

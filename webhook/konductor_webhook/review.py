@@ -68,10 +68,10 @@ def read(body: bytes) -> Request:
         raise InvalidInput("the review is nested too deeply: send what the API server sends") from None
     except ValueError:  # not JSON, not UTF-8, or an endless number
         raise InvalidInput("the review is not JSON: send an AdmissionReview") from None
-    if not isinstance(review, dict) or (review.get("apiVersion"), review.get("kind")) != (
-        API_VERSION,
-        "AdmissionReview",
-    ):
+    is_review = (
+        isinstance(review, dict) and review.get("apiVersion") == API_VERSION and review.get("kind") == "AdmissionReview"
+    )
+    if not is_review:
         raise InvalidInput(f"the document is not an AdmissionReview of {API_VERSION}: send one")
     request = mapping(review, "request")
     kind = mapping(request, "kind", "request.")

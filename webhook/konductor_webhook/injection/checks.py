@@ -36,13 +36,14 @@ def check_pod(plan: Plan, spec: Json) -> None:
             f"restartPolicy Always prevents: use OnFailure or Never, or {Annotation.ARRIVE_ON}: start"
         )
     if any(plan.scheduling_gate) and spec.get("nodeName"):
-        cause, remedy = (
-            Annotation.WAIT_FOR.value,
-            "replace spec.nodeName with a nodeSelector for kubernetes.io/hostname",
-        )
-        if not requested.conditions and requested.sidecar:
-            cause, remedy = f"{Annotation.WAIT_MODE} 'schedule'", "take out spec.nodeName, or use init"
-        elif not requested.conditions:
+        # Such a pod skips the scheduler, so it cannot have a scheduling gate. Name the annotation that needs one.
+        remedy = "replace spec.nodeName with a nodeSelector for kubernetes.io/hostname"
+        if requested.conditions:
+            cause = Annotation.WAIT_FOR.value
+        elif requested.sidecar:
+            cause = f"{Annotation.WAIT_MODE} 'schedule'"
+            remedy = "take out spec.nodeName, or use init"
+        else:
             cause = requested.no_sidecar_setting
         raise InvalidInput(f"annotation {cause} cannot hold back a pod that names its node: {remedy}")
     if requested.early_release:
@@ -76,8 +77,9 @@ def _windows_field(spec: Json) -> str | None:
     selector = mapping(spec, "nodeSelector", "spec.")
     os_by_field = {"spec.os.name": mapping(spec, "os", "spec.").get("name")}
     os_by_field |= {f"spec.nodeSelector {label}": selector[label] for label in _OS_LABELS if label in selector}
-    if field := next((field for field, system in os_by_field.items() if system == "windows"), None):
-        return field
+    for field, system in os_by_field.items():
+        if system == "windows":
+            return field
     if _WINDOWS_BUILD in selector:
         return f"spec.nodeSelector {_WINDOWS_BUILD}"
     if "linux" in os_by_field.values():
@@ -86,11 +88,10 @@ def _windows_field(spec: Json) -> str | None:
         return "spec.affinity.nodeAffinity"
     if _has_windows_options(spec, "spec."):
         return f"spec.{_WINDOWS_OPTIONS}"
-    containers = containers_of(spec)
-    return next(
-        (f"{container['name']}'s {_WINDOWS_OPTIONS}" for container in containers if _has_windows_options(container)),
-        None,
-    )
+    for container in containers_of(spec):
+        if _has_windows_options(container):
+            return f"{container['name']}'s {_WINDOWS_OPTIONS}"
+    return None
 
 
 def _has_windows_options(parent: Json, path: str = "") -> bool:
@@ -103,9 +104,10 @@ def _excludes_linux(spec: Json) -> bool:
     affinity = mapping(mapping(spec, "affinity", "spec."), "nodeAffinity", path)
     required = mapping(affinity, "requiredDuringSchedulingIgnoredDuringExecution", f"{path}nodeAffinity.")
     terms = items(required, "nodeSelectorTerms", path)
-    return bool(terms) and all(
-        any(map(_expression_excludes_linux, items(term, "matchExpressions", path))) for term in terms
-    )
+    for term in terms:
+        if not any(_expression_excludes_linux(expression) for expression in items(term, "matchExpressions", path)):
+            return False
+    return bool(terms)
 
 
 def _expression_excludes_linux(expression: Json) -> bool:
@@ -121,10 +123,8 @@ def _check_volume(spec: Json) -> None:
     for key in ("initContainers", "containers"):
         for container in named(spec, key, "spec."):
             for mount in named(container, "volumeMounts", f"spec.{key}.", by="mountPath"):
-                if mount["mountPath"].rstrip("/") == RUN_DIRECTORY and mount.get("name") not in (
-                    VOLUME_NAME,
-                    GRANTS_NAME,
-                ):
+                is_at_our_path = mount["mountPath"].rstrip("/") == RUN_DIRECTORY
+                if is_at_our_path and mount.get("name") not in (VOLUME_NAME, GRANTS_NAME):
                     raise InvalidInput(
                         f"container {quoted(container['name'])} mounts {quoted(mount.get('name'))} at {RUN_DIRECTORY}, "
                         "which is Konductor's: mount it elsewhere"
@@ -151,7 +151,8 @@ def user_of(requested: ParsedAnnotations, spec: Json, default: int | None, cover
         mapping(container, "securityContext", "spec.containers.").get("runAsUser", pod_user)
         for container in (*init, *named(spec, "containers", "spec."))
     ]
-    user = users[0] if users and users.count(users[0]) == len(users) else None
+    are_all_equal = bool(users) and users.count(users[0]) == len(users)
+    user = users[0] if are_all_equal else None
     if not isinstance(user, int) or isinstance(user, bool) or user <= 0:
         raise InvalidInput(
             f"annotation {Annotation.ON_LOST} 'signal' needs one user other than root for all containers: "
@@ -248,7 +249,8 @@ def dns_warnings(spec: Json, service: str) -> list[str]:
     """Return a warning if the pod uses its node's DNS, although Redis has the name of a Service, `service`."""
     policy = spec.get("dnsPolicy", "ClusterFirst")
     on_host = bool(spec.get("hostNetwork"))
-    if not service or not (policy == "Default" or (on_host and policy == "ClusterFirst")):
+    uses_node_dns = policy == "Default" or (on_host and policy == "ClusterFirst")
+    if not service or not uses_node_dns:
         return []
     advised_policy = "ClusterFirstWithHostNet" if on_host else "ClusterFirst"
     return [f"the pod uses its node's DNS, which may not know {service}: set dnsPolicy to {advised_policy}"]
@@ -267,7 +269,8 @@ def overrun(requested: ParsedAnnotations, deadline_s: object, *, ends: str) -> s
     if requested.acquires and not unscheduled:
         timeouts.append(requested.acquire_timeout_ms)
     finite_timeouts = [ms for ms in timeouts if ms is not None]
-    if len(finite_timeouts) == len(timeouts) and sum(finite_timeouts) < deadline_s * SECOND:
+    is_bounded = len(finite_timeouts) == len(timeouts)
+    if is_bounded and sum(finite_timeouts) < deadline_s * SECOND:
         return None
-    longest = f"up to {to_text(sum(finite_timeouts))}" if len(finite_timeouts) == len(timeouts) else "without end"
+    longest = f"up to {to_text(sum(finite_timeouts))}" if is_bounded else "without end"
     return f"may wait {longest}, and activeDeadlineSeconds {deadline_s} ends {ends} meanwhile"

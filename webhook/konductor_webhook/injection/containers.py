@@ -126,16 +126,16 @@ class Defaults:
     """The names of Secrets in the pod's namespace with which the kubelet pulls `image`."""
 
 
-def container_name(verb: str, each: Target) -> str:
+def container_name(verb: str, target: Target) -> str:
     """Return the name of the container that does `verb` with an object, such as `konductor-wait-barrier-loaded`.
 
     It ends with a hash if the object has a key, or if its name is long or has dots.
     """
-    plain = f"{PREFIX}{verb}-{each.id}".replace("/", "-", 1)
+    plain = f"{PREFIX}{verb}-{target.id}".replace("/", "-", 1)
     name = re.sub("[^a-z0-9]", "-", plain.lower())
     if name == plain and len(name) <= LABEL_MAX:
         return name
-    digest = hashlib.sha256(each.target.encode()).hexdigest()[:8]
+    digest = hashlib.sha256(target.target.encode()).hexdigest()[:8]
     return f"{name[: LABEL_MAX - len(digest) - 1].rstrip('-')}-{digest}"
 
 
@@ -258,7 +258,8 @@ class ContainerBuilder:
         args = ["--on-lost", self.requested.on_lost]
         start_fields: Json = {"startupProbe": _STARTUP_PROBE}
         if self.hands_over:
-            args, start_fields = [*args, "--before-acquire"], {}
+            args += ["--before-acquire"]
+            start_fields = {}
             # An older image loads all its modules for the hook, which the keeper's memory limit may not allow.
             if self.requested.image in {None, self.defaults.image}:
                 start_fields = {"lifecycle": _SIGNAL_HOOK}
@@ -268,7 +269,8 @@ class ContainerBuilder:
             if plan.releases_after_init:
                 args += ["--release-after-init"]
         elif self.is_current:
-            args, start_fields = [*args, "--no-wait"], {"lifecycle": _READY_HOOK}
+            args += ["--no-wait"]
+            start_fields = {"lifecycle": _READY_HOOK}
         if self.requested.acquire_namespace:
             args += ["--namespace", self.requested.acquire_namespace]
         if self.requested.api:

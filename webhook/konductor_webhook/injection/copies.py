@@ -41,17 +41,21 @@ def as_copy(pod: Json) -> Json:
     if copy.owners or (has_annotations and COORDINATED_LABEL in copy.labels):
         return pod
     containers = named(spec, "containers", "spec.")
-    if not any({v["name"] for v in named(each, "env", "spec.containers.")}.issuperset(MARKS) for each in containers):
+    if not any(_has_marks(container) for container in containers):
         return pod
     changed = {
-        "containers": list(map(_marked_as_copy, containers)),
-        "initContainers": list(map(_marked_as_copy, own_init_containers(spec))),
+        "containers": [_marked_as_copy(container) for container in containers],
+        "initContainers": [_marked_as_copy(container) for container in own_init_containers(spec)],
         "schedulingGates": [
-            each for each in items(spec, "schedulingGates", "spec.") if each != {"name": SCHEDULING_GATE}
+            gate for gate in items(spec, "schedulingGates", "spec.") if gate != {"name": SCHEDULING_GATE}
         ],
     }
     kept = {name: value for name, value in annotations.items() if name not in _DROPPED_ANNOTATIONS}
     return {**pod, "metadata": {**copy.metadata, "annotations": kept}, "spec": {**spec, **changed}}
+
+
+def _has_marks(container: Json) -> bool:
+    return {variable["name"] for variable in named(container, "env", "spec.containers.")}.issuperset(MARKS)
 
 
 def _marked_as_copy(container: Json) -> Json:

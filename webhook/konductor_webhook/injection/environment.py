@@ -108,9 +108,11 @@ _IDENTITY: Final = (
     _from_field("KONDUCTOR_NODE_NAME", "spec.nodeName"),
 )
 """The pod's identity. The prefix protects the app's variables, as `env` overrides those of `envFrom` and the image."""
-_UNPREFIXED_IDENTITY: Final = tuple({**each, "name": each["name"].removeprefix("KONDUCTOR_")} for each in _IDENTITY)
+_UNPREFIXED_IDENTITY: Final = tuple(
+    {**variable, "name": variable["name"].removeprefix("KONDUCTOR_")} for variable in _IDENTITY
+)
 """The variables of `_IDENTITY` without `KONDUCTOR_`, for apps and for koncli of the first release."""
-POD_VARIABLES: Final[tuple[str, ...]] = tuple(each["name"] for each in _UNPREFIXED_IDENTITY)
+POD_VARIABLES: Final[tuple[str, ...]] = tuple(variable["name"] for variable in _UNPREFIXED_IDENTITY)
 
 
 def job_of(metadata: Json) -> JobId:
@@ -136,7 +138,8 @@ def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
 def role_in_hold(metadata: Json, requested: ParsedAnnotations, job: PodJob) -> PodRole:
     """Return a pod's part in its `hold-until` lock. `metadata` must include the `work_annotations`."""
     annotations = mapping(metadata, "annotations", "metadata.")
-    step, (job_name, job_uid) = annotations.get(WORK, ""), job_of(metadata)
+    step = annotations.get(WORK, "")
+    job_name, job_uid = job_of(metadata)
     if not job_uid:
         return PodRole(annotations.get(Annotation.ARRIVAL_ID, step).strip(), run=requested.run)
     parallelism = job.parallelism if POOL in annotations else 1
@@ -178,8 +181,12 @@ def plain_identity(
     container: Json, path: str, names: Collection[str] = POD_VARIABLES
 ) -> list[tuple[dict[str, Any], ...]]:
     """Return a group for each unprefixed variable in `names`, unless the container's `envFrom` may define it."""
-    prefixes = tuple(text(each, "prefix", f"{path}envFrom.") for each in items(container, "envFrom", path))
-    return [(each,) for each in _UNPREFIXED_IDENTITY if each["name"] in names and not each["name"].startswith(prefixes)]
+    prefixes = tuple(text(source, "prefix", f"{path}envFrom.") for source in items(container, "envFrom", path))
+    return [
+        (variable,)
+        for variable in _UNPREFIXED_IDENTITY
+        if variable["name"] in names and not variable["name"].startswith(prefixes)
+    ]
 
 
 _FIELDS: Final = {
@@ -200,7 +207,8 @@ def _participant_variables(metadata: Json) -> tuple[dict[str, Any], ...]:
     Their values refer to fields of the pod, which the kubelet fills in, because a new pod has no UID yet.
     """
     annotations = mapping(metadata, "annotations", "metadata.")
-    labels, job = mapping(metadata, "labels", "metadata."), job_of(metadata)
+    labels = mapping(metadata, "labels", "metadata.")
+    job = job_of(metadata)
     is_indexed = bool(job.uid) and JOB_INDEX in annotations
     is_labelled = (labels.get(JOB_NAME, ""), labels.get(JOB_UID)) == job
     participant = participant_of(
@@ -211,10 +219,13 @@ def _participant_variables(metadata: Json) -> tuple[dict[str, Any], ...]:
         is_pool=POOL in annotations,
         given="$(KONDUCTOR_ARRIVAL_ID)" if Annotation.ARRIVAL_ID in annotations else "",
     )
-    job_name_parts = ("_JOB_",) if is_labelled else ("_JOB_INDEX", "_JOB_WORK")
-    variables = [
-        _from_field(name, path) for name, path in _FIELDS.items() if is_indexed and any(map(name.count, job_name_parts))
-    ]
+    variables = []
+    if is_indexed:
+        # The values of an indexed pod combine several fields, so the variables that they refer to must come first.
+        name_parts = ("_JOB_",) if is_labelled else ("_JOB_INDEX", "_JOB_WORK")
+        for name, source in _FIELDS.items():
+            if any(part in name for part in name_parts):
+                variables.append(_from_field(name, source))
     for field, name in VARIABLES.items():
         if value := getattr(participant, field):
             path = _FIELDS.get(value[2:-1])  # a value that is only `$(NAME)` is read directly from its field

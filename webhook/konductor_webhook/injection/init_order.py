@@ -21,7 +21,8 @@ __all__ = ["check_scope", "order_warnings"]
 
 def check_scope(plan: Plan, spec: Json) -> None:
     """Raise `InvalidInput` if `acquire-for`, which lists the containers that need the locks, has no clear meaning."""
-    requested, init = plan.requested, plan.ordinary
+    requested = plan.requested
+    init = plan.ordinary
     if not requested.acquire_for:
         return
     app = [container["name"] for container in named(spec, "containers", "spec.")]
@@ -34,7 +35,8 @@ def check_scope(plan: Plan, spec: Json) -> None:
         _check_release(requested, sidecars)
     elif requested.early_release:
         for name in (*sidecars, *app):
-            if {"*", name} & set(requested.acquire_for) and name not in requested.releases_after(app):
+            is_covered = "*" in requested.acquire_for or name in requested.acquire_for
+            if is_covered and name not in requested.releases_after(app):
                 _refuse(f"covers {name}, for which {Annotation.EARLY_RELEASE} does not wait: leave out one of them")
 
 
@@ -70,7 +72,8 @@ def _check_release(requested: ParsedAnnotations, sidecars: list[str]) -> None:
 
 def order_warnings(plan: Plan) -> Iterator[str]:
     """Yield a warning if init containers run outside the pod's mutex, and one if they run after its start barrier."""
-    requested, validators = plan.requested, {mesh.validator for mesh in MESHES}
+    requested = plan.requested
+    validators = {mesh.validator for mesh in MESHES}
     names = [
         container["name"]
         for container in plan.ordinary
@@ -85,7 +88,8 @@ def order_warnings(plan: Plan) -> Iterator[str]:
             f"{subject} outside {mutex.id}: list the containers that need the lock in {Annotation.ACQUIRE_FOR}; "
             "list only the app to keep this order"
         )
-    if barrier := next(filter(requested.meets_at, requested.arrives), None):
+    barrier = next((arrive for arrive in requested.arrives if requested.meets_at(arrive)), None)
+    if barrier:
         yield (
             f"{subject} after the pods have met at {barrier.id}, so their apps may start far apart: "
             f"add {', '.join(names)} to {Annotation.INIT_FIRST}"

@@ -120,7 +120,8 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
 
     Raises `InvalidInput` for unknown and malformed annotations, and for a spec that contradicts them.
     """
-    original, pod = pod, as_copy(pod)
+    original = pod
+    pod = as_copy(original)
     metadata, spec = mapping(pod, "metadata"), mapping(pod, "spec")
     count = len(items(spec, "containers", "spec.")) + len(items(spec, "initContainers", "spec."))
     if count > MAX_CONTAINERS:
@@ -170,8 +171,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         user=user_of(requested, spec, defaults.run_as_user, plan.covered),
         host_network=bool(spec.get("hostNetwork")),
         token=token_mounts(spec),
-        is_current=bool(hold or plan.covered)
-        or (requested.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image)),
+        is_current=bool(hold or plan.covered) or _has_current_image(spec, requested, defaults),
         restarts_always=spec.get("restartPolicy") == "Always",
         hold=hold,
         role=role_in_hold({**metadata, "annotations": resolved}, requested, job) if hold else None,
@@ -190,9 +190,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
             *dns_warnings(spec, defaults.redis_service),
         ]
     injected_spec = _with_pull_secrets(_with_volumes(_with_plan(connected_spec, plan, builder)), defaults)
-    injected_pod = KubePod({"metadata": metadata, "spec": injected_spec})
-    warnings += [] if has_tool_init(injected_pod) else order_warnings(plan)
-    warnings += filter(None, (exit_code_warning(injected_pod, requested), results_warning(injected_pod, plan)))
+    warnings += _injected_pod_warnings(KubePod({"metadata": metadata, "spec": injected_spec}), requested, plan)
     prefixed = tuple(f"konductor: {warning}" for warning in (*warnings, *moved_mounts(injected_spec)))
     return Injection(
         _final_pod(pod, {**resolved, str(Annotation.STATUS): summary(requested)}, injected_spec), requested, prefixed
@@ -209,6 +207,18 @@ def needs_no_redis(annotations: Json) -> bool:
     if not wants_sidecar(values):
         return Annotation.CONNECT not in values
     return values.keys() - {Annotation.WAIT_TIMEOUT, Annotation.WAIT_MODE, Annotation.STATUS} == {Annotation.WAIT_FOR}
+
+
+def _injected_pod_warnings(pod: KubePod, requested: ParsedAnnotations, plan: Plan) -> list[str]:
+    """Return warnings about the order of a pod's init containers, and about pods of Tekton or Argo Workflows."""
+    warnings = [] if has_tool_init(pod) else list(order_warnings(plan))
+    tool_warnings = (exit_code_warning(pod, requested), results_warning(pod, plan))
+    return warnings + [warning for warning in tool_warnings if warning]
+
+
+def _has_current_image(spec: Json, requested: ParsedAnnotations, defaults: Defaults) -> bool:
+    """Return whether the added containers run the webhook's default image, which has all options of this release."""
+    return requested.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image)
 
 
 def _with_connect(requested: ParsedAnnotations, annotations: Json, namespace: Json) -> ParsedAnnotations:
@@ -312,7 +322,9 @@ def _with_variables(
         if not uses_redis(container, requested, added_names, path, is_strict=defaults.connect == "detected"):
             return with_identity
         with_connection = with_missing(with_identity, [CONNECTION], path)
-        return with_identity if with_connection is with_identity else with_mount(with_connection, FILES_MOUNT, spec)
+        if with_connection is with_identity:  # the container sets the URL of Redis already
+            return with_identity
+        return with_mount(with_connection, FILES_MOUNT, spec)
 
     changed = {}
     for key in ("initContainers", "containers"):

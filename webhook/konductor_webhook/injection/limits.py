@@ -99,9 +99,11 @@ def limits_of(ranges: Iterable[Json], quotas: Iterable[Json]) -> Limits:
 def _strictest(entries: Iterable[Json], key: str) -> dict[str, str]:
     """Return the largest minimum, or the smallest of any other bound, for each resource."""
     bounds: dict[str, str] = {}
-    for name, value in (pair for entry in entries for pair in mapping(entry, key).items()):
-        if name not in bounds or (size_of(value) > size_of(bounds[name])) == (key == "min"):
-            bounds[name] = str(value)
+    wants_largest = key == "min"
+    for entry in entries:
+        for name, value in mapping(entry, key).items():
+            if name not in bounds or (size_of(value) > size_of(bounds[name])) == wants_largest:
+                bounds[name] = str(value)
     return bounds
 
 
@@ -132,13 +134,17 @@ def enough_memory(amounts: Iterable[Amount], limits: Limits) -> tuple[tuple[Amou
             adjusted.append(amount)
             continue
         request = LEAST_MEMORY if size_of(amount.request) == size_of(amount.limit) else amount.request
-        adjusted.append(raised := fit(Amount("memory", request, LEAST_MEMORY), limits))
-        warnings.append(
-            f"the memory limit of added containers is raised from {amount.limit} to {raised.limit}, which they need: "
-            f"set that in {Annotation.RESOURCES}"
-            if raised.limit == LEAST_MEMORY
-            else f"added containers need {LEAST_MEMORY} of memory, and a LimitRange allows {raised.limit}: raise that"
-        )
+        raised = fit(Amount("memory", request, LEAST_MEMORY), limits)
+        adjusted.append(raised)
+        if raised.limit == LEAST_MEMORY:
+            warnings.append(
+                f"the memory limit of added containers is raised from {amount.limit} to {raised.limit}, which they "
+                f"need: set that in {Annotation.RESOURCES}"
+            )
+        else:
+            warnings.append(
+                f"added containers need {LEAST_MEMORY} of memory, and a LimitRange allows {raised.limit}: raise that"
+            )
     return tuple(adjusted), warnings
 
 
@@ -165,7 +171,9 @@ def fit(amount: Amount, limits: Limits) -> Amount:
     if ratio and size_of(limit) * 1_000 > size_of(request) * ratio:
         # Raise the request and keep the limit, because a slow start would delay the pod. `-(-a // b)` rounds up.
         least_request = -(-size_of(limit) * 1_000 // ratio)
-        request = quantity(name, -(-least_request // 1_000) * 1_000 if name != "cpu" else least_request)
+        if name != "cpu":
+            least_request = -(-least_request // 1_000) * 1_000  # whole bytes
+        request = quantity(name, least_request)
     return replace(amount, request=request, limit=limit)
 
 
@@ -197,7 +205,8 @@ def problems(before: Json, after: Json, limits: Limits) -> Iterator[str]:
     if not added or mapping(after, "resources", "spec."):
         return
     for total in limits.totals:
-        name, most = total.resource, size_of(total.most)
+        name = total.resource
+        most = size_of(total.most)
         if (
             total.is_quota
             and name not in limits.filled

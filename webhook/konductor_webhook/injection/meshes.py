@@ -13,16 +13,21 @@ from konductor_webhook.injection.containers import Defaults
 
 def mesh_warnings(metadata: Json, spec: Json, defaults: Defaults) -> Iterator[str]:
     """Yield a warning for each mesh that may keep the pod from Redis, with the annotation that prevents it."""
-    init, app = ({each["name"] for each in named(spec, key, "spec.")} for key in ("initContainers", "containers"))
+    init_names = {container["name"] for container in named(spec, "initContainers", "spec.")}
+    app_names = {container["name"] for container in named(spec, "containers", "spec.")}
     annotations = mapping(metadata, "annotations", "metadata.")
-    marks: dict[str, object] = {}
-    for each in (defaults.namespace, metadata):
-        marks |= {**mapping(each, "labels", "metadata."), **mapping(each, "annotations", "metadata.")}
+    # A mesh is switched on by a label or an annotation. Those of the pod override those of its namespace.
+    settings: dict[str, object] = {}
+    for source in (defaults.namespace, metadata):
+        settings |= {**mapping(source, "labels", "metadata."), **mapping(source, "annotations", "metadata.")}
     for mesh in MESHES:
-        is_injected = mesh.proxy in app or bool({mesh.redirect, mesh.validator} & init)
-        wanted = next((marks[name] for name in mesh.wanted if name in marks), "false")
-        is_native = any(str(name).endswith(mesh.native) and value == "true" for name, value in marks.items())
-        if mesh.proxy in init or not (is_injected or (wanted not in {"false", "disabled"} and not is_native)):
+        is_injected = mesh.proxy in app_names or bool({mesh.redirect, mesh.validator} & init_names)
+        switch = next((settings[name] for name in mesh.wanted if name in settings), "false")
+        is_native = any(str(name).endswith(mesh.native) and value == "true" for name, value in settings.items())
+        if mesh.proxy in init_names:  # a native sidecar runs as long as any container needs it
+            continue
+        may_block_redis = is_injected or (switch not in {"false", "disabled"} and not is_native)
+        if not may_block_redis:
             continue
         excluded = str(annotations.get(mesh.excluded) or "")
         if missing := [str(port) for port in defaults.redis_ports if not _includes_port(excluded, port)]:

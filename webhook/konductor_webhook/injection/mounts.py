@@ -42,9 +42,12 @@ def with_mount(container: Json, ours: Json, spec: Json) -> Json:
         return container
     if not any(_blocks(mount, ours, spec) for mount in mounts):
         return {**container, "volumeMounts": [*mounts, ours]}
-    usual, moved = ({"name": variable, "value": path} for path in (ours["mountPath"], fallback_path))
+    # Mount at the fallback path, and point the variable there, unless the container has its own value for it.
+    usual = {"name": variable, "value": ours["mountPath"]}
+    moved = {"name": variable, "value": fallback_path}
     env = [moved if entry == usual else entry for entry in named(container, "env", "spec.containers.")]
-    env += [] if any(entry["name"] == variable for entry in env) else [moved]
+    if not any(entry["name"] == variable for entry in env):
+        env.append(moved)
     return {**container, "env": env, "volumeMounts": [*mounts, {**ours, "mountPath": fallback_path}]}
 
 

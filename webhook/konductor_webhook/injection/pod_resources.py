@@ -29,9 +29,12 @@ def within_pod(
     spec: Json, amounts: Iterable[Amount], defaults: Defaults, *, has_sidecar: bool
 ) -> tuple[tuple[Amount, ...], list[str]]:
     """Return the resources of added containers within those of the pod, and a warning for each that cannot be."""
-    pod_resources, limits = mapping(spec, "resources", "spec."), defaults.limits
-    pod_requests, pod_limits = (mapping(pod_resources, part, "spec.resources.") for part in ("requests", "limits"))
+    limits = defaults.limits
+    pod_resources = mapping(spec, "resources", "spec.")
+    pod_requests = mapping(pod_resources, "requests", "spec.resources.")
+    pod_limits = mapping(pod_resources, "limits", "spec.resources.")
     pod_level_names = pod_requests.keys() | pod_limits.keys()
+    # Start with the usual amounts of the pod-level resources that a LimitRange demands. `amounts` override them.
     usual = (
         amount for amount in (*RESOURCES, *defaults.resources) if amount.resource in pod_level_names & limits.demanded
     )
@@ -48,10 +51,10 @@ def within_pod(
         request = min(amount.request, limit, quantity(name, max(0, room)), key=size_of)
         chosen[name] = replace(amount, request=request, limit=limit)
         # Meet a `maxLimitRequestRatio` for CPU with a lower limit, which only slows the start. Memory cannot be cut so.
-        if (ratio := size_of(limits.ratio.get(name))) and name == "cpu" and room > 0:
-            chosen[name] = replace(
-                chosen[name], limit=min(limit, quantity(name, size_of(request) * ratio // 1_000), key=size_of)
-            )
+        ratio = size_of(limits.ratio.get(name))
+        if ratio and name == "cpu" and room > 0:
+            highest_limit = quantity(name, size_of(request) * ratio // 1_000)
+            chosen[name] = replace(chosen[name], limit=min(limit, highest_limit, key=size_of))
         if name in limits.demanded and size_of(fit(chosen[name], limits).request) > size_of(request):
             warnings.append(
                 f"a LimitRange makes Konductor's containers request {name}, which spec.resources has no room for, so "

@@ -65,10 +65,12 @@ class TombstoneWriter:
         """
         if request.operation != "DELETE" or request.kind not in _KINDS or request.dry_run:
             return ()
-        ref = ObjectRef(request.kind[1], request.namespace, text(mapping(request.old, "metadata"), "name"))
+        _, kind = request.kind
+        ref = ObjectRef(kind, request.namespace, text(mapping(request.old, "metadata"), "name"))
         try:
             body = await self._cluster.object(ref) if ref.name else None
-            if body is None or (deleted := _to_record(ref.kind, body)) is None:
+            deleted = None if body is None else _to_record(ref.kind, body)
+            if deleted is None:
                 return ()
             data = tombstones.data_of(deleted)
             if not await self._admit(ref.namespace, tombstones.weight_of(data)):
@@ -91,12 +93,16 @@ class TombstoneWriter:
         usage = self._usages.setdefault(namespace, _Usage())
         async with usage.lock:
             is_full = usage.listed + usage.added >= tombstones.LIMIT
-            if monotonic() >= usage.until or usage.added >= RECOUNT_EVERY or (is_full and usage.added):
+            is_stale = monotonic() >= usage.until or usage.added >= RECOUNT_EVERY
+            # Before a refusal that rests on this replica's own additions, check whether tombstones were deleted.
+            if is_stale or (is_full and usage.added):
                 scope = Scope("ConfigMap", self._cluster.secret.namespace, f"{tombstones.NAMESPACE_LABEL}={namespace}")
                 weights, _ = await self._cluster.api.snapshot(
                     scope, lambda body: tombstones.weight_of(body.get("data"))
                 )
-                usage.listed, usage.added, usage.until = sum(weights), 0, monotonic() + RECOUNT_AFTER
+                usage.listed = sum(weights)
+                usage.added = 0
+                usage.until = monotonic() + RECOUNT_AFTER
             if usage.listed + usage.added >= tombstones.LIMIT:
                 return False
             usage.added += weight

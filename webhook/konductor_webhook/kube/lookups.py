@@ -86,16 +86,18 @@ class JobLookup:
     async def _describe(self, job: KubeJob, pod: KubePod) -> PodJob:
         """Return what pods need to know of a Job. Its CronJob is read too, for the time zone and the schedule."""
         metadata, namespace = job.metadata, job.namespace
-        cron_job = await self._cluster.cron_job(namespace, name) if (name := cron_job_of(metadata)) else None
+        cron_job_name = cron_job_of(metadata)
+        cron_job = await self._cluster.cron_job(namespace, cron_job_name) if cron_job_name else None
         other_jobs = await self._cluster.jobs(namespace) if cron_job and SCHEDULED not in job.annotations else []
         # The template's annotations win: in a second review of the pod, its variables are replaced already.
         annotations = {**pod.annotations, **job.template.annotations}
         scheduled, work = time_and_work(metadata, {**pod.metadata, "annotations": annotations}, cron_job, other_jobs)
-        first_created_at, is_rerun = first_created(metadata), FIRST_CREATED in job.annotations
+        first_created_at = first_created(metadata)
+        is_rerun = FIRST_CREATED in job.annotations
         return PodJob(
-            job.spec.get("completions") or int(job.size == 1),
-            scheduled,
-            work,
+            completions=job.spec.get("completions") or int(job.size == 1),
+            scheduled=scheduled,
+            work=work,
             created_ms=int(first_created_at.timestamp()) * 1000 if first_created_at else 0,
             rerun_ms=job.created_ms if is_rerun else 0,
             parallelism=job.parallelism,

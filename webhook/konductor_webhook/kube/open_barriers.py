@@ -22,6 +22,7 @@ from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.validation.templates import TEMPLATES, is_known
 
 if TYPE_CHECKING:
+    from konductor_core.values.shapes import Json
     from konductor_webhook.kube.cluster import Cluster
     from konductor_webhook.review import Request
 
@@ -62,16 +63,20 @@ def _new_job(request: Request) -> KubeJob | None:
 
 async def _warnings(cluster: Cluster, job: KubeJob, request: Request) -> list[str]:
     """Look up the Job's barriers concurrently, and return a warning for each that an earlier run has left open."""
-    is_cron_job = request.kind[1] == "CronJob"
-    cron_job = request.object if is_cron_job else None
-    if not is_cron_job and (name := cron_job_of(job.metadata)):
+    _, kind = request.kind
+    is_cron_job = kind == "CronJob"
+    cron_job: Json | None = None
+    if is_cron_job:
+        cron_job = request.object
+    elif name := cron_job_of(job.metadata):
         cron_job = await cluster.cron_job(job.namespace, name)  # its time zone decides the run
 
     async def warning(use: BarrierUse) -> str:
         barrier = await cluster.object(use.ref.parent)
         if barrier is None:
             return ""
-        spec, status = BarrierSpec.from_dict(barrier.get("spec")), mapping(barrier, "status")
+        spec = BarrierSpec.from_dict(barrier.get("spec"))
+        status = mapping(barrier, "status")
         if spec.keyed and is_cron_job:
             return ""  # the keys of its future Jobs are not known
         if spec.keyed:
@@ -80,4 +85,5 @@ async def _warnings(cluster: Cluster, job: KubeJob, request: Request) -> list[st
 
     pod = Attempt.read(pod_of(job, cron_job))
     uses = barrier_uses(pod)[:LOOKED_UP] if pod else []
-    return [*filter(None, await asyncio.gather(*map(warning, uses)))]
+    warnings = await asyncio.gather(*(warning(use) for use in uses))
+    return [text for text in warnings if text]

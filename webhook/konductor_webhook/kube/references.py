@@ -116,39 +116,48 @@ class ObjectLookup:
 
     async def _existing(self, refs: list[ObjectRef]) -> set[ObjectRef]:
         """Return the references whose objects exist. Raises `ApiError`."""
-        documents = await asyncio.gather(*map(self._cluster.object, refs))
+        documents = await asyncio.gather(*(self._cluster.object(ref) for ref in refs))
         return {ref for ref, document in zip(refs, documents, strict=True) if document}
 
     async def warnings(self, namespace: str, requested: ParsedAnnotations, workload: Json) -> list[str]:
         """Return a warning for each object that does not exist, or that cannot give the pods what they ask for."""
-        named = {
-            each.ref(namespace).parent: each for each in (*requested.waits, *requested.arrives, *requested.acquires)
+        targets = {
+            target.ref(namespace).parent: target
+            for target in (*requested.waits, *requested.arrives, *requested.acquires)
         }
         if end := HoldEnd.of(requested.hold_until, namespace):
-            named.setdefault(
+            targets.setdefault(
                 end.ref.parent, Target(Kind.BARRIER, end.ref.name, key="" if requested.run else end.ref.key)
             )
-        documents = await self._read([*named])
-        found = [
-            self._warning(ref, namespace, named[ref], requested.run, documents[ref])
-            for ref in named
+        documents = await self._read([*targets])
+
+        # Check each object alone. One without a problem gives an empty string.
+        warnings = [
+            self._warning(ref, namespace, targets[ref], requested.run, documents[ref])
+            for ref in targets
             if ref in documents
         ]
-        ending = [
-            ref for ref, each in documents.items() if mapping(each or {}, "spec").get("onConflict", "Queue") != "Queue"
+
+        # If all pass, check the whole workload with the specs of its locks. Skip what the check finds without those
+        # specs, because the validation of the template has reported that.
+        superseding_mutexes = [
+            ref
+            for ref, document in documents.items()
+            if mapping(document or {}, "spec").get("onConflict", "Queue") != "Queue"
         ]
         specs = [
-            _spec_only(ref, namespace, each)
-            for ref, each in documents.items()
-            if each and (ref.kind == Kind.SEMAPHORE or ref in ending)
+            _spec_only(ref, namespace, document)
+            for ref, document in documents.items()
+            if document and (ref.kind == Kind.SEMAPHORE or ref in superseding_mutexes)
         ]
-        if specs and not any(found):
-            said = check_alone(workload)
-            found = [each for each in check_alone(workload, specs) if each not in said]
-        if ending:
-            found.append(superseded_warning(ending[0], workload))
-        found = [*guess_warnings(namespace, requested, documents), *found]
-        return [each for each in dict.fromkeys(found) if each]
+        if specs and not any(warnings):
+            already_reported = check_alone(workload)
+            warnings = [warning for warning in check_alone(workload, specs) if warning not in already_reported]
+
+        if superseding_mutexes:
+            warnings.append(superseded_warning(superseding_mutexes[0], workload))
+        warnings = [*guess_warnings(namespace, requested, documents), *warnings]
+        return [warning for warning in dict.fromkeys(warnings) if warning]
 
     async def pod_warnings(self, namespace: str, requested: ParsedAnnotations) -> list[str]:
         """Return warnings about likely mistakes in a pod that a user creates. Most pods need no lookup for them."""
@@ -170,7 +179,7 @@ class ObjectLookup:
             except ApiError as error:
                 log.warning("%s: %s; the review goes on without it", ref, error)
 
-        await asyncio.gather(*map(read, refs[:NAMED]))
+        await asyncio.gather(*(read(ref) for ref in refs[:NAMED]))
         return documents
 
     @staticmethod
@@ -187,10 +196,12 @@ class ObjectLookup:
             return f"{name} is keyed: give it a key, like {ref.name}/KEY{instead}"
         if target.key and not spec.get("keyed"):
             return f"{name} is not keyed: leave out the key"
-        permits, requested = spec.get("permits"), getattr(target, "permits", 0)
+        permits = spec.get("permits")
+        requested = getattr(target, "permits", 0)
         if ref.kind == Kind.SEMAPHORE and isinstance(permits, int) and 0 < permits < requested:
             return f"asks for {requested} permits of {name}, which has {permits}: the pod would fail"
-        if isinstance(cap := spec.get("maxPerNamespace"), int) and 0 < cap < requested:
+        cap = spec.get("maxPerNamespace")
+        if isinstance(cap, int) and 0 < cap < requested:
             return f"asks for {requested} permits of {name}, which has {cap} for each namespace: the pod would fail"
         return ""
 

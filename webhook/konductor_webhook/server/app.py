@@ -185,7 +185,7 @@ class Server:
             # No user sees the warnings of a pod that a controller creates. They were shown for its template.
             if not mapping(request.object, "metadata").get("ownerReferences"):
                 warnings = await self.objects.pod_warnings(request.namespace, verdict.requested)
-                return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {text}" for text in warnings)))
+                return _with_warnings(verdict, warnings)
         return verdict
 
     async def _read_installation(self) -> None:
@@ -210,24 +210,24 @@ class Server:
         """
         if self.limits is None:
             return self.defaults
-        pod: Any = request.object
-        for key in (*(TEMPLATES[request.kind].template if request.kind in TEMPLATES else ()), "spec", "resources"):
-            pod = pod.get(key) if isinstance(pod, dict) else None
-        return replace(self.defaults, limits=await self.limits.of(request.namespace, fresh=bool(pod)))
+        return replace(self.defaults, limits=await self.limits.of(request.namespace, fresh=_has_pod_resources(request)))
 
     async def _validate(self, request: Request) -> Verdict:
         """Record a deletion, or validate the object and then run the checks that need other objects of the cluster."""
-        if self.deletions is not None and (warnings := await self.deletions.record(request)):
-            return Verdict(warnings=warnings)
+        if self.deletions is not None:
+            warnings = await self.deletions.record(request)
+            if warnings:
+                return Verdict(warnings=warnings)
         verdict = validate(request, await self._defaults_in(request))
         if self.objects is not None and verdict.refusal is None and request.kind in TEMPLATES:
             verdict, barrier_warnings = await asyncio.gather(
                 self._with_references(self.objects, request, verdict), self.objects.open_barriers(request)
             )
-            return replace(
-                verdict, warnings=(*verdict.warnings, *(f"konductor: {warning}" for warning in barrier_warnings))
-            )
-        if self.gates is None or verdict.refusal is not None or (search := gate_search(request)) is None:
+            return _with_warnings(verdict, barrier_warnings)
+        if self.gates is None or verdict.refusal is not None:
+            return verdict
+        search = gate_search(request)
+        if search is None:
             return verdict
         try:
             await self.gates.check(search)
@@ -254,7 +254,7 @@ class Server:
             if not request.old or acquire_namespace(where, request.old) != requested.acquire_namespace:
                 return Verdict(refusal=f"{'.'.join(where.template)}: {error.message}")
             warnings = [f"its new pods are refused: {error.message}"]
-        return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {warning}" for warning in warnings)))
+        return _with_warnings(verdict, warnings)
 
     async def _defaults_in(self, request: Request) -> Defaults:
         """Return the defaults for a validation. For a workload, they have the limits and metadata of its namespace."""
@@ -287,8 +287,7 @@ class Server:
         except Exception:
             log.exception("a review could not be answered")
             return self._error(path, 500, KonductorError("the review could not be answered: see the webhook's log"))
-        outcome = "refused" if verdict.refusal is not None else "changed" if verdict.patch else "allowed"
-        self.metrics.reviews.labels(path, outcome).inc()
+        self.metrics.reviews.labels(path, _outcome_label(verdict)).inc()
         self.metrics.seconds.labels(path).observe(perf_counter() - started_at)
         if verdict.refusal is not None:
             log.info("refused %s %s in %s: %s", request.operation, request.resource, request.namespace, verdict.refusal)
@@ -310,3 +309,22 @@ class Server:
         if self.certificate.expires is not None:
             self.metrics.expires.set(self.certificate.expires.timestamp())
         return web.Response(body=generate_latest(self.metrics.registry), headers={"Content-Type": CONTENT_TYPE})
+
+
+def _has_pod_resources(request: Request) -> bool:
+    """Return whether the request's pod or pod template sets `spec.resources`. It may be malformed."""
+    pod_path = TEMPLATES[request.kind].template if request.kind in TEMPLATES else ()
+    value: Any = request.object
+    for key in (*pod_path, "spec", "resources"):
+        value = value.get(key) if isinstance(value, dict) else None
+    return bool(value)
+
+
+def _with_warnings(verdict: Verdict, warnings: list[str]) -> Verdict:
+    return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {warning}" for warning in warnings)))
+
+
+def _outcome_label(verdict: Verdict) -> str:
+    if verdict.refusal is not None:
+        return "refused"
+    return "changed" if verdict.patch else "allowed"

@@ -37,8 +37,11 @@ class Budget:
 
     def _admit(self) -> None:
         """Give bytes to the requests at the head of the queue, until one does not fit. Drop cancelled requests."""
-        while self._waiting and (self._waiting[0][1].cancelled() or self._waiting[0][0] <= self._free):
-            size, turn = self._waiting.popleft()
+        while self._waiting:
+            size, turn = self._waiting[0]
+            if not turn.cancelled() and size > self._free:
+                return
+            self._waiting.popleft()
             if not turn.cancelled():
                 self._free -= size
                 turn.set_result(None)

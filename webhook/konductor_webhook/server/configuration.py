@@ -77,7 +77,10 @@ def _configuration(kind: str, webhooks: list[Json], labels: dict[str, str] | Non
 
 
 def _pods(namespace: str) -> Json:
-    """Return the webhook for pods with Konductor's annotations, and for ownerless copies of injected pods."""
+    """Return the webhook for pods with Konductor's annotations, and for ownerless copies of injected pods.
+
+    Both are refused while the webhook is down.
+    """
     has_marks = " && ".join(f"c.env.exists(v, v.name == '{name}')" for name in MARKS)
     is_bare = "!has(object.metadata.ownerReferences) && type(object.spec.containers) == list"
     is_copy = f"{is_bare} && object.spec.containers.exists(c, has(c.env) && {has_marks})"
@@ -123,9 +126,10 @@ def _templates(namespace: str, name: str, path: str, resources: list[tuple[str, 
     alternatives = [_has_resembling_name("object.metadata")]
     for depth, prefix in enumerate(prefixes, start=1):
         if not prefix.endswith("spec"):
-            exists = " && ".join(f"has({each})" for each in [*prefixes[:depth], f"{prefix}.metadata"])
+            # CEL fails on a missing field, so test each one on the way.
+            exists = " && ".join(f"has({field})" for field in [*prefixes[:depth], f"{prefix}.metadata"])
             alternatives.append(f"{exists} && ({_has_resembling_name(f'{prefix}.metadata')})")
-    expression = " || ".join(f"({each})" for each in alternatives)
+    expression = " || ".join(f"({alternative})" for alternative in alternatives)
     return {
         **_webhook(namespace, name, VALIDATE, "Ignore"),
         "rules": [_rule(group, "v1", ["CREATE", "UPDATE"], *names) for group, *names in resources],
@@ -228,11 +232,13 @@ def _has_resembling_name(metadata: str, **only: str) -> str:
 
     The keywords `annotations` and `labels` each take a further CEL condition on the name `k`.
     """
-    return " || ".join(
-        f"(has({metadata}.{names}) && {metadata}.{names}.exists(k, {condition}))"
-        for names in ("annotations", "labels")
-        for condition in [" && ".join([f"k.matches('{RESEMBLING}')", *filter(None, [only.get(names)])])]
-    )
+    alternatives = []
+    for field in ("annotations", "labels"):
+        condition = f"k.matches('{RESEMBLING}')"
+        if only.get(field):
+            condition += f" && {only[field]}"
+        alternatives.append(f"(has({metadata}.{field}) && {metadata}.{field}.exists(k, {condition}))")
+    return " || ".join(alternatives)
 
 
 def _has_our_annotation(metadata: str) -> str:

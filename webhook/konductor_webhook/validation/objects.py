@@ -68,7 +68,8 @@ def _check_durations(spec: Spec, written_spec: Json) -> None:
 
 def check_deletion(kind: str, old: Json) -> tuple[str, ...]:
     """Return warnings about the deletion of an object that has holders or waiters."""
-    status, name = mapping(old, "status"), f"{kind.lower()}/{mapping(old, 'metadata').get('name')}"
+    status = mapping(old, "status")
+    name = f"{kind.lower()}/{mapping(old, 'metadata').get('name')}"
     counts = [status.get(field) for field in IN_USE]
     holders, keys, waiting = (count if isinstance(count, int) else 0 for count in counts)
     warnings = []
@@ -159,7 +160,8 @@ def _gate_warnings(spec: GateSpec, before: GateSpec | None, old: Json) -> list[s
         return ["no conditions: the gate can only be opened manually, with koncli gate open"]
     if before is None:
         return []
-    namespace, verdict = str(mapping(old, "metadata").get("namespace")), mapping(old, "status").get("verdict")
+    namespace = str(mapping(old, "metadata").get("namespace"))
+    verdict = mapping(old, "status").get("verdict")
     if spec.conditions_hash(namespace) != before.conditions_hash(namespace):
         effect = "so the gate is judged anew: new pods may have passed already, and old replicas will wait"
         if spec.keyed:

@@ -98,7 +98,8 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
         warnings += _workload_warnings(where, injection.requested, _at(document, where.maker))
         warnings += problems(template.spec, mapping(injection.pod, "spec"), defaults.limits)
         warnings += check_alone({**document, "kind": where.kind})
-    return (*map(variables.restored, injection.warnings), *(f"konductor: {warning}" for warning in warnings))
+    injection_warnings = [variables.restored(warning) for warning in injection.warnings]
+    return (*injection_warnings, *(f"konductor: {warning}" for warning in warnings))
 
 
 def missing_value_warning(value: str) -> str:
@@ -228,9 +229,8 @@ def superseded_warning(mutex: ObjectRef, workload: Json) -> str:
     rules = items(mapping(job, "podFailurePolicy", "spec."), "rules", "spec.podFailurePolicy.")
     if job.get("backoffLimit") == 0 or any(_matches_any_container(rule, Superseded.exit_code) for rule in rules):
         return ""
-    policy = (
-        "" if _at(workload, (*where.template, "spec")).get("restartPolicy") == "Never" else "restartPolicy Never and "
-    )
+    restart_policy = _at(workload, (*where.template, "spec")).get("restartPolicy")
+    policy = "" if restart_policy == "Never" else "restartPolicy Never and "
     remedy = f"add {policy}podFailurePolicy: {{rules: [{SUPERSEDED_RULE}]}}"
     return f"{mutex.id} has onConflict, and the Job would retry a superseded pod: {remedy}"
 
@@ -250,7 +250,8 @@ def misplaced(document: Json, template: tuple[str, ...] = ()) -> list[str]:
     """
     target = ".".join((*template, "metadata.annotations"))
     levels = list(_metadata_levels(document, template))
-    pod_annotations = mapping(levels[-1][1], "annotations", f"{levels[-1][0]}.")
+    pod_place, pod_metadata = levels[-1]
+    pod_annotations = mapping(pod_metadata, "annotations", f"{pod_place}.")
     warnings = []
     for place, metadata in levels:
         for what in ("annotation", "label"):
