@@ -225,7 +225,8 @@ def keep(
 
             asyncio.run(with_api.keep(options, loopback=not no_loopback))
         else:
-            keeper.keep(options, _perform_in_keeper if before_acquire and relay.is_wanted() else None)
+            runs_acquire = before_acquire and relay.is_wanted()
+            keeper.keep(options, _perform_in_keeper if runs_acquire else None)
 
 
 @sidecar.command()

@@ -36,7 +36,10 @@ def offer(volume: Volume, grants: Sequence[Grant], seconds: float, *, is_keeper:
     try:
         if is_keeper:
             take(volume)
-        while volume.has(OFFER) and (waited := boottime() - began) < seconds:
+        while volume.has(OFFER):
+            waited = boottime() - began
+            if waited >= seconds:
+                break
             time.sleep(0.005 if waited < 1 else LOOK_INTERVAL)  # noqa: TID251 - it waits for a file
     finally:
         is_withdrawn = _withdraw(volume)

@@ -108,7 +108,8 @@ def _await_barrier(k: Konductor, ref: ObjectRef, seconds: float | None) -> Barri
     """Return a barrier's status. Retries while it is missing or Redis is unreachable, for at most `seconds`."""
     from konductor_core.flows.holds import barrier_of  # slow to import
 
-    began, last_logged = boottime(), ""
+    began = boottime()
+    last_logged = ""
     while True:
         try:
             return k.driver.run(barrier_of(ref))
@@ -118,5 +119,6 @@ def _await_barrier(k: Konductor, ref: ObjectRef, seconds: float | None) -> Barri
             if seconds is not None and boottime() - began >= seconds:
                 raise WaitTimeout(f"the hold has no barrier: {error.message}", hint=error.hint) from None
             if last_logged != error.message:
-                message(f"waiting for the barrier that ends the hold: {(last_logged := error.message)}")
+                last_logged = error.message
+                message(f"waiting for the barrier that ends the hold: {error.message}")
             time.sleep(RETRY)  # noqa: TID251 - the backoff between two attempts

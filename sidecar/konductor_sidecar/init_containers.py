@@ -67,7 +67,9 @@ class Deadline:
         """
         if self._timeout_ms is None:
             return None
-        return (self._timeout_ms if self._until_ms is None else max(1, self._until_ms - boot_ms())) / 1000
+        if self._until_ms is None:
+            return self._timeout_ms / 1000
+        return max(1, self._until_ms - boot_ms()) / 1000
 
     def forget(self) -> None:
         """Give the next start of the container the whole timeout."""
@@ -167,14 +169,16 @@ def acquire_all(
     - With `is_keeper`, this process is the keeper.
     """
     volume = Volume(root(os.environ))
-    for name in (INIT_ENDED,) if hands_over else ("ready", "started"):  # left by an earlier sandbox of the pod
+    stale_files = (INIT_ENDED,) if hands_over else ("ready", "started")  # left by an earlier sandbox of the pod
+    for name in stale_files:
         volume.remove(name)
     settings = Settings.load()
     holder = holder or settings.holder
     names = sorted(amounts)
     leases: Sequence[Lease] = ()
     with Konductor(settings=settings) as k, _after_waits(k, volume, after), Waiting(", ".join(names)) as progress:
-        deadline, host = Deadline(volume, "acquire", timeout), k.in_namespace(namespace or k.namespace)
+        deadline = Deadline(volume, "acquire", timeout)
+        host = k.in_namespace(namespace or k.namespace)
         if host.namespace != k.namespace:
             host.driver.run(guests.await_access(k.namespace, host.namespace), notify=progress)
         try:
@@ -277,7 +281,7 @@ def _publish_grants(
     volume: Volume, names: list[str], leases: Sequence[Lease], *, hands_over: bool, is_keeper: bool
 ) -> bool:
     """Write the grants to the volume. With `hands_over`, return False if the keeper has not taken them in time."""
-    grants = [as_grant(*each) for each in zip(names, leases, strict=True)]
+    grants = [as_grant(name, lease) for name, lease in zip(names, leases, strict=True)]
     try:
         for grant in grants:
             volume.show(grant, HELD)

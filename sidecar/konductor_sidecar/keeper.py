@@ -99,7 +99,8 @@ def keep(options: KeeperOptions, acquire: Callable[[list[str]], int] | None = No
     `program` has blocked both signals, so one that came earlier is still pending. Once they are unblocked here, they
     raise `TerminatedError`. With `acquire`, the keeper first runs the command of the acquire container.
     """
-    volume, uid = Volume(root(os.environ)), process.owner(os.environ).uid
+    volume = Volume(root(os.environ))
+    uid = process.owner(os.environ).uid
     volume.remove("ready")
     # A signal can raise `TerminatedError` inside any call. A SimpleQueue stays usable after that.
     wakeups: SimpleQueue[None] = SimpleQueue()

@@ -32,11 +32,9 @@ def react(on_lost: str, pod_uid: str, grant: Grant, reason: str) -> None:
             from konductor_core.pods.annotations import LEASE_LOST
 
             _leave_message(f"{LEASE_LOST}: sent TERM to the pod's processes after the loss of {grant.object}")
-        message(
-            f"sent TERM to {len(signalled)} of the pod's processes"
-            if signalled
-            else "found no process of the pod to send TERM to: it needs shareProcessNamespace and one runAsUser"
-        )
+            message(f"sent TERM to {len(signalled)} of the pod's processes")
+        else:
+            message("found no process of the pod to send TERM to: it needs shareProcessNamespace and one runAsUser")
         if pod_uid and not any(thread.name == GUARD for thread in threading.enumerate()):
             threading.Thread(target=_guard, args=(pod_uid, {UNKNOWN, *signalled}), name=GUARD, daemon=True).start()
     elif on_lost == "delete-pod":

@@ -47,7 +47,8 @@ def container_of(process: Path, pod_uid: str) -> str | None:
     mounts = (process / "mountinfo").read_bytes()
     if match := re.search(rb"(?m)^\S+ \S+ \S+ \S*/" + re.escape(uid) + rb"/containers/(\S+) ", mounts):
         return match[1].decode(errors="replace")
-    return UNKNOWN if b"KONDUCTOR_POD_UID=" + uid in (process / "environ").read_bytes().split(b"\0") else None
+    variables = (process / "environ").read_bytes().split(b"\0")
+    return UNKNOWN if b"KONDUCTOR_POD_UID=" + uid in variables else None
 
 
 def _is_sidecar(process: Path) -> bool:

@@ -45,7 +45,8 @@ def run(arguments: list[str]) -> int:
 
             end_init(unless_lost=len(arguments) > 1)
             return 0
-        if (code := _relay(arguments)) is not None:
+        code = _relay(arguments)
+        if code is not None:
             return code
         gc.disable()  # garbage collection while modules load would take a third of the time
         from konductor_sidecar.cli import perform

@@ -80,7 +80,7 @@ def _connect(connection: _socket.socket, folder: str) -> None:
 
 def _copy_log(connection: _socket.socket) -> int | None:
     """Copy the log to stderr until the keeper closes the connection. Return the exit code, if one has come."""
-    trailer = b""
+    trailer = b""  # `EXIT` and the exit code, which may arrive in separate reads
     while received := connection.recv(4096):
         text, mark, code = (trailer + received).partition(EXIT)
         trailer = mark + code

@@ -104,7 +104,8 @@ class Grant(NamedTuple):
 
 def as_grant(name: str, lease: Lease | AsyncLease) -> Grant:
     """Return the grant for a lease. `name` is the ID of its lock, such as `semaphore/db`."""
-    until_ms, slots = expiry_ms(lease.expires_in), " ".join(lease.slots)
+    until_ms = expiry_ms(lease.expires_in)
+    slots = " ".join(lease.slots)
     return Grant(name, lease.holder, lease.permits, lease.token, lease.ttl_ms, until_ms, boot_id(), slots=slots)
 
 

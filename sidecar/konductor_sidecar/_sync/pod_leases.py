@@ -196,7 +196,7 @@ class PodLeases:
         if grants is None:
             return
         for grant in grants:
-            self._unreported = [loss for loss in self._unreported if loss[0].object != grant.object]
+            self._unreported = [(lost, reason) for lost, reason in self._unreported if lost.object != grant.object]
             earlier = [held for held in self.entries if held.grant.shown and held.grant.object == grant.object]
             if any((held.state, held.grant.token) == (HELD, grant.token) for held in earlier):
                 continue  # the keeper renews this lease already
@@ -215,7 +215,8 @@ class PodLeases:
         An expired lease is lost if the pod's own containers have started. Before that it is acquired again, because no
         container has relied on it.
         """
-        if grant.lost or (grant.shown and self.volume.state(grant) == LOST and self.volume.has("started")):
+        was_lost = grant.lost or (grant.shown and self.volume.state(grant) == LOST and self.volume.has("started"))
+        if was_lost:
             self._unreported.append((grant, "found by a keeper that has ended since"))
             return
         # Confirming a lease renews it. A lease that its container renews must still expire if that container hangs.
@@ -285,7 +286,8 @@ class PodLeases:
                 continue
             expiry = expiry_ms(held.lease.expires_in)
             if abs((expiry or 0) - (held.grant.until_ms or 0)) > MIN_SHIFT_MS:
-                held.grant, has_changed = held.grant._replace(until_ms=expiry, ttl_ms=held.lease.ttl_ms), True
+                held.grant = held.grant._replace(until_ms=expiry, ttl_ms=held.lease.ttl_ms)
+                has_changed = True
                 if held.grant.shown:
                     with suppress(OSError):
                         self.volume.show_expiry(held.grant)
@@ -294,10 +296,10 @@ class PodLeases:
         self._show_presence()
 
         # Report each loss to Redis, unless Redis turns out to have the lease still.
-        for loss in list(self._unreported):
+        for grant, reason in list(self._unreported):
             with suppress(KonductorError, TimeoutError):  # the next check tries again
-                if not self._resume(*loss):
-                    self._report(*loss)
+                if not self._resume(grant, reason):
+                    self._report(grant, reason)
 
         # Forget the oldest of the lost leases that were acquired through the API.
         lost = [entry for entry in self.entries if entry.state == LOST and not entry.grant.shown]
@@ -465,19 +467,21 @@ class PodLeases:
 
     def release_all(self, seconds: float) -> None:
         """Release all leases, also those not taken over yet, and report losses, within `seconds`."""
-        adopted_tokens = {each.grant.token for each in self.entries}
-        unadopted = [each for each in self.volume.read_grants() if each.token not in adopted_tokens and not each.lost]
-        names = [*(each.grant.object for each in self.held), *(each.object for each in unadopted)]
-        releases = [
-            *(partial(self.release, each) for each in self.held),
-            *(partial(self._give_up, each) for each in unadopted),
+        adopted_tokens = {entry.grant.token for entry in self.entries}
+        unadopted = [
+            grant for grant in self.volume.read_grants() if grant.token not in adopted_tokens and not grant.lost
         ]
-        reports = [partial(self._report, *each) for each in self._unreported]
+        names = [*(held.grant.object for held in self.held), *(grant.object for grant in unadopted)]
+        releases = [
+            *(partial(self.release, held) for held in self.held),
+            *(partial(self._give_up, grant) for grant in unadopted),
+        ]
+        reports = [partial(self._report, grant, reason) for grant, reason in self._unreported]
         held_before = len(self.held)
         outcomes = all_in_time(seconds, [*releases, *reports, *self._in_each_namespace(presence.leave)])
         if len(self.held) < held_before:
             self.save()  # concurrent releases each save, so an older list may have been written last
-        for name, outcome in zip(names, outcomes, strict=False):  # those of the reports come last
+        for name, outcome in zip(names, outcomes, strict=False):  # the outcomes of the releases come first
             timeout_text = "could not be released (no answer in time); its TTL ends it"
             message(f"{name}: {timeout_text if isinstance(outcome, TimeoutError) else outcome}")
 

@@ -90,11 +90,13 @@ class Body:
         """Refuse the fields that were not read."""
         for name in self._fields:
             if name not in self._read:
-                guess = did_you_mean(name, self._read)
-                known = f"known are {', '.join(sorted(self._read))}" if self._read else "this request takes none"
-                raise InvalidInput(
-                    f"the field {quoted(name)} is unknown: {f'did you mean {guess}?' if guess else known}"
-                )
+                if guess := did_you_mean(name, self._read):
+                    advice = f"did you mean {guess}?"
+                elif self._read:
+                    advice = f"known are {', '.join(sorted(self._read))}"
+                else:
+                    advice = "this request takes none"
+                raise InvalidInput(f"the field {quoted(name)} is unknown: {advice}")
 
     def _get(self, name: str) -> Any:  # noqa: ANN401 - JSON holds anything; the callers check
         self._read.add(name)

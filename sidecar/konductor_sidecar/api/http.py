@@ -139,7 +139,9 @@ def _body_size(head: _Head) -> int:
         raise Refusal(HTTPStatus.LENGTH_REQUIRED, "a body in chunks is not read: send it with a Content-Length")
     lengths = set(head.headers.get_all("Content-Length", ["0"]))
     text = lengths.pop()
-    if lengths or not (text.isascii() and text.isdigit() and len(text) < 16):
+    has_several_lengths = bool(lengths)
+    is_number = text.isascii() and text.isdigit() and len(text) < 16
+    if has_several_lengths or not is_number:
         raise Refusal(HTTPStatus.BAD_REQUEST, "the Content-Length is not one whole number")
     if int(text) > MAX_BODY:
         raise Refusal(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"the body is longer than {MAX_BODY} bytes")
@@ -214,7 +216,8 @@ class HttpServer:
                 return
             if request is None:
                 return
-            reply, last = await self._reply(request, reader), request.last
+            reply = await self._reply(request, reader)
+            last = request.last
             if reply is None:
                 return
             writer.write(reply.encode(last=last, bodiless=request.method == "HEAD"))

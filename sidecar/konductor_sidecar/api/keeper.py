@@ -29,7 +29,8 @@ async def keep(options: KeeperOptions, *, loopback: bool) -> None:
     """
     stop, wakeup = asyncio.Event(), asyncio.Event()
     _handle_signals(stop)
-    volume, uid = Volume(root(os.environ)), process.owner(os.environ).uid
+    volume = Volume(root(os.environ))
+    uid = process.owner(os.environ).uid
     volume.remove("ready")
     async with AsyncKonductor(settings=Settings.load()) as k:
         k.driver.claims = False  # a lease needs its whole TTL from the start, as the API and volume show its expiry

@@ -40,7 +40,8 @@ class LatchVerbs:
         """The handlers, by kind and the last segment of the path. The empty verb returns the object's status."""
 
     async def _arrive(self, ref: ObjectRef, body: Body) -> Document:
-        given, timeout = body.text("arrivalId"), body.timeout(EXIST_TIMEOUT)
+        given = body.text("arrivalId")
+        timeout = body.timeout(EXIST_TIMEOUT)
         arrival = arrival_id(os.environ, self._k.settings.holder) if given is None else given
         body.done()
         arrived = await handle(self._k, ref).arrive(arrival, exist_timeout=timeout)
@@ -56,7 +57,8 @@ class LatchVerbs:
         }
 
     async def _wait_open(self, ref: ObjectRef, body: Body) -> Document:
-        timeout, cycle = body.timeout("30s"), body.whole("cycle")
+        timeout = body.timeout("30s")
+        cycle = body.whole("cycle")
         body.done()
         opened = await handle(self._k, ref).wait(timeout, cycle=cycle)
         fields = {"phase": "Open", "arrived": opened.arrived, "needed": opened.needed, "cycle": opened.cycle}
@@ -64,7 +66,9 @@ class LatchVerbs:
 
     async def _count(self, verb: str, ref: ObjectRef, body: Body) -> Document:
         """Handle a wait group's `add` or `done`."""
-        member, count, timeout = body.text("member"), body.whole("count"), body.timeout(EXIST_TIMEOUT)
+        member = body.text("member")
+        count = body.whole("count")
+        timeout = body.timeout(EXIST_TIMEOUT)
         body.done()
         method = getattr(handle(self._k, ref), verb)
         counted = await method(member, count=1 if count is None else count, exist_timeout=timeout)
@@ -76,7 +80,8 @@ class LatchVerbs:
         }
 
     async def _wait_done(self, ref: ObjectRef, body: Body) -> Document:
-        timeout, allow_idle = body.timeout("30s"), body.flag("allowIdle") or False
+        timeout = body.timeout("30s")
+        allow_idle = body.flag("allowIdle") or False
         body.done()
         finished = await handle(self._k, ref).wait(timeout, allow_idle=allow_idle)
         phase = "Done" if finished.added else "Idle"

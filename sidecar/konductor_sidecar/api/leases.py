@@ -62,11 +62,15 @@ class LeaseVerbs:
         return {"held": documents}
 
     async def _acquire(self, ref: ObjectRef, body: Body) -> Document:
-        permits, holder, ttl = _amount(ref, body), body.text("holder"), body.ttl()
+        permits = _amount(ref, body)
+        holder = body.text("holder")
+        ttl = body.ttl()
         priority = None if ref.kind is Kind.ONCE else body.whole("priority")
-        timeout, renew = body.timeout("0"), body.flag("renew")
+        timeout = body.timeout("0")
+        renew = body.flag("renew")
         body.done()
-        if sum(not entry.grant.shown for entry in self._pod_leases.held) >= MAX_LEASES:
+        held_through_api = sum(not entry.grant.shown for entry in self._pod_leases.held)
+        if held_through_api >= MAX_LEASES:
             what = f"this pod holds {MAX_LEASES} leases already"
             raise Refusal(HTTPStatus.TOO_MANY_REQUESTS, what, hint="release some first")
         held = await self._pod_leases.acquire(
@@ -75,7 +79,8 @@ class LeaseVerbs:
         return self._describe(held)
 
     async def _renew(self, ref: ObjectRef, body: Body) -> Document:
-        ttl, held = body.ttl(), self._find(ref, body)
+        ttl = body.ttl()
+        held = self._find(ref, body)
         body.done()
         await self._pod_leases.renew(held, ttl)
         return self._describe(held)
@@ -92,7 +97,9 @@ class LeaseVerbs:
         return self._ref(held).to_dict() | {"holder": held.grant.holder, "outcome": str(outcome)}
 
     async def _pause(self, ref: ObjectRef, body: Body) -> Document:
-        duration, reason, host = body.text("for"), body.text("reason"), self._pod_leases.host
+        duration = body.text("for")
+        reason = body.text("reason")
+        host = self._pod_leases.host
         slot = body.words("slot")
         body.done()
         paused: Paused = await handle(host, ref).pause(duration, reason or "", slot=slot)
@@ -115,7 +122,8 @@ class LeaseVerbs:
         A client that lost the first reply may repeat the request. The keeper has forgotten the run by then, so such a
         request must name its holder, and goes straight to Redis.
         """
-        holder, token = body.text("holder"), body.whole("token")
+        holder = body.text("holder")
+        token = body.whole("token")
         try:
             held = self._find(ref, body)
         except NotHolder:
@@ -145,7 +153,8 @@ class LeaseVerbs:
 
         Raises `InvalidInput` if several match, `NotHolder` if none does.
         """
-        holder, token = self._pod_leases.holder(ref.id, body.text("holder")), body.whole("token")
+        holder = self._pod_leases.holder(ref.id, body.text("holder"))
+        token = body.whole("token")
         matches = [
             entry
             for entry in self._pod_leases.held

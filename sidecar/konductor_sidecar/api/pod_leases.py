@@ -44,7 +44,8 @@ class ApiPodLeases(AsyncPodLeases):
         note_lost = partial(self._note_lost, held) if existing is None else None
         lease = await self._handle(target).take(permits, holder=holder, renew=held.renewing, on_lost=note_lost, **ask)
         if existing is None:
-            held.grant, held.lease = as_grant(target, lease)._replace(shown=False), lease
+            held.grant = as_grant(target, lease)._replace(shown=False)
+            held.lease = lease
             self.entries.append(held)
         else:
             held = existing

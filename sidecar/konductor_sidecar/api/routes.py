@@ -115,7 +115,8 @@ class Routes:
             raise self._unknown(path)
         _check_method(request, path, "POST" if verb else "GET")
         kind, handler = route
-        target = re.sub("%2F", "/", target, count=1, flags=re.IGNORECASE) if "/" not in target else target
+        if "/" not in target:  # a client may have encoded the slash between name and key
+            target = re.sub("%2F", "/", target, count=1, flags=re.IGNORECASE)
         name, key = split_key(target)
         log_typo(target)
         return await handler(ObjectRef(kind, self._namespace, name, key), Body(request.body))
