@@ -29,7 +29,7 @@ _OF_CUSTOM_KINDS: Final = frozenset({"rollouts-pod-template-hash"}).union(*_LABE
 """The labels that the pods of any other kind may get. An operator may create its pods through any of the kinds
 above."""
 _OF_INDEXED_JOBS: Final = (JOB_INDEX, "batch.kubernetes.io/job-index-failure-count")
-"""Both labels and annotations."""
+"""`is_added` accepts these names both as labels and as annotations."""
 _OPERATOR_PREFIXES: Final = (
     "jobset.sigs.k8s.io/",
     "kueue.x-k8s.io/",

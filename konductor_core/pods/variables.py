@@ -1,7 +1,7 @@
 """Replaces the variables in annotations: `$(label:customer)`, `$(annotation:branch)`, `$(scheduled-6h:%Y-%m-%d)`.
 
 The webhook replaces them when it admits a pod, so the controller and the pod's containers find plain values. A value
-must not change the structure of its annotation: a label `a,b` in a key stays one key. So values are escaped or refused.
+must not change the structure of its annotation: `a,b` in a key stays one key. So values are escaped or refused.
 """
 
 from __future__ import annotations

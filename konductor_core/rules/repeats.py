@@ -76,7 +76,7 @@ def repeated_work(pod: Json, created: datetime, cron_job: Json, jobs: Iterable[J
         else:  # the CronJob has scheduled more since, so only its schedule has the time before
             earlier_times += due_before
 
-    # Two times are of the same run if the pod's annotations, such as `run: $(date)`, are equal for both.
+    # Two times are of one run if the pod's annotations, such as `run: $(scheduled:%Y-%m-%d)`, are equal for both.
     newest_first = sorted((time for time in earlier_times if isinstance(time, datetime)), reverse=True)
     own_annotations = _annotations_at(pod, created)
     for candidate in (*newest_first, *due_before, *due_after):

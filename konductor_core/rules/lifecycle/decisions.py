@@ -167,7 +167,7 @@ def judge_start(
     if left:
         return start, StartVerdict("keep", left=left)
 
-    # The timeout has passed. The permits go back in any case, but a pod is deleted only if others need them.
+    # The timeout has passed. Give the permits back if possible. Else delete the pod, but only if others need them.
     if can_give_back:
         return start, StartVerdict("give back", _cause(start, about(timeout_ms)), left)
     if is_needed:
