@@ -1,7 +1,7 @@
 """The Kubernetes API client of the controller and the webhook. It returns JSON, and has an exception for each refusal.
 
-RBAC must grant every call. A client gets its RBAC rules when it is made,
-and refuses all other calls. A call without a grant then fails in its first test, and not in a cluster.
+RBAC must grant every call. A client gets its RBAC rules when it is made, and refuses all other calls. A call without a
+grant then fails in its first test, and not in a cluster.
 """
 
 from __future__ import annotations

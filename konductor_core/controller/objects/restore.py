@@ -56,12 +56,7 @@ _FIELDS_OF_BUSY_KEY: Final = ("holdersTotal", "waiting", "listening")
 
 
 class NamespaceRestorer:
-    """Checks the markers and restores lost namespaces.
-
-    `degraded` is called with an object that could not be restored completely, and the reason. `add` makes an object due
-    in the work queue. `restored` is called with a namespace after its objects are back. `bound` returns the leases
-    that running pods without a sidecar have of an object.
-    """
+    """Checks the markers and restores lost namespaces."""
 
     def __init__(
         self,

@@ -59,7 +59,7 @@ class QuotaEnforcer:
         self._disabled = disabled
         self._settings = settings
         self._loads: Mapping[str, ServerLoad] = {}
-        """The latest load of each server, by its address."""
+        """The latest load of each server, by its name in `UsageReader.loads`."""
         self._measured_exactly_at = float("-inf")
 
     async def run(self) -> None:
@@ -75,7 +75,7 @@ class QuotaEnforcer:
     # -------------------------------------------------------------------------------------------- connections
 
     async def _check_connections(self) -> None:
-        if not self._loads:  # the first check of this replica
+        if not self._loads:  # the first check since this replica became active
             await self._disabled.load()
         self._loads = await self._usage.loads()
         for server, load in self._loads.items():

@@ -1,9 +1,9 @@
 """Lists and watches of the Kubernetes API that keep a table of the `ClusterCache` current.
 
 A `Reflector` works like that of client-go. It lists the objects of a *scope* (a kind, optionally narrowed by namespace
-and labels), then watches them from the list's `resourceVersion` on. Each watch continues where the one before it ended,
-so that no change is missed, deletions included. If the server no longer has that version, a new list shows what has
-changed or was deleted in the meantime.
+and selectors), then watches them from the list's `resourceVersion` on. Each watch continues where the one before it
+ended, so that no change is missed, deletions included. If the server no longer has that version, a new list shows what
+has changed or was deleted in the meantime.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ class Reflector:
                 if isinstance(error, ApiError):
                     status = error.status
                     retry_after = error.retry_after
-                # List again unless this is a single HTTP error other than 410 Gone. After an outage, the server may be
+                # List again unless this is a single `ApiError` other than 410 Gone. After an outage, the server may be
                 # back with an earlier state.
                 if status in {GONE, None} or failures > 1:
                     self._version = ""
