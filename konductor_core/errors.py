@@ -323,20 +323,20 @@ def install(extra: str) -> str:
     except PackageNotFoundError:
         return f"in a clone of Konductor, pip install '.[{extra}]'"
     source = unquote(origin.get("url", _DISTRIBUTION)).removeprefix("file://")
-    wanted = f"'{source}[{extra}]'"
+    requirement = f"'{source}[{extra}]'"
     if version_control := origin.get("vcs_info"):
-        revision = "".join(f"@{each}" for each in [version_control.get("requested_revision")] if each)
-        wanted = f"'{_DISTRIBUTION}[{extra}] @ {version_control['vcs']}+{origin['url']}{revision}'"
+        revision = "".join(f"@{name}" for name in [version_control.get("requested_revision")] if name)
+        requirement = f"'{_DISTRIBUTION}[{extra}] @ {version_control['vcs']}+{origin['url']}{revision}'"
     for file, tool in {"pipx_metadata.json": "pipx", "uv-receipt.toml": "uv tool"}.items():
         if Path(sys.prefix, file).exists() and ".cache" not in Path(sys.prefix).parts:
-            return f"{tool} install --force {wanted}"
+            return f"{tool} install --force {requirement}"
     folders = Path(sys.prefix).parts
     if "pipx" in folders:
-        return f"pipx run --spec {wanted} koncli …"
+        return f"pipx run --spec {requirement} koncli …"
     if "uv" in folders:
-        return f"uvx --from {wanted} koncli …"
+        return f"uvx --from {requirement} koncli …"
     editable = "-e " if origin.get("dir_info", {}).get("editable") else ""
-    return f"pip install {editable}{wanted}"
+    return f"pip install {editable}{requirement}"
 
 
 def did_you_mean(word: str, options: Iterable[str], cutoff: float = 0.6) -> str | None:

@@ -1,1 +1,1 @@
-"""Settings from options, variables and the config file, the Redis URL, and the identity of the caller."""
+"""Reads a client's settings from options, variables and the config file, and finds out who the caller is."""

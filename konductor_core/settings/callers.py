@@ -1,7 +1,8 @@
-"""Names of processes. Outside pods each process is a holder by default, so that those of one host exclude each other.
+"""Names processes, threads and tasks, and tells whether a named process has ended.
 
-A name is `<pid>-<start>-<machine>`. A later process with the same PID has another start time. `<machine>` identifies
-one boot and one process namespace: only there is it known if the process still runs.
+Outside pods each process is a holder by default, so that the processes of one host exclude each other. A process's name
+is `<pid>-<start>-<machine>`. A later process with the same PID has another start time. `<machine>` identifies one boot
+and one process namespace, because only there can the end of a process be seen.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ __all__ = [
 ]
 
 WRAPPERS: Final = {"doas", "flock", "runuser", "setsid", "su", "sudo", "time", "timeout", "uv", "xargs"}
-"""Programs that run a command and wait for it. The caller is their parent process."""
+"""Programs that run a command and wait for it. The real caller of that command is their parent process."""
 
 _NAME: Final = re.compile(r"([0-9]{1,9})-([0-9]+)-([0-9a-f]+)")
 
@@ -43,16 +44,17 @@ _names: WeakKeyDictionary[object, str] = WeakKeyDictionary()
 os.register_at_fork(after_in_child=_names.clear)
 
 _askers: Final[dict[object, object]] = {}
-"""The thread or task on whose behalf each task runs a call now."""
+"""Task → the thread or task on whose behalf it runs a call now."""
 
 
 class _Process(NamedTuple):
-    """A running process. `start` is in clock ticks since boot, or in seconds since 1970 on systems without /proc."""
+    """A running process."""
 
     pid: int
     parent: int
     program: str
     start: int
+    """In clock ticks since the boot, or on systems without /proc in seconds since 1970."""
 
     @property
     def name(self) -> str:
@@ -66,7 +68,7 @@ def this() -> str:
 
 def name_of(pid: int) -> str:
     """Return the name of a running process."""
-    return (_look(pid) or _Process(pid, 0, "", 0)).name
+    return (_read_process(pid) or _Process(pid, 0, "", 0)).name
 
 
 def current_thread_or_task() -> object:
@@ -79,7 +81,7 @@ def current_thread_or_task() -> object:
 
 
 def asking_thread_or_task() -> object:
-    """Return the thread or task that has asked for the present call, which another task may run `on_behalf_of` it."""
+    """Return the thread or task that has asked for the present call, even if another task runs that call."""
     running = current_thread_or_task()
     return _askers.get(running, running)
 
@@ -96,21 +98,22 @@ def on_behalf_of(asker: object) -> Iterator[None]:
 
 
 def thread_or_task() -> str:
-    """Return the unique name of the calling thread or asyncio task. It stays the same."""
+    """Return a unique name for the calling thread or asyncio task, the same at each call."""
     return _names.setdefault(current_thread_or_task(), random_suffix())
 
 
 def calling(env: Mapping[str, str]) -> str:
-    """Return the name of the process that called this program, or of the run of a systemd unit that did.
+    """Return the name of the process that has started this program, or the ID of the systemd unit's run that did.
 
-    A subshell of a command substitution counts as its shell. If the caller has ended or is outside this container,
-    return the name of this program.
+    `koncli acquire` ends at once, so its lock belongs to the script that called it. The subshell of a command
+    substitution counts as its shell. If the caller has ended or is outside this container, return the name of this
+    program.
     """
     if env.get("SYSTEMD_EXEC_PID") == str(os.getpid()) and env.get("INVOCATION_ID", "").isalnum():
         return env["INVOCATION_ID"]
-    process = _look(os.getppid())
+    process = _read_process(os.getppid())
     while process and (process.program in WRAPPERS or _is_substitution(process)):
-        process = _look(process.parent)
+        process = _read_process(process.parent)
     return this() if process is None or _is_reaper(process) else process.name
 
 
@@ -120,7 +123,7 @@ def has_ended(name: str) -> bool:
     if match is None or match[3] != _machine():
         return False
     pid, start = int(match[1]), int(match[2])
-    if process := _look(pid):
+    if process := _read_process(pid):
         return process.start != start
     try:
         os.kill(pid, 0)
@@ -129,29 +132,33 @@ def has_ended(name: str) -> bool:
     except OSError as error:  # another user's process, which /proc may hide
         reraise_interruption(error)
         return False
-    return bool(start)  # it was visible before, so it is a zombie
+    # The PID exists, but shows no running process. If /proc showed its start before, it is a zombie now.
+    return bool(start)
 
 
-def _look(pid: int) -> _Process | None:
+def _read_process(pid: int) -> _Process | None:
     """Return a running process, or None if it has ended or is not visible."""
     text = read(f"/proc/{pid}/stat")
     if not text:
-        return None if read("/proc/self/stat") else _ask_ps(pid)
+        return None if read("/proc/self/stat") else _read_process_with_ps(pid)
+    # The line is `PID (PROGRAM) STATE PPID …`. The states Z and X are those of a process that has ended.
     program, _, rest = text.partition("(")[2].rpartition(")")
     fields = rest.split()
     return None if fields[0] in {"Z", "X"} else _Process(pid, int(fields[1]), program, int(fields[19]))
 
 
-def _ask_ps(pid: int) -> _Process | None:
+def _read_process_with_ps(pid: int) -> _Process | None:
     """Return a running process of a system without /proc, such as macOS."""
     import subprocess
     from calendar import timegm
     from time import strptime
 
-    ask = ["ps", "-o", "ppid=,lstart=,comm=", "-p", str(pid)]
+    command = ["ps", "-o", "ppid=,lstart=,comm=", "-p", str(pid)]
     try:
-        line = subprocess.run(ask, env={**os.environ, "LC_ALL": "C", "TZ": "UTC"}, capture_output=True, check=True)  # noqa: S603
-        parent, *start, program = line.stdout.decode(errors="replace").split(maxsplit=6)
+        result = subprocess.run(  # noqa: S603
+            command, env={**os.environ, "LC_ALL": "C", "TZ": "UTC"}, capture_output=True, check=True
+        )
+        parent, *start, program = result.stdout.decode(errors="replace").split(maxsplit=6)
         started = timegm(strptime(" ".join(start), "%a %b %d %H:%M:%S %Y"))
     except (OSError, subprocess.SubprocessError, ValueError) as error:
         reraise_interruption(error)
@@ -161,15 +168,15 @@ def _ask_ps(pid: int) -> _Process | None:
 
 def _is_substitution(process: _Process) -> bool:
     """Return whether a process is the subshell of `$(...)`: its parent is a shell that reads its output."""
-    own, above = f"/proc/{process.pid}", f"/proc/{process.parent}"
-    if read(f"{own}/cmdline") != read(f"{above}/cmdline"):
+    own, parent = f"/proc/{process.pid}", f"/proc/{process.parent}"
+    if read(f"{own}/cmdline") != read(f"{parent}/cmdline"):
         return False
     try:
         output = os.readlink(f"{own}/fd/1")  # noqa: PTH115 - pathlib is slow to import
         read_by_parent = {
             os.readlink(file.path)  # noqa: PTH115
-            for file in os.scandir(f"{above}/fd")
-            if not file.stat(follow_symlinks=False).st_mode & S_IWUSR  # the other end has the same name
+            for file in os.scandir(f"{parent}/fd")
+            if not file.stat(follow_symlinks=False).st_mode & S_IWUSR  # the writing end has the same name
         }
     except OSError as error:
         reraise_interruption(error)
@@ -178,7 +185,7 @@ def _is_substitution(process: _Process) -> bool:
 
 
 def _is_reaper(process: _Process) -> bool:
-    """Return whether a process adopts programs whose parent has ended: systemd, or the first one of a container."""
+    """Return whether a process adopts programs whose parent has ended: systemd, or a container's first process."""
     if process.program == "systemd":
         return True
     try:
@@ -191,8 +198,8 @@ def _is_reaper(process: _Process) -> bool:
 def _machine() -> str:
     """Return an ID of this boot and process namespace. Without /proc, start times already differ between boots."""
     try:
-        place = read("/proc/sys/kernel/random/boot_id") + os.readlink("/proc/self/ns/pid")  # noqa: PTH115 - as above
+        identity = read("/proc/sys/kernel/random/boot_id") + os.readlink("/proc/self/ns/pid")  # noqa: PTH115 - slow import
     except OSError as error:
         reraise_interruption(error)
-        place = os.uname().nodename
-    return f"{crc32(place.encode()):x}"
+        identity = os.uname().nodename
+    return f"{crc32(identity.encode()):x}"

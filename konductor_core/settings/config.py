@@ -1,7 +1,7 @@
-"""Settings: flags first, then KONDUCTOR_* variables, then the config file, then defaults.
+"""Loads a client's settings: from flags first, then KONDUCTOR_* variables, then the config file, then defaults.
 
-The config file is TOML, `$KONDUCTOR_CONFIG` or else `~/.config/konductor/config.toml`, with the names of `Settings`'s
-fields written with dashes:
+The config file is TOML, `$KONDUCTOR_CONFIG` or else `~/.config/konductor/config.toml`. Its keys are the fields of
+`Settings`, written with dashes and without `_ms`:
 
     redis-url = "rediss://redis.example:6380/0"
     namespace = "etl"
@@ -27,10 +27,10 @@ IN_CLUSTER_URL: Final = "rediss://konductor-redis.konductor-system.svc:6380/0"
 DEFAULT_URL: Final = "redis://localhost:6379/0"
 DEFAULT_RETRIES: Final = 5
 CONNECTION_SETTINGS: Final = ("redis_", "sentinel_", "connection_dir")
-"""Prefixes of the settings that a user's own Redis client, or an Airflow connection, replaces together."""
+"""Prefixes of the settings that a user's own Redis client, or an Airflow connection, replaces all at once."""
 
 _Reader = Callable[[object, str], object]
-"""Converts a value of a flag, a variable or the file. The text names its source in errors."""
+"""Checks and converts the value of a flag, a variable or the file. The second argument names that source in errors."""
 
 
 def _text(value: object, what: str) -> str:
@@ -46,6 +46,7 @@ def _url(value: object, what: str) -> str:
 
 
 def _duration(value: object, what: str) -> int:
+    """Return a duration above zero, in milliseconds."""
     ms = to_ms(value, what=what)  # type: ignore[arg-type]  # other types raise there
     if ms == 0:
         raise InvalidInput(f"{what} {quoted(value)} is zero: give it at least 1ms")
@@ -53,6 +54,8 @@ def _duration(value: object, what: str) -> int:
 
 
 def _number(maximum: int) -> _Reader:
+    """Return a reader for whole numbers from 0 to `maximum`."""
+
     def read(value: object, what: str) -> int:
         if isinstance(value, str):
             digits = value.removeprefix("-")
@@ -77,6 +80,8 @@ def _key(value: object, what: str) -> str:
 
 
 def _one_of(*choices: str) -> _Reader:
+    """Return a reader that accepts only these words."""
+
     def read(value: object, what: str) -> str:
         if value not in choices:
             raise InvalidInput(f"{what} {quoted(value)} is unknown: use one of {', '.join(choices)}")
@@ -86,13 +91,14 @@ def _one_of(*choices: str) -> _Reader:
 
 
 def _switch(value: object, what: str) -> bool:
-    """Return a switch. A variable with any text is on, as with NO_COLOR. The file has true or false."""
+    """Return whether a switch is on. A variable with any text is on, as with NO_COLOR. The file has true or false."""
     if isinstance(value, (bool, str)):
         return bool(value)
     raise InvalidInput(f"{what} {quoted(value)} is neither true nor false")
 
 
 def _truth(value: object, what: str) -> bool:
+    """Return the value of `true`, `false`, `1` or `0`."""
     word = str(value).lower()
     if word not in {"true", "false", "1", "0"}:
         raise InvalidInput(f"{what} {quoted(value)} is neither true nor false")
@@ -108,6 +114,7 @@ def _log_level(value: object, what: str) -> object:
 
 
 def _limit(value: object, what: str) -> int:
+    """Return a timeout in milliseconds, which may be zero."""
     return to_ms(value, what=what)  # type: ignore[arg-type]  # other types raise there
 
 
@@ -125,6 +132,7 @@ def _password_in(path: str, what: str = "password file") -> str:
 
 
 def _password_file(value: object, what: str) -> str:
+    """Return the path of a password file, after checking that it can be read."""
     path = _text(value, what)
     _password_in(path, what)
     return path
@@ -157,7 +165,7 @@ SOURCES: Final[dict[str, tuple[str, _Reader]]] = {
     "log_level": ("KONDUCTOR_LOG_LEVEL KONCLI_LOG_LEVEL", _log_level),
     "no_color": ("KONDUCTOR_NO_COLOR NO_COLOR", _switch),
 }
-"""Setting → the variables that set it, the first one that is set counts, and the function that checks its value."""
+"""Setting → the variables that set it, and the reader of its value. Of several variables, the first one set counts."""
 
 
 class Route(Protocol):
@@ -173,22 +181,22 @@ class Route(Protocol):
 class Settings(NamedTuple):
     """The settings of a client. Every value is checked. Times are in milliseconds.
 
-    `holder` is the base holder, without a suffix. It `is_shared` if it is the name of a host outside Kubernetes, where
-    each process is a holder. `run` is the key of keyed objects that open, where none is named. The `redis_…` settings
-    replace parts of the URL. `min_replicas` replicas must acknowledge a grant. After a lost connection, a command is
-    retried `retries` times. `timeout_ms` limits koncli's waits without `--timeout`. Only koncli reads `context`,
-    `output`, `log_level` and `no_color`, and sets `route`, which its blocking client uses. `url_from` names the flag,
-    variable or file of the URL, and is empty for the default one. `docs/library.md` describes each setting,
-    and how `call_timeout_ms` follows from the others.
+    The `redis_…` settings replace parts of the URL. Only koncli reads `context`, `output`, `log_level` and `no_color`.
+    `docs/library.md` describes each setting, and how `call_timeout_ms` follows from the others.
     """
 
     redis_url: str
     namespace: str
     holder: str
+    """The default holder name, without a suffix."""
     holder_is_shared: bool = False
+    """True if `holder` is the name of a host outside Kubernetes, where each process is a holder of its own."""
     run: str | None = None
+    """The default key of keyed objects that open."""
     url_from: str = ""
+    """The flag, variable or file that the URL comes from. Empty for the default URL."""
     route: Route | None = None
+    """How koncli's blocking client reaches a Redis in a cluster."""
     context: str | None = None
     redis_username: str | None = None
     redis_password: str | None = None
@@ -201,10 +209,13 @@ class Settings(NamedTuple):
     sentinel_username: str | None = None
     sentinel_password: str | None = None
     min_replicas: int = 0
+    """The number of replicas that must acknowledge a grant."""
     connect_timeout_ms: int = 5_000
     socket_timeout_ms: int = 10_000
     retries: int = DEFAULT_RETRIES
+    """How often a command is retried after a lost connection."""
     timeout_ms: int | None = None
+    """The limit of koncli's waits without `--timeout`."""
     output: str = "text"
     log_level: str = "warning"
     no_color: bool = False
@@ -245,7 +256,7 @@ class Settings(NamedTuple):
         env = ExecHolders.read(env).hide(env)
         for name, (variables, reader) in SOURCES.items():
             dashed = _dashed(name)
-            variable = next((each for each in variables.split() if env.get(each)), None)
+            variable = next((candidate for candidate in variables.split() if env.get(candidate)), None)
             if name in given:
                 source, value = f"--{dashed}", given.pop(name)
             elif name.startswith(ignore):
@@ -272,6 +283,7 @@ class Settings(NamedTuple):
 
 
 def _dashed(name: str) -> str:
+    """Return the flag and the config file's key for a field of `Settings`: `call-timeout` for `call_timeout_ms`."""
     return name.removesuffix("_ms").replace("_", "-")
 
 
@@ -281,15 +293,15 @@ def _in_cluster(env: Mapping[str, str]) -> bool:
 
 def _read_file(env: Mapping[str, str]) -> dict[str, tuple[str, object]]:
     """Return each key of the config file with its path and value. A missing file has no keys."""
-    named = env.get("KONDUCTOR_CONFIG")
-    home = env.get("XDG_CONFIG_HOME") or (f"{env['HOME']}/.config" if env.get("HOME") else "")
-    path = named or (f"{home}/konductor/config.toml" if home else "")
-    if not path or (not named and not os.path.exists(path)):  # noqa: PTH110 - pathlib is slow to import
+    chosen_path = env.get("KONDUCTOR_CONFIG")
+    config_folder = env.get("XDG_CONFIG_HOME") or (f"{env['HOME']}/.config" if env.get("HOME") else "")
+    path = chosen_path or (f"{config_folder}/konductor/config.toml" if config_folder else "")
+    if not path or (not chosen_path and not os.path.exists(path)):  # noqa: PTH110 - pathlib is slow to import
         return {}
     import tomllib
 
     try:
-        with open(path, encoding="utf-8-sig") as file:  # noqa: PTH123 - as above
+        with open(path, encoding="utf-8-sig") as file:  # noqa: PTH123 - pathlib is slow to import
             values = tomllib.loads(file.read())
     except OSError as error:
         raise InvalidInput(f"config file {path} cannot be read: {error.strerror}") from None

@@ -1,7 +1,7 @@
-"""The connection to Redis that a container gets from Konductor's webhook: as variables, and as files.
+"""Follows the connection to Redis that a container gets from Konductor's webhook, as variables and as files.
 
-Variables stay as they were when the container started. The kubelet updates the files when the Secret changes, about a
-minute later, so a program follows a new password, certificate or server.
+Variables stay as they were when the container started. The kubelet updates the files about a minute after the Secret
+changes. By reading the files, a running program follows a new password, certificate or server.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ __all__ = [
 ]
 
 URL_KEY: Final = "redis-url"
-"""The file, and the key of its Secret, with the URL. It has the user and password of the namespace."""
+"""The file, and the key of the Secret, with the URL. That URL has the user and the password of the namespace."""
 CA_KEY: Final = "ca.crt"
-"""The file with the certificate authority of Redis, PEM; absent without TLS or with a public one."""
+"""The file with the certificate authority of Redis, as PEM. It is absent without TLS, or with a public authority."""
 MIN_REPLICAS_KEY: Final = "min-replicas"
 """The file with the number of replicas that must acknowledge a write; absent for none."""
 SENTINEL_KEYS: Final = ("sentinel-username", "sentinel-password")
@@ -42,43 +42,47 @@ LOOK_INTERVAL: Final = 5.0
 
 
 def present(settings: Settings) -> Settings:
-    """Return the settings with the connection in the files, if they are of the same Redis user.
+    """Return the settings with the connection that the files have now.
 
-    Else the user has chosen another Redis than Konductor, and the settings stay as they are. Without a URL, only the
-    certificate authority is taken from there.
+    If the settings are for another Redis user than the files, the user has chosen another Redis, and the settings stay
+    as they are. If the files have no URL, only their certificate authority is taken.
     """
     if settings.connection_dir is None or settings.url_from != "KONDUCTOR_REDIS_URL":
         return settings
-    text, authority = (_read(settings.connection_dir, name) for name in (URL_KEY, CA_KEY))
-    if authority and not text:
+    url_text, authority = (_read(settings.connection_dir, name) for name in (URL_KEY, CA_KEY))
+    if authority and not url_text:
         return settings._replace(redis_ca=authority)
     try:
-        url = parse_redis_url(text)
+        url = parse_redis_url(url_text)
     except InvalidInput:  # not mounted yet
         return settings
     given = parse_redis_url(settings.redis_url)
     if url.username != given.username:
         return settings
-    number, username, password = (_read(settings.connection_dir, name) for name in (MIN_REPLICAS_KEY, *SENTINEL_KEYS))
-    least = settings.min_replicas if url.topology == given.topology else 0  # else the variable was for former servers
+    replicas_text, username, password = (
+        _read(settings.connection_dir, name) for name in (MIN_REPLICAS_KEY, *SENTINEL_KEYS)
+    )
+    required_replicas = (
+        settings.min_replicas if url.topology == given.topology else 0
+    )  # else the variable was for former servers
     return settings._replace(
         redis_url=url.url,
         redis_ca=authority or None,
-        min_replicas=max(least, int(number) if number.isdecimal() else 0),
+        min_replicas=max(required_replicas, int(replicas_text) if replicas_text.isdecimal() else 0),
         sentinel_username=(username or None) if password else settings.sentinel_username,
         sentinel_password=password or settings.sentinel_password,
     )
 
 
 def is_managed(settings: Settings) -> bool:
-    """Return whether the URL in the files applies. The controller keeps its user, and creates it on a new Redis too."""
+    """Return whether the URL in the files applies. The controller then creates its user on any Redis that lacks it."""
     if settings.connection_dir is None or not _read(settings.connection_dir, URL_KEY):
         return False
     return present(settings) is not settings
 
 
 def _read(directory: str, name: str) -> str:
-    """Return the text of a file, or nothing if it cannot be read."""
+    """Return the text of a file, or "" if it cannot be read."""
     try:
         with open(os.path.join(directory, name), encoding="utf-8") as file:  # noqa: PTH118, PTH123 - pathlib is slow to import
             return file.read()
@@ -88,27 +92,27 @@ def _read(directory: str, name: str) -> str:
 
 
 class ConnectionFiles:
-    """Tells a client when its connection has changed."""
+    """Tells a client when the files with its connection have changed."""
 
     def __init__(self, settings: Settings) -> None:
         self._given = settings
         self._present = present(settings)
-        self._next = boottime() + LOOK_INTERVAL
+        self._next_look_at = boottime() + LOOK_INTERVAL
 
     def doubt(self) -> None:
-        """Look at the files at the next call of `changed`: the connection has failed."""
-        self._next = 0.0
+        """Note that the connection has failed, so that the next call of `changed` reads the files at once."""
+        self._next_look_at = 0.0
 
     def changed(self) -> Settings | None:
         """Return the settings if the files have changed since the last call, else None."""
-        if (now := boottime()) < self._next:
+        if (now := boottime()) < self._next_look_at:
             return None
-        self._next = now + LOOK_INTERVAL
-        found = present(self._given)
-        if found == self._present:
+        self._next_look_at = now + LOOK_INTERVAL
+        settings = present(self._given)
+        if settings == self._present:
             return None
-        self._present = found
-        return found
+        self._present = settings
+        return settings
 
 
 def require_connection(settings: Settings) -> None:

@@ -1,7 +1,8 @@
-"""The holders that `koncli exec` and `koncli once run` have made up, as the processes of their command find them.
+"""Tells the processes under `koncli exec` or `koncli once run` for which objects their holder name is meant.
 
-The command gets such a holder in KONDUCTOR_HOLDER. As the default for all objects, that name would let all its scripts
-hold any lock together. So a second variable records the objects for which the name is meant.
+koncli makes up a holder name, and gives it to its command in KONDUCTOR_HOLDER. If that name were the default for all
+objects, all scripts under the command would share any other lock that they acquire. So a second variable records the
+objects that koncli holds under the name.
 """
 
 from __future__ import annotations
@@ -21,13 +22,17 @@ VARIABLE: Final = "KONDUCTOR_EXEC_HOLDERS"
 
 
 class ExecHolders(NamedTuple):
-    """Namespace, object and holder of each lease under which this process runs, the innermost first."""
+    """The leases of koncli under which this process runs."""
 
     leases: tuple[tuple[str, str, str], ...] = ()
+    """The namespace, the object and the holder of each, that of the innermost koncli first."""
 
     @classmethod
     def read(cls, env: Mapping[str, str]) -> ExecHolders:
-        """Return the record; an empty one if the user has set another KONDUCTOR_HOLDER since. Raises `InvalidInput`."""
+        """Return what the environment records, or nothing if the user has set another KONDUCTOR_HOLDER since.
+
+        Raises `InvalidInput`.
+        """
         text = env.get(VARIABLE)
         if not text:
             return cls()
@@ -53,11 +58,11 @@ class ExecHolders(NamedTuple):
         return None
 
     def hide(self, env: Mapping[str, str]) -> Mapping[str, str]:
-        """Return the variables without a holder that an exec has made up."""
+        """Return the environment without the holder name that koncli has made up."""
         return {**env, "KONDUCTOR_HOLDER": ""} if self.leases else env
 
     def variables_with(self, namespace: str, refs: Iterable[str], holder: str) -> dict[str, str]:
-        """Return the variable for the command of one more exec, which holds `refs`."""
+        """Return the variable for the command of a further `koncli exec`, which holds the objects `refs`."""
         import json
 
         added = [(namespace, ref, holder) for ref in refs]

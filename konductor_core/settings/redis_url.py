@@ -37,6 +37,7 @@ SCHEMES: Final[dict[str, tuple[Topology, bool]]] = {
 }
 """Scheme -> (topology, TLS). Celery's `sentinel://` has no service in its path."""
 _SAME_SCHEMES: Final = {"valkey": "redis", "valkeys": "rediss", "redis+socket": "unix", "socket": "unix"}
+"""Scheme of another client → the scheme that it stands for."""
 
 _Option: TypeAlias = "str | int | float | bool"
 
@@ -60,14 +61,17 @@ def _count(text: str) -> int:
 
 
 def _requirement(text: str) -> str:
-    return {each: each for each in ("required", "optional", "none")}[text.lower().removeprefix("cert_")]
+    """Return a value of `ssl_cert_reqs`, which may also be written like `CERT_REQUIRED`."""
+    return {word: word for word in ("required", "optional", "none")}[text.lower().removeprefix("cert_")]
 
 
 def _version(text: str) -> str:
+    """Return a value of `ssl_min_version`, which may also be the number of an `ssl.TLSVersion`."""
     return {"TLSv1_2": "TLSv1_2", "771": "TLSv1_2", "TLSv1_3": "TLSv1_3", "772": "TLSv1_3"}[text]
 
 
 def _off(text: str) -> bool:
+    """Parse an option that Konductor supports only when it is turned off."""
     if _truth(text):
         raise ValueError
     return False
@@ -111,7 +115,7 @@ IGNORED: Final = (
 """Options of other clients of the same URL. Konductor has its own encoding, pool and retries."""
 
 _LOCAL: Final = frozenset({"ssl_ca_certs", "ssl_ca_path", "ssl_certfile", "ssl_keyfile", "ssl_password"})
-"""Options about files of this machine."""
+"""Options about files of this machine, which mean nothing in a pod."""
 DEFAULT_PORT: Final = 6379
 DEFAULT_SENTINEL_PORT: Final = 26379
 DATABASE_MAX: Final = 65_535
@@ -152,7 +156,7 @@ def parse_redis_url(url: str, what: str = "Redis URL") -> RedisUrl:
     """Parse `url`. Raises `InvalidInput` with the problem, and without the password."""
     if not url.isprintable() or " " in url:
         raise InvalidInput(f"{what} contains a space or control character: leave it out, or write it as %20")
-    url = _native(url, what)
+    url = _normalized(url, what)
     scheme, separator, rest = url.partition("://")
     if not separator or scheme.lower() not in SCHEMES:
         raise InvalidInput(f"{what} has {_scheme_problem(scheme, separator)}: begin it with one of {_beginnings()}")
@@ -219,7 +223,7 @@ def with_client_name(url: str, name: str) -> str:
     return f"{address}?{options}{'&' if options else ''}client_name={name}"
 
 
-def _native(url: str, what: str) -> str:
+def _normalized(url: str, what: str) -> str:
     """Return the URL with a scheme of `SCHEMES`, and Celery's list of Sentinels as one URL."""
     url = re.sub(r"(?i)^unix:/(?!/)", "unix:///", url)
     scheme, separator, rest = url.partition("://")
@@ -247,6 +251,7 @@ def _beginnings() -> str:
 
 
 def _require(condition: bool, what: str, problem: str) -> None:  # noqa: FBT001 - reads as an assertion
+    """Raise `InvalidInput` with the `problem` unless a condition is true."""
     if not condition:
         raise InvalidInput(f"{what} {problem}")
 
@@ -263,6 +268,7 @@ def _hosts(text: str, topology: Topology, what: str) -> tuple[tuple[str, int], .
 
 
 def _host(text: str, default_port: int, what: str) -> tuple[str, int]:
+    """Return the host and the port of `host`, `host:port` or `[address]:port`."""
     if text.startswith("["):
         host, bracket, tail = text[1:].partition("]")
         host = host.replace("%25", "%")  # before the zone of a link-local address
@@ -280,6 +286,7 @@ def _host(text: str, default_port: int, what: str) -> tuple[str, int]:
 
 
 def _database(segments: list[str], option: str, topology: Topology, what: str) -> int:
+    """Return the number of the database: from the `segments` of the path, or else from the `option`."""
     text = segments[0] if segments else option
     if not (text.isascii() and text.isdigit() and len(text) <= 5 and int(text) <= DATABASE_MAX):
         raise InvalidInput(f"{what} has a database that is no number, as in /0; {_ESCAPES}")
@@ -288,6 +295,7 @@ def _database(segments: list[str], option: str, topology: Topology, what: str) -
 
 
 def _options(query: str, what: str, *, tls: bool) -> dict[str, _Option]:
+    """Return the checked options in a URL's query, without those that are empty or `IGNORED`."""
     if not query:
         return {}
     options, pairs = {}, parse_qsl(query, keep_blank_values=True)
@@ -296,9 +304,9 @@ def _options(query: str, what: str, *, tls: bool) -> dict[str, _Option]:
         if name in IGNORED or not text:
             continue
         _require(tls or not name.startswith("ssl_"), what, f"has {name}, but no TLS: begin it with rediss")
-        read, wanted = OPTIONS[name]
+        read, valid_values = OPTIONS[name]
         try:
             options[name] = read(text)
         except (ValueError, KeyError):
-            raise InvalidInput(f"{what} has {name}={quoted(text)}: use {wanted}") from None
+            raise InvalidInput(f"{what} has {name}={quoted(text)}: use {valid_values}") from None
     return options

@@ -1,7 +1,9 @@
-"""How a client treats the other clients that hold a lease under its holder's name.
+"""Decides how a client treats the other clients that hold a lease under the same holder name.
 
-Redis has the process and the container of each client. One that has provably ended gives way to a client that resumes
-its lease. Any other keeps its share, unless the setting `holder_takeover` is on.
+A container restarts, and acquires again under its pod's name. Its dead predecessor must not keep the lease alive as a
+second member, but a living process under that name must keep its share. So Redis has the process and the container of
+each client. A client that has provably ended gives way to one that resumes its lease. Any other client keeps its share,
+unless the setting `holder_takeover` is on.
 """
 
 from __future__ import annotations
@@ -16,26 +18,27 @@ from konductor_core.values.members import split_member
 __all__ = ["SharingPolicy", "acquire_name", "work_in"]
 
 _worker: dict[str, str] = {}
-"""Under "name", the process and the container whose end proves that the work under this process's leases has ended."""
+"""Has one entry, "name": the process and the container whose end proves that this process's work has ended."""
 os.register_at_fork(after_in_child=_worker.clear)
 
 
 def work_in(pid: int) -> None:
-    """Let later acquires count as alive for as long as a process runs. By default that is this one."""
+    """Let later acquires count as alive for as long as the process `pid` runs. By default that is this process."""
     _worker["name"] = f"{callers.name_of(pid)}.{process.container_start()}"
 
 
 def acquire_name(client: str, request: str) -> str:
-    """Return the field `client` of an acquire's member: `<client>.<process>.<container>/<acquire>`."""
+    """Return the name of one acquire among the members of a lease: `<client>.<process>.<container>/<request>`."""
     if not _worker:
         work_in(os.getpid())
     return f"{client}.{_worker['name']}/{request[:10]}"
 
 
 class SharingPolicy(NamedTuple):
-    """The setting `holder_takeover` of a client, and the uid of its pod."""
+    """Decides which other clients of a lease give way to this client."""
 
     holder_takeover: bool | None
+    """True if all of them give way. False if the program means to share leases, and None if it has not said."""
     pod_uid: str
 
     def gives_way(self, client: str) -> bool:
@@ -64,6 +67,6 @@ class SharingPolicy(NamedTuple):
 
 
 def _has_restarted(start: str) -> bool:
-    """Return whether this process runs in another start of that container. The kubelet runs one at a time."""
+    """Return whether this process runs in a later start of the container `start`. The kubelet runs one at a time."""
     own = process.container_start()
     return start != own and start.partition(":")[0] == own.partition(":")[0]

@@ -1,1 +1,1 @@
-"""Values that every part shares: durations, names, labels, quantities, amounts, the clock."""
+"""Small values that every part shares: durations, names, labels, quantities, references, and readers of API objects."""

@@ -1,4 +1,7 @@
-"""Amounts of objects that grant permits: a number for a semaphore, `read` or `write` for an RWMutex."""
+"""Parses how much of an object a request wants: a number for a semaphore, `read` or `write` for an RWMutex.
+
+In Redis every amount is a number of permits. An RWMutex has a million, of which a reader takes one and a writer all.
+"""
 
 from __future__ import annotations
 
@@ -43,11 +46,13 @@ def leased_object(ref: str) -> tuple[Kind, str, str]:
 
 
 def _leased_kind(ref: str) -> Kind:
-    word, slash, rest = ref.partition("/")
+    """Return the kind at the beginning of `mutex/x`. Raises `InvalidInput` unless that kind grants permits."""
+    kind_text, slash, rest = ref.partition("/")
     try:
-        kind = Kind.parse(word) if slash else None
+        kind = Kind.parse(kind_text) if slash else None
     except InvalidInput:
-        if "/" in rest and rest.partition("/")[0] in {each.key for each in LEASED}:
+        # In `team-a/mutex/x`, the first part is a namespace.
+        if "/" in rest and rest.partition("/")[0] in {leased.key for leased in LEASED}:
             hint = f"name it {rest}, and choose the namespace for all of the request with -n, or with in_namespace()"
             raise ForeignObjectError(f"{quoted(ref)} names a namespace: {ONE_NAMESPACE}", hint=hint) from None
         raise
@@ -76,9 +81,9 @@ def amount_of(kind: Kind, amount: int | str, what: str) -> int:
 
 
 def parse_amount(text: str) -> tuple[str, int]:
-    """Return `semaphore/a=2`, `mutex/b` or `rwmutex/c=read` as the object's name and the amount.
+    """Parse `semaphore/a=2`, `mutex/b` or `rwmutex/c=read` into the object's name and its permits.
 
-    Without one it is one permit; an RWMutex is then locked to write. Raises `InvalidInput`.
+    Without an amount, that is one permit, or for an RWMutex the lock for writing. Raises `InvalidInput`.
     """
     kind = _leased_kind(text)
     target, amount = split_amount(kind, text.partition("/")[2])

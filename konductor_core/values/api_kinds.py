@@ -11,14 +11,14 @@ QUALIFIED_PATTERN: Final = rf"[A-Za-z][-A-Za-z0-9]{{0,62}}\.{GROUP_PATTERN}"
 
 
 class ApiKind(NamedTuple):
-    """A kind by any of its names: `Certificate`, `certificates` or `cert`. The core group is empty.
-
-    Without a `version`, it means the one that the API server prefers.
-    """
+    """A kind of the Kubernetes API."""
 
     name: str
+    """Any of its names: `Certificate`, `certificates` or `cert`."""
     version: str = ""
+    """Empty for the version that the API server prefers."""
     group: str = ""
+    """Empty for the core group."""
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -41,7 +41,7 @@ class ApiKind(NamedTuple):
 
     @property
     def instead_of_waiting(self) -> str:
-        """What to use in place of a condition on a kind that never becomes ready; empty for other kinds."""
+        """The advice for a user who waits for a kind that never becomes ready, such as a ConfigMap. Else empty."""
         name = self.name.lower()
         if self.group in {"", "batch"} and name in {"cronjob", "cronjobs", "cj"}:
             return "select its Jobs by their labels in wait-for, as in job[LABEL=VALUE]"

@@ -3,15 +3,18 @@
 from typing import Literal, NamedTuple
 
 PodProblem = Literal["stuck", "crashing", "failed", "unready", "gated", "missing"]
-"""The most telling first. A pod that is `stuck` cannot start, and one that is `unready` may only need time."""
+"""The most telling problem first. A pod that is `stuck` cannot start, and one that is `unready` may only need time."""
 
 
 class AwaitedPod(NamedTuple):
-    """`text` describes the `problem` in a sentence. The log of `container` says more. A `missing` pod has no name."""
+    """A pod that is not ready, and why."""
 
     name: str
+    """Empty if the problem is that the pod is `missing`."""
     problem: PodProblem
     text: str
+    """The problem as a sentence."""
     container: str = ""
+    """The container whose log says more, if there is one."""
     has_restarted: bool = False
     """True if the container runs again, so that its failure is in its previous log."""

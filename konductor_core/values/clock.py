@@ -1,4 +1,8 @@
-"""The boot clock, for deadlines of leases and waits. It also counts time in which the machine sleeps."""
+"""The boot clock, by which leases and waits have their deadlines.
+
+Unlike `time.monotonic`, it also counts the time in which the machine sleeps. A lease expires in Redis meanwhile, and
+its holder must notice that when it wakes up.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +33,11 @@ Each call to Redis reads it several times. This form takes a third less time tha
 
 def container_age() -> float:
     """Return the seconds since this container was started, or its pod if its containers share processes."""
+    # The 20th field after the program's name is the start of the process, in clock ticks since the boot.
     fields = read("/proc/1/stat").rpartition(")")[2].split()
     return boottime() - int(fields[19]) / os.sysconf("SC_CLK_TCK") if len(fields) > 19 else 0.0
 
 
 def boot_id() -> str:
-    """Return the ID of the boot from which these seconds count, or nothing if it is unknown."""
+    """Return the ID of the boot from which `boottime` counts, or "" if it is unknown."""
     return read("/proc/sys/kernel/random/boot_id").strip()

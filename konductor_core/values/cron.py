@@ -30,6 +30,7 @@ _MACROS: Final = {
 _MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _WEEKDAYS: Final = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
 _UNRESTRICTED: Final = re.compile(r"\*(/\+?0*1)?")
+"""Matches `*` and `*/1`."""
 _SEARCHED_DAYS: Final = 5 * 366
 """How far Kubernetes looks for the next time."""
 
@@ -48,20 +49,25 @@ class Schedule(NamedTuple):
         return cls(_Fields.parse(_MACROS.get(text, text)), UTC if zone in {"", "UTC"} else ZoneInfo(zone))
 
     def starts(self, moment: datetime, *, step: int) -> Iterator[datetime]:
-        """Yield the times in UTC: with a `step` of 1 those after a moment, with -1 those up to it, the latest first."""
+        """Yield the schedule's times in UTC, the nearest first.
+
+        With a `step` of 1 those are the times after `moment`, and with -1 the times up to `moment`.
+        """
         times = self.fields.times(moment.astimezone(self.zone).date(), self.zone, step=step)
         return (start for start in times if (start > moment) == (step > 0))
 
 
 class _Fields(NamedTuple):
-    """The values that the five fields of a schedule allow. With `either_day`, one of the day fields has to match."""
+    """The values that the five fields of a schedule allow."""
 
     minutes: set[int]
     hours: set[int]
     days: set[int]
     months: set[int]
     weekdays: set[int]
+    """Sunday is 0."""
     either_day: bool
+    """True if both `days` and `weekdays` are restricted. A day then has to match only one of them."""
 
     @classmethod
     def parse(cls, schedule: str) -> _Fields:
@@ -84,6 +90,7 @@ class _Fields(NamedTuple):
                 yield from sorted(self._times_of(day, zone))[::step]
 
     def _times_of(self, day: date, zone: tzinfo | None) -> Iterator[datetime]:
+        """Yield the times of one day in UTC, in no order. A local time that occurs only once is yielded twice."""
         for hour, minute, fold in product(self.hours, self.minutes, (0, 1)):
             start = datetime.combine(day, time(hour, minute, fold=fold), zone).astimezone(UTC)
             if start.astimezone(zone).time() == time(hour, minute):  # else the clocks leave it out
@@ -91,7 +98,10 @@ class _Fields(NamedTuple):
 
 
 def _values(field: str, lowest: int, highest: int, names: Sequence[str] = ()) -> set[int]:
-    """Return the values of a field such as `1-5,*/15,mon`. `5/15` means from 5 on."""
+    """Return the values of a field such as `1-5,*/15,mon`. `5/15` means every 15 from 5 on.
+
+    `names` stand for the values from `lowest` on. Raises `ValueError`.
+    """
     values: set[int] = set()
     for part in filter(None, field.split(",")):
         span, _, step = part.partition("/")

@@ -1,4 +1,4 @@
-"""Durations as people write them: `1h30m`, `1h 30m`, `1d`, `30min`, `1 hour`, `PT1H`, `01:30:00`."""
+"""Parses durations as people write them: `1h30m`, `1h 30m`, `1d`, `30min`, `1 hour`, `PT1H`, `01:30:00`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final
 __all__ = ["EXAMPLES", "nanoseconds"]
 
 EXAMPLES: Final = "write it like 30s, 1h30m or 500ms"
-_LONGEST: Final = 64
+_MAX_CHARS: Final = 64
 
 _SECOND: Final = 10**9
 _UNITS: Final = {
@@ -25,14 +25,19 @@ _UNITS: Final = {
     }.items()
     for word in words.split()
 }
-_UNEVEN: Final = re.compile(r"mo|mon|months?|y|yrs?|years?")
+"""Name of a unit → its nanoseconds."""
+_MONTHS_OR_YEARS: Final = re.compile(r"mo|mon|months?|y|yrs?|years?")
 _PART: Final = re.compile(r"([0-9]*)(?:\.([0-9]+))?(?<=[0-9]) *([^\W\d_]*) *")
+"""Matches one number with its unit: the whole digits, the digits of the fraction, and the unit."""
 _CLOCK: Final = re.compile(r"([0-9]+):([0-5][0-9])(?::([0-5][0-9]))?")
 
 
 def nanoseconds(text: str) -> int:
-    """Return a duration, each part rounded up. Raises `ValueError` with the end of a sentence that names the text."""
-    if len(text) > _LONGEST:
+    """Return a duration in nanoseconds, each part rounded up.
+
+    Raises `ValueError`, whose message continues a sentence that begins with the text.
+    """
+    if len(text) > _MAX_CHARS:
         raise ValueError(f"is not a duration: {EXAMPLES}")
     text = text.strip()
     if text == "0":
@@ -47,7 +52,7 @@ def nanoseconds(text: str) -> int:
         text = date.replace("M", "mo") + time.lower()
     parts = _parts(text)
     return sum(
-        -(-int(whole + fraction) * _size(unit, f"{whole}.{fraction}".rstrip("."), parts) // 10 ** len(fraction))
+        -(-int(whole + fraction) * _unit_ns(unit, f"{whole}.{fraction}".rstrip("."), parts) // 10 ** len(fraction))
         for whole, fraction, unit in parts
     )
 
@@ -55,24 +60,25 @@ def nanoseconds(text: str) -> int:
 def _parts(text: str) -> list[tuple[str, ...]]:
     """Return the whole digits, the digits of the fraction, and the unit of each part."""
     parts, position = [], 0
-    while found := _PART.match(text, position):
-        if not (found[1] or found[2]):
+    while match := _PART.match(text, position):
+        if not (match[1] or match[2]):
             break
-        parts.append(found.groups(""))
-        position = found.end()
+        parts.append(match.groups(""))
+        position = match.end()
     if not parts or position < len(text):
         raise ValueError(f"is not a duration: {EXAMPLES}")
     return parts
 
 
-def _size(unit: str, number: str, parts: list[tuple[str, ...]]) -> int:
+def _unit_ns(unit: str, number: str, parts: list[tuple[str, ...]]) -> int:
+    """Return the nanoseconds of the unit that follows `number`. The other `parts` show what an `M` means."""
     if not unit:
         raise ValueError(
             f"has no unit: for seconds write {number}s" if len(parts) == 1 else f"has no unit after {number}"
         )
-    if unit == "M" and not {each.lower() for *_, each in parts} & {"h", "s"}:
+    if unit == "M" and not {other_unit.lower() for *_, other_unit in parts} & {"h", "s"}:
         raise ValueError(f"can mean minutes or months: write {number}m, or a number of days like 30d")
-    if _UNEVEN.fullmatch(unit.lower()):
+    if _MONTHS_OR_YEARS.fullmatch(unit.lower()):
         raise ValueError("has months or years, whose lengths differ: write a number of days like 30d")
     if unit.lower() not in _UNITS:
         raise ValueError(f"is not a duration: {EXAMPLES}")

@@ -66,16 +66,16 @@ KEY_TTL: Final = HOUR
 """Time after which an unused key of an object that grants permits is forgotten, unless its spec has another."""
 
 OPENING_KEY_TTL: Final = 7 * DAY
-"""The same for an object that opens."""
+"""Time after which an unused key of an object that opens is forgotten, unless its spec has another."""
 
 MIN_TTL: Final = 100
-"""The shortest TTL of a lease. A round trip may take longer than a shorter one."""
+"""The shortest TTL of a lease. With less, a round trip to Redis could outlast the lease."""
 
 MIN_KEPT_TTL: Final = 15 * SECOND
-"""The minimum TTL of a lease that a keeper renews. It renews after a third of the TTL, also on a slow node."""
+"""The shortest TTL of a lease that a pod's sidecar renews. It renews after a third of the TTL, even on a slow node."""
 
 CLAIM_WINDOW: Final = 5 * SECOND
-"""Claim window: a queued waiter must confirm its grant within this time."""
+"""Time in which a queued waiter must confirm its grant."""
 
 HEARTBEAT: Final = 25 * SECOND
 """Interval at which a waiter sends a heartbeat and asks again."""
@@ -84,10 +84,13 @@ WAITER_TTL: Final = 60 * SECOND
 """Time after its last heartbeat in which a waiter keeps its place."""
 
 BLOCKED_AFTER: Final = 150
-"""Time after its last call or message from which a living waiter is blocked on its list again."""
+"""Time after its last call or message by which a living waiter blocks on its list again."""
 
 PARKED_TTL: Final = 11 * MINUTE
-"""The same for an unscheduled pod. Its heartbeats come from the controller, which may be away for ten minutes."""
+"""Time after its last heartbeat in which an unscheduled pod keeps its place.
+
+The heartbeats come from the controller, which may be down for ten minutes.
+"""
 
 START_TIMEOUT: Final = MINUTE
 """Default time for which a pod that fails to start may keep its permits from others."""
@@ -114,10 +117,10 @@ PROBE_WINDOW: Final = 1 * SECOND
 """Time in which a waiter must answer a probe by another request of its holder."""
 
 DURATION_PATTERN: Final = r"^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$"
-"""The form of Go, the only one that the CRDs take."""
+"""A duration as Go writes it. The CRDs take no other form."""
 
 FOREVER: Final = "forever"
-"""In place of a duration that is a limit: there is none. It is stored as `MAX_MS`."""
+"""The word for "no limit", in place of a duration that is a limit. It is stored as `MAX_MS`."""
 
 
 def to_ms(value: Duration, *, what: str = "duration") -> int:
@@ -130,7 +133,7 @@ def to_ms(value: Duration, *, what: str = "duration") -> int:
     ten years.
     """
     if type(value) is int and 0 <= value <= MAX_MS // SECOND:
-        return value * SECOND  # before the others, because most calls have such a timeout
+        return value * SECOND  # checked first for speed: most calls have whole seconds as their timeout
     if isinstance(value, str):
         ms = _parse(value, what)
     elif isinstance(value, timedelta):
@@ -153,7 +156,7 @@ def timeout_ms(value: Duration | None, what: str = "timeout") -> int | None:
 
 
 def limit_ms(value: Duration, *, what: str = "duration") -> int:
-    """Return a duration or `forever` in milliseconds."""
+    """Return a duration or `forever` in milliseconds. Raises `InvalidInput`."""
     try:
         return MAX_MS if value == FOREVER else to_ms(value, what=what)
     except InvalidInput as error:
@@ -166,6 +169,7 @@ def limit_text(ms: int) -> str:
 
 
 def _from_seconds(value: float, what: str) -> int:
+    """Return seconds as milliseconds, rounded up. A value out of range stays out of range, for `to_ms` to refuse."""
     if value != value or value in {math.inf, -math.inf}:  # noqa: PLR0124 - isnan refuses huge integers
         raise InvalidInput(f"{what} {quoted(value)} is not a finite number of seconds: {EXAMPLES}")
     if value < 0:
@@ -178,6 +182,7 @@ def _from_seconds(value: float, what: str) -> int:
 
 
 def _parse(text: str, what: str) -> int:
+    """Return a text as milliseconds, rounded up. A negative duration gives -1, for `to_ms` to refuse."""
     if text.startswith("-") and is_duration(text[1:]):
         return -1
     try:
@@ -188,7 +193,7 @@ def _parse(text: str, what: str) -> int:
 
 
 def is_duration(text: str) -> bool:
-    """Tell if a text has the form of a duration."""
+    """Return whether a text has the form of a duration."""
     try:
         nanoseconds(text)
     except ValueError as error:
@@ -246,5 +251,5 @@ def date_time(ms: int) -> str:
 
 
 def _utc(seconds: int) -> time.struct_time:
-    """Return a time in UTC, from 1970 to 9999. Users can write others to Redis."""
+    """Return a time in UTC, limited to the years 1970 to 9999. Users can write any number to Redis."""
     return time.gmtime(min(max(0, seconds), 253_402_300_799))

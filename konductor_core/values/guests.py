@@ -1,4 +1,8 @@
-"""Shared namespaces. A *host* invites *guests*, whose pods hold its objects as `@<namespace>/<name>`."""
+"""Names for shared namespaces.
+
+A *host* is a namespace that shares its locks, and its *guests* are the namespaces that it invites. In the host, a
+holder from a guest is called `@<namespace>/<name>`, so that it differs from the host's own holder of that name.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,7 @@ SHARED_WITH: Final = f"{GROUP}/shared-with"
 """Annotation of a namespace: the other namespaces whose pods may use its objects."""
 
 USER_PREFIX: Final = "konductor-"
-"""The name of a namespace's Redis user is this, followed by the namespace."""
+"""The name of a namespace's Redis user is this prefix, followed by the namespace."""
 
 ONE_NAMESPACE: Final = "a request is granted atomically, which Redis can do only within one namespace"
 """The reason why a request cannot name objects of two namespaces."""
@@ -38,12 +42,15 @@ class ForeignObjectError(InvalidInput):
 
 
 def namespace_of_user(user: str) -> str:
-    """Return the namespace that a Redis user is named after, or nothing. After a collision, `.db0` follows its name."""
+    """Return the namespace that a Redis user is named after, or "".
+
+    If another user already had the plain name, a suffix such as `.db0` follows the namespace.
+    """
     return user.removeprefix(USER_PREFIX).partition(".")[0] if user.startswith(USER_PREFIX) else ""
 
 
 def holder_in(namespace: str, home: str, holder: str) -> str:
-    """Return the name that a holder has in `namespace`, if its pod is in `home`. A name that has that form stays."""
+    """Return the name that a holder from the namespace `home` has in `namespace`. The prefix is never added twice."""
     if not home or home == namespace:
         return holder
     prefix = f"@{home}/"
@@ -51,25 +58,25 @@ def holder_in(namespace: str, home: str, holder: str) -> str:
 
 
 def split_guest(holder: str) -> tuple[str, str]:
-    """Return namespace and name of `@team-a/load`; an empty namespace for any other holder."""
-    found = GUEST.match(holder)
-    return (found[1], holder[found.end() :]) if found else ("", holder)
+    """Return the namespace and the name of `@team-a/load`. For a holder without that prefix, the namespace is empty."""
+    prefix = GUEST.match(holder)
+    return (prefix[1], holder[prefix.end() :]) if prefix else ("", holder)
 
 
 def guest_of(holder: str, namespace: str) -> str:
-    """Return the namespace of a holder of an object in `namespace`; nothing if it is the same."""
+    """Return the namespace of a holder of an object in `namespace`, or "" if the holder is from that same namespace."""
     guest = split_guest(holder)[0]
     return "" if guest == namespace else guest
 
 
 def listed(text: str | None) -> frozenset[str]:
-    """Return the namespaces in a list such as that of `SHARED_WITH`. Commas or spaces separate them."""
+    """Return the namespaces in a list such as `SHARED_WITH`. Commas or spaces separate them."""
     return frozenset(filter(_is_namespace, _entries(text)))
 
 
 def unlisted(text: str | None) -> list[str]:
-    """Return the entries of such a list that are no names of namespaces."""
-    return [each for each in _entries(text) if not _is_namespace(each)]
+    """Return the entries that `listed` leaves out, because they are no names of namespaces."""
+    return [entry for entry in _entries(text) if not _is_namespace(entry)]
 
 
 def _entries(text: str | None) -> list[str]:

@@ -1,4 +1,8 @@
-"""Holders of holds: leases that last until a Job has ended or a barrier has opened. The name says which."""
+"""Makes and reads the holder names of holds.
+
+A *hold* is a lease that several pods share, and that lasts until a Job has ended or a barrier has opened. Its holder
+name says which: `job/train/1f0c2b9e` or `barrier/deployed/v2`.
+"""
 
 from __future__ import annotations
 
@@ -13,32 +17,33 @@ from konductor_core.values.names import check_key, check_name
 __all__ = ["HoldEnd", "job_holder", "rerun_command"]
 
 UID_LENGTH: Final = 8
+"""How many characters of the Job's uid the holder name has."""
 
 
 def job_holder(name: str, uid: str) -> str:
-    """Return the holder for all pods of a Job. A later Job of the same name has another."""
+    """Return the holder name for all pods of a Job. A later Job of the same name gets another."""
     return f"job/{name}/{uid[:UID_LENGTH]}"
 
 
 class HoldEnd(NamedTuple):
-    """What ends a hold."""
+    """The Job or the barrier that ends a hold."""
 
     ref: ObjectRef
     """The Job or the barrier. The barrier's key may be a run, which counts only if the barrier is keyed."""
     uid: str = ""
-    """The beginning of the Job's uid."""
+    """The beginning of the Job's uid. Empty for a barrier."""
 
     @classmethod
     def of(cls, holder: str, namespace: str) -> HoldEnd | None:
-        """Return what ends the hold of a holder in a namespace; None if its name says nothing of that."""
+        """Return what ends the hold of a holder in a namespace, or None if the name is not that of a hold."""
         guest, name = split_guest(holder)
-        word, _, rest = name.partition("/")
+        kind, _, rest = name.partition("/")
         with suppress(InvalidInput):
-            if word == Kind.BARRIER.key:
+            if kind == Kind.BARRIER.key:
                 ref = ObjectRef.parse(name, guest or namespace)
                 return cls(ref._replace(name=check_name(ref.name), key=ref.key and check_key(ref.key)))
             job, _, uid = rest.partition("/")
-            if word == "job" and uid:
+            if kind == "job" and uid:
                 return cls(ObjectRef("Job", guest or namespace, check_name(job)), uid)
         return None
 
@@ -47,7 +52,7 @@ class HoldEnd(NamedTuple):
 
 
 def rerun_command(holder: str, namespace: str) -> str:
-    """Return the command that starts the hold of a holder again."""
+    """Return the koncli command that repeats the work of a hold."""
     from shlex import quote  # slow to import
 
     end = HoldEnd.of(holder, namespace)

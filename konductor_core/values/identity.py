@@ -1,4 +1,4 @@
-"""The API group, the kinds, and references to objects."""
+"""Defines Konductor's API group, its kinds, and `ObjectRef`, the reference to an object of any kind."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""Tell the exception of a signal handler from the errors of the code that it has interrupted.
+"""Distinguishes the exception of a signal handler from the errors of the code that the handler has interrupted.
 
-A handler may raise any class, such as `TimeoutError` or `ValueError`, at any line. Code that catches such a class calls
-`reraise_interruption` first, or uses `tolerate`.
+A program may raise `TimeoutError` from its handler of SIGALRM, and Python raises that at whatever line is running. If
+the library took it for a timeout of its own socket and retried, the program's exception would be lost. A handler may
+raise any class. So code that catches such a class calls `reraise_interruption` first, or uses `tolerate`.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ def reraise_interruption(error: BaseException) -> None:
 
 
 def is_interruption(error: BaseException) -> bool:
-    """Return whether a signal handler has raised an exception that was just caught."""
+    """Return whether a signal handler has raised an exception that was just caught.
+
+    That is so if the traceback has a handler's frame below the frame that caught it.
+    """
     trace = error.__traceback__
     while trace and (trace := trace.tb_next):
         if not _module(trace.tb_frame).startswith((*_CLIENTS, "konductor_core.")) and _is_handler(trace.tb_frame):
@@ -41,7 +45,11 @@ def _module(frame: FrameType) -> str:
 
 
 def _is_handler(frame: FrameType) -> bool:
-    """Return whether a frame was given the interrupted one as an argument, or runs a handler that is installed."""
+    """Return whether a frame is that of a signal handler.
+
+    Python passes the interrupted frame to a handler, so a frame among the locals, or at the end of `*args`, shows one.
+    Otherwise the frame must run the code of a handler that is installed.
+    """
     for value in frame.f_locals.values():
         if type(value[-1] if type(value) is tuple and value else value) is FrameType:
             return True

@@ -1,8 +1,11 @@
-"""The source of chance for the library's pauses and its choice of servers."""
+"""The random numbers for the library's pauses and its choice of servers."""
 
 from random import SystemRandom
 from typing import Final
 
 JITTER: Final = SystemRandom()
-"""The module `random` has one state for the whole program. A renewal in the background must not change the sequence
-that a program has seeded, and replicas with the same seed must not retry in step."""
+"""A generator apart from the module `random`, which has one state for the whole program.
+
+A renewal in the background must not change the sequence that a program has seeded, and replicas with the same seed must
+not retry in step.
+"""

@@ -1,4 +1,4 @@
-"""The reader of Kubernetes' objects: what the JSON of a pod or a Job means, whatever Konductor does with it.
+"""Readers for the JSON of Kubernetes' objects. They know what a field means in Kubernetes, and nothing of Konductor.
 
 A reader wraps an answer of the API, a manifest or a template, and copies nothing. An absent part reads as empty.
 """
@@ -15,15 +15,16 @@ JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 """Annotation of the pods of an Indexed Job."""
 
 JOB_UID: Final = "batch.kubernetes.io/controller-uid"
+"""Label of a Job's pods."""
 JOB_NAME: Final = "batch.kubernetes.io/job-name"
-"""Labels of the pods of a Job."""
+"""Label of a Job's pods."""
 
 ENDED_PHASES: Final = frozenset({"Succeeded", "Failed"})
 """The phases of a pod whose containers have stopped for good."""
 
 _DEFAULT_GRACE_S: Final = 30
 _LONGEST_GRACE_S: Final = 365 * 86_400
-"""Kubernetes accepts grace periods that no duration of Konductor can express."""
+"""The limit for a grace period. Kubernetes accepts longer ones than a duration of Konductor can express."""
 
 
 def moment_ms(timestamp: str | None) -> int:
@@ -54,7 +55,7 @@ class JobId(NamedTuple):
 
 
 class KubeObject:
-    """An object of any kind. Raises `InvalidInput` if a part has the wrong type, as only a manifest's can."""
+    """Reads an object of any kind. Raises `InvalidInput` if a part has the wrong type, as only a manifest can."""
 
     def __init__(self, body: Json) -> None:
         self.body = body
@@ -73,16 +74,16 @@ class KubeObject:
 
     @property
     def created_ms(self) -> int:
-        """The time of its creation; 0 if it was not created yet."""
+        """The `creationTimestamp`, or 0 if the object was not created yet."""
         return moment_ms(self.metadata.get("creationTimestamp"))
 
     @property
     def controller(self) -> Json:
-        """The reference to the owner that controls it, or an empty one."""
+        """The owner reference with `controller: true`, or an empty one."""
         return next((owner for owner in self.owners if owner.get("controller")), {})
 
     def is_outdated(self, observed: object) -> bool:
-        """Tell if an `observedGeneration` is before the present generation. Some operators write the number as text."""
+        """Return whether an `observedGeneration` is older than the object's. Some operators write it as text."""
         try:
             return int(str(observed)) < int(self.metadata.get("generation") or 0)
         except ValueError:
@@ -104,16 +105,16 @@ class KubeObject:
         return int(self.status.get(name) or 0)
 
     def selects(self, labels: Json) -> bool:
-        """Tell if a Service selects the pods with these labels. Without a selector it selects none."""
+        """Return whether a Service selects the pods with these labels. Without a selector it selects none."""
         selector = mapping(self.spec, "selector", "spec.")
         return bool(selector) and all(labels.get(name) == value for name, value in selector.items())
 
     def ref(self, kind: str) -> ObjectRef:
-        """Return the reference to it. Raises `KeyError` without a name or a namespace, so that a watch skips it."""
+        """Return the reference to the object. Raises `KeyError` without a name or a namespace, so a watch skips it."""
         return ObjectRef(kind, self.metadata["namespace"], self.metadata["name"])
 
     def condition(self, *types: str) -> Json:
-        """Return the first condition of these types that is true, or an empty one."""
+        """Return the first status condition of these types that is true, or an empty one."""
         for condition in self.conditions:
             if condition.get("type") in types and condition.get("status") == "True":
                 return condition
@@ -121,13 +122,14 @@ class KubeObject:
 
 
 class KubePod(KubeObject):
-    """A pod, or a template of pods. `index` is its completion index, empty unless its Job is Indexed."""
+    """Reads a pod, or a template of pods."""
 
     def __init__(self, body: Json) -> None:
         super().__init__(body)
         self.phase: str = self.status.get("phase", "")
         self.has_ended = self.phase in ENDED_PHASES
         self.index: str = self.annotations.get(JOB_INDEX, "")
+        """The completion index. Empty unless the pod's Job is Indexed."""
         self.init_containers = items(self.spec, "initContainers", "spec.")
         self.app_containers = items(self.spec, "containers", "spec.")
         self.init_statuses = items(self.status, "initContainerStatuses", "status.")
@@ -135,7 +137,7 @@ class KubePod(KubeObject):
 
     @property
     def controlling_job(self) -> JobId:
-        """The Job that counts the pod, and replaces it after a failure. An orphan has none."""
+        """The Job that counts the pod, and replaces it after a failure. A pod that has outlived its Job has none."""
         owner = self.controller
         if owner.get("kind") != "Job":
             return JobId()
@@ -143,7 +145,10 @@ class KubePod(KubeObject):
 
     @property
     def job(self) -> JobId:
-        """The Job whose work the pod does. An orphan has it only in its labels, which `manualSelector` leaves out."""
+        """The Job whose work the pod does, even if that Job was deleted.
+
+        A pod that has outlived its Job names it only in its labels, and not even there with `manualSelector`.
+        """
         job = self.controlling_job
         if not job.name and (uid := text(self.labels, JOB_UID, "metadata.labels.")):
             return JobId(text(self.labels, JOB_NAME, "metadata.labels."), uid)
@@ -151,12 +156,12 @@ class KubePod(KubeObject):
 
     @property
     def is_interrupted(self) -> bool:
-        """True if it is being deleted or evicted. Its program may exit with 0 then, without having done its work."""
+        """True if the pod is being deleted or evicted. Its program may then exit with 0 before its work is done."""
         return self.is_deleting or bool(self.condition("DisruptionTarget"))
 
     @property
     def grace_ms(self) -> int:
-        """The time between TERM and KILL for its containers. A deletion may ask for more than the spec has."""
+        """The time between SIGTERM and SIGKILL for the containers. A deletion may ask for more than the spec has."""
         seconds = self.spec.get("terminationGracePeriodSeconds")
         if not isinstance(seconds, int):
             seconds = _DEFAULT_GRACE_S
@@ -164,9 +169,10 @@ class KubePod(KubeObject):
 
     @property
     def has_stopped(self) -> bool:
-        """True if it is certain that none of its containers runs, or ever will.
+        """True if it is certain that no container of the pod runs, or ever will.
 
-        Only a kubelet knows that. The control plane also fails the pods of a lost node, but keeps their statuses.
+        For a scheduled pod, only its kubelet knows that. The control plane also fails the pods of a lost node, whose
+        containers may still run, but it keeps their container statuses.
         """
         if not self.spec.get("nodeName"):
             return self.has_ended or self.is_deleting
@@ -176,7 +182,7 @@ class KubePod(KubeObject):
 
     @property
     def may_restart(self) -> bool:
-        """True if the kubelet may start a container of its app again, by the pod's policy or by the container's."""
+        """True if the kubelet may restart a container of the app, by the pod's policy or by the container's."""
         policy = self.spec.get("restartPolicy", "Always")
         return any(
             (container.get("restartPolicy") or policy) != "Never" or container.get("restartPolicyRules")
@@ -185,10 +191,7 @@ class KubePod(KubeObject):
 
 
 class KubeJob(KubeObject):
-    """A Job. `outcome` is `Complete` or `Failed` once it has ended, and `reason` and `message` say why.
-
-    `FailureTarget` and `SuccessCriteriaMet` are no outcome: the Job's pods still run then.
-    """
+    """Reads a Job."""
 
     def __init__(self, body: Json) -> None:
         super().__init__(body)
@@ -198,24 +201,29 @@ class KubeJob(KubeObject):
         self.succeeded: int = self.status.get("succeeded") or 0
         end = self.condition("Complete", "Failed")
         self.outcome: str = end.get("type", "")
+        """`Complete` or `Failed` once the Job has ended.
+
+        `FailureTarget` and `SuccessCriteriaMet` are no outcome, because the Job's pods still run then.
+        """
         self.reason: str = end.get("reason", "")
+        """The reason of the outcome, such as `BackoffLimitExceeded`."""
         self.message: str = end.get("message", "")
         self.ended_ms = moment_ms(end.get("lastTransitionTime"))
 
     @property
     def own_labels(self) -> Json:
-        """Its labels. The API server gives a Job without any those of its template."""
+        """The Job's labels. The API server gives a Job without any labels those of its template."""
         return self.labels or self.template.labels
 
     @property
     def size(self) -> int:
-        """The number of its pods that must succeed: its completions, or the parallelism of a work queue."""
+        """The number of pods that must succeed: the completions, or the parallelism of a work queue."""
         sizes = (self.spec.get("completions"), self.spec.get("parallelism"), 1)
         return next(int(size) for size in sizes if size is not None)
 
     @property
     def parallelism(self) -> int:
-        """The most pods that it runs at once, apart from those that are terminating."""
+        """The most pods that the Job runs at once, apart from those that are terminating."""
         limits = (self.spec.get("parallelism") or 1, self.spec.get("completions"))
         return min((limit for limit in limits if isinstance(limit, int)), default=1)
 
@@ -227,5 +235,5 @@ class KubeJob(KubeObject):
 
 
 def is_own_container(name: str) -> bool:
-    """Tell if the webhook has added a container. Such a container fails because of something that happened before."""
+    """Return whether the webhook has added a container. The failure of such a container has an earlier cause."""
     return name.startswith("konductor-")

@@ -1,4 +1,4 @@
-"""Contexts of kubeconfig, as kubectl reads them."""
+"""Finds a context of kubeconfig and its namespace, as kubectl does."""
 
 from __future__ import annotations
 
@@ -34,18 +34,18 @@ def find_context(env: Mapping[str, str], name: str | None = None) -> Context | N
                 data = file.read()
         except OSError:
             continue
-        context, found = _read(data, path)
-        current = current or context
-        namespaces = found | namespaces
+        file_current, file_namespaces = _read(data, path)
+        current = current or file_current
+        namespaces = file_namespaces | namespaces
     chosen = name or current
     return Context(chosen, namespaces[chosen]) if chosen in namespaces else None
 
 
 def _paths(env: Mapping[str, str]) -> list[str]:
-    if listed := env.get("KUBECONFIG"):
-        return [path for path in listed.split(os.pathsep) if path]
+    if path_list := env.get("KUBECONFIG"):
+        return [path for path in path_list.split(os.pathsep) if path]
     home = env.get("HOME")
-    return [os.path.join(home, ".kube", "config")] if home else []  # noqa: PTH118 - as above
+    return [os.path.join(home, ".kube", "config")] if home else []  # noqa: PTH118 - pathlib is slow to import
 
 
 def _read(data: bytes, path: str) -> tuple[str | None, dict[str, str | None]]:
@@ -55,10 +55,12 @@ def _read(data: bytes, path: str) -> tuple[str | None, dict[str, str | None]]:
     try:
         document = next(yaml.load_all(data, getattr(yaml, "CSafeLoader", yaml.SafeLoader)), None) or {}
         contexts = document.get("contexts") or ()
-        found = {_text(each, "name") or "": _text(each.get("context") or {}, "namespace") for each in contexts}
-        return _text(document, "current-context"), found
+        namespaces = {
+            _text(context, "name") or "": _text(context.get("context") or {}, "namespace") for context in contexts
+        }
+        return _text(document, "current-context"), namespaces
     except (yaml.YAMLError, AttributeError, TypeError, ValueError) as error:
-        mark = getattr(error, "problem_mark", None)  # its text could show a token
+        mark = getattr(error, "problem_mark", None)  # only the position: the error's text could show a token
         place = f"{path}:{mark.line + 1}" if mark else path
         raise InvalidInput(f"{place} is no valid kubeconfig", hint="kubectl config view says what is wrong") from None
 

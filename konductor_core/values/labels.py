@@ -1,4 +1,4 @@
-"""Labels: the rules of Kubernetes for their keys and values."""
+"""Checks the keys and values of labels by the rules of Kubernetes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What must be decoded or guessed, because earlier releases store it only inside a name, a number or a sentence.
+"""Decodes or guesses what earlier releases store only inside a name, a number or a sentence.
 
 Each function is the fallback for data that lacks a field. Clients import this module, so it imports nothing slow.
 """
@@ -13,34 +13,42 @@ from konductor_core.errors import Superseded
 _DEPLOYED: Final = re.compile(
     r"(.+)-(?!\d+-)[bcdfghjklmnpqrstvwxz2456789]{8,10}-[bcdfghjklmnpqrstvwxz2456789]{5}"  # digits are a CronJob's time
 )
+"""The name of a Deployment's pod: `NAME-HASH-SUFFIX`. Kubernetes generates both from letters that make no words."""
 _GENERATED: Final = re.compile(r"(.+)-[bcdfghjklmnpqrstvwxz2456789]{5}")
-"""Names that Kubernetes has generated: their letters make no words."""
+"""A name with a generated suffix, as that of a Job's pod."""
 _SCHEDULED: Final = re.compile(r"((.+)-(?:2[5-9]|[3-9]\d)\d{6})(?:-(\d+))?")
-"""The Job of a CronJob, and an index. The time is in minutes since 1970, which no date such as 20261229 can be."""
+"""The name of a CronJob's Job, perhaps with an index. The groups are the Job, the CronJob and the index.
+
+The time is in minutes since 1970, which no date such as 20261229 can be.
+"""
 
 
 def last_held_ms(score: int) -> int:
-    """Return when a hold with this score was last held."""
+    """Return when a hold was last held, from its score in Redis. A superseded hold has that time as a negative score.
+    """
     return abs(score)
 
 
 def deferred_stop(token: int) -> str:
-    """Return what a mutex's `latest` has for an outdated lease that is not asked to stop yet."""
+    """Return the value of a mutex's field `latest` for an outdated lease that is not asked to stop yet."""
     return f"0{token}"
 
 
 def latest_possible_ms(time_ms: int) -> int:
-    """Return the end of the time of a request. Kubernetes has only seconds, so a whole one stands for all of it."""
+    """Return the latest moment that the time of a request may stand for.
+
+    Kubernetes has only seconds, so a whole second stands for all of that second.
+    """
     return time_ms if time_ms % 1000 else time_ms + 999
 
 
 def exact_ms(time_ms: int) -> int:
-    """Return a time of a request that is not taken for a whole second."""
+    """Return the time of a request, moved by 1 ms if it would otherwise be taken for a whole second."""
     return time_ms if time_ms % 1000 else time_ms + 1
 
 
 def deployment_of(pod: str) -> str:
-    """Return the Deployment that a pod's name shows, such as `shop` for `shop-7d9c5b8f64-x7k2p`, or nothing."""
+    """Return the Deployment that a pod's name shows, such as `shop` for `shop-7d9c5b8f64-x7k2p`, or ""."""
     match = _DEPLOYED.fullmatch(pod)
     return match[1] if match else ""
 
@@ -97,9 +105,9 @@ def failure_facts(reason: str) -> dict[str, Any]:
 # A stored condition of a gate and a stored obstacle cannot gain a field: earlier releases would refuse them.
 
 ABSENT: Final = "does not exist"
-"""The `observed_state` of a condition whose object is missing."""
+"""The state in the stored message of a condition whose object is missing."""
 UNREADY: Final = "its node is not ready: "
-"""The beginning of the obstacle of a pod on such a node. The name of the node follows."""
+"""The beginning of the stored obstacle of a pod whose node is not ready. The name of the node follows."""
 
 
 def observed_state(message: str) -> str:
@@ -108,17 +116,17 @@ def observed_state(message: str) -> str:
 
 
 def unready_node(obstacle: str) -> str:
-    """Return the node in the stored text of an obstacle, if that node is the obstacle."""
+    """Return the node that the stored text of an obstacle names as not ready, or ""."""
     return obstacle.removeprefix(UNREADY) if obstacle.startswith(UNREADY) else ""
 
 
 def blames(reason: str | None, participant: str) -> bool:
-    """Tell if the stored reason of a failed barrier or wait group names the failure of this participant."""
+    """Return whether the stored reason of a failed barrier or wait group names the failure of this participant."""
     return any(f"{participant} {outcome}" in (reason or "") for outcome in ("has failed", "was superseded"))
 
 
 def is_by_resource(detail: str | None) -> bool:
-    """Tell if the stored detail of an event names a custom resource as the actor."""
+    """Return whether the stored detail of an event names a custom resource as the actor."""
     return (detail or "").startswith("by cr/")
 
 
@@ -126,13 +134,13 @@ def is_by_resource(detail: str | None) -> bool:
 
 
 def last_error(termination_message: str) -> str:
-    """Return the last error of one of Konductor's containers, with its hint; nothing if it has printed none."""
+    """Return the last error that one of Konductor's containers has printed, with its hint, or ""."""
     _, marker, error = f"\n{termination_message}".rpartition("\nerror: ")
     return error.strip().replace("\nhint: ", "; ") if marker else ""
 
 
 def object_in(error: str) -> str:
-    """Return the object that such an error is about, with its key: `barrier/extract/2026-12-17`. Else nothing."""
+    """Return the object that a container's error is about, with its key: `barrier/extract/2026-12-17`. Else ""."""
     kinds = "barrier|waitgroup|gate|once|semaphore|lease|mutex|rwmutex"
     match = re.search(rf"\b(?:{kinds})/[-.a-z0-9]*[a-z0-9](?:/[^\s,;]*[^\s,;:.])?", error)
     return match[0] if match else ""

@@ -1,4 +1,7 @@
-"""Members of leases: the pods and clients that hold one under the same name, and the Jobs that they work for."""
+"""Describes the *members* of a lease: the pods and clients that hold it under one holder name.
+
+It also has what the webhook tells such a pod about its Job, in environment variables.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ __all__ = [
 ]
 
 MEMBERS_LIMIT: Final = 1_000
-"""The most pods and clients of one lease. `lua/lib/member_lists.lua` has the same."""
+"""The most pods and clients of one lease. `lua/lib/member_lists.lua` has the same number."""
 
 JOB_STAMP: Final = "KONDUCTOR_JOB_STAMP"
 """The variable in which the pod of a Job or task has its `JobStamp`."""
@@ -30,10 +33,10 @@ HOLD_ROLE: Final = "KONDUCTOR_HOLD_ROLE"
 """The variable in which the acquire container of a hold's pod has its `PodRole`."""
 
 RESTARTS_ALWAYS: Final = "KONDUCTOR_RESTARTS_ALWAYS"
-"""Set in the acquire container of a pod that never ends. A final loss at a mutex would keep it down for good."""
+"""Set in the acquire container of a pod that never ends. Losing a conflict for good would keep that pod down."""
 
 ACQUIRE_IN_KEEPER: Final = "KONDUCTOR_ACQUIRE_IN_KEEPER"
-"""Set in an acquire container and a keeper that have the same variables, so that the keeper can run the acquire."""
+"""Set if the acquire container and the sidecar have the same variables, so that the sidecar can run the acquire."""
 
 
 def member_name(owner: Owner, client: str = "") -> str:
@@ -47,55 +50,54 @@ def split_member(name: str) -> dict[str, str]:
 
 
 class Sharing(Protocol):
-    """How a client treats the other clients of its holder."""
+    """The policy of a client towards other clients with the same holder name."""
 
     def gives_way(self, client: str) -> bool:
         """Return whether another client, by its name in Redis, loses its share of a lease to this one."""
 
     def warn_kept(self, ref: str, holder: str) -> None:
-        """Report that a lease stays after its release."""
+        """Report that a lease stays after this client's release, because other members still use it."""
 
 
 class JobStamp(NamedTuple):
-    """A Job, as `onConflict` and holds see it; or a task: the pods without a Job that share a run and an arrival ID.
+    """The identity and the age of a Job, by which `onConflict` and holds compare requests.
 
-    `time_ms` is its scheduled time, else its creation; with 0 it is unknown, and with None that of the request counts.
-    `rerun_ms` is its creation if `koncli rerun` has made it, else 0. If a loss `is_final`, the pod that has
-    learnt of it does not compete again.
+    It may also stand for a *task*: the pods without a Job that share a run and an arrival ID.
     """
 
     uid: str = ""
     time_ms: int | None = None
+    """The Job's scheduled time, else its creation. 0 if that is unknown. With None, the time of the request counts."""
     rerun_ms: int = 0
+    """The Job's creation if `koncli rerun` has made it, else 0."""
     is_final: bool = False
+    """True if a pod that has learnt that it lost a conflict does not compete again."""
 
     def __str__(self) -> str:
         return f"{self.uid} {self.time_ms} {self.rerun_ms}"
 
     def for_annotations(self, pod_uid: str, *, is_final: bool = True) -> JobStamp:
-        """Return the stamp with which a pod's annotations acquire. A pod without one competes for itself."""
+        """Return the stamp with which a pod's annotations acquire. A pod without a Job competes under its own uid."""
         return self._replace(uid=self.uid or pod_uid, is_final=is_final)
 
     @classmethod
     def parse(cls, text: str | None) -> JobStamp:
-        """Return the stamp in a variable; an empty one for any other text."""
+        """Return the stamp in the variable `JOB_STAMP`, or an empty stamp for any other text."""
         uid, *times = (text or "").split(" ")
-        if len(times) == 2 and all(each.isascii() and each.isdigit() and len(each) < 16 for each in times):
+        if len(times) == 2 and all(time.isascii() and time.isdigit() and len(time) < 16 for time in times):
             return cls(uid, int(times[0]), int(times[1]))
         return cls()
 
 
 class PodRole(NamedTuple):
-    """The part that a pod has in its hold.
-
-    `step` is the name that all attempts at its work share, if it is known. Of the pods with one step and `job_index`,
-    at most `parallelism` work at once: a further one is a replacement.
-    """
+    """The part that a pod has in its hold, which is a lock that several pods keep between them."""
 
     step: str = ""
+    """The name that all attempts at the pod's work share, if it is known."""
     job: str = ""
     job_index: str = ""
     parallelism: int = 1
+    """The most pods with one `step` and `job_index` that work at once. A further pod is a replacement."""
     run: str = ""
 
     def __str__(self) -> str:
@@ -105,7 +107,7 @@ class PodRole(NamedTuple):
 
     @classmethod
     def parse(cls, text: str | None) -> PodRole:
-        """Return the role in a variable; an empty one for any other text."""
+        """Return the role in the variable `HOLD_ROLE`, or an empty role for any other text."""
         from urllib.parse import unquote
 
         try:
@@ -116,6 +118,6 @@ class PodRole(NamedTuple):
 
     @property
     def options(self) -> dict[str, str | int]:
-        """The options of an acquire that describe it."""
+        """The role as the options of an acquire in Redis."""
         texts = {"step": self.step, "job": self.job, "index": self.job_index, "run": self.run}
         return {"parallelism": self.parallelism, **{name: text for name, text in texts.items() if text}}

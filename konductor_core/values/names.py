@@ -23,22 +23,26 @@ LABEL_PATTERN: Final = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 _NAME: Final = re.compile(NAME_PATTERN)
 _LABEL: Final = re.compile(LABEL_PATTERN)
 GUEST: Final = re.compile(r"@([-a-z0-9]{1,63})/")
-"""The beginning of a holder's name that says from which namespace it is. `lua/lib/names.lua` has the same."""
-_MISREAD: Final = re.compile(r"[\x00-*,:-?\[-^`{-}\x7F]")
+"""The prefix of a holder from another namespace, such as `@team-a/`. `lua/lib/names.lua` has the same pattern."""
+_NEEDS_ESCAPE: Final = re.compile(r"[\x00-*,:-?\[-^`{-}\x7F]")
 """The characters of a key that a reference has as `%XX`. Shells, annotations and Redis keys give them a meaning.
 
-They are all ASCII characters but letters, digits and `-._~+@/`. The opposite set takes long to compile.
+They are all ASCII characters but letters, digits and `-._~+@/`. The pattern lists them, because a pattern with the
+opposite set takes long to compile.
 """
 _ESCAPE: Final = re.compile(rb"%([0-9A-Fa-f]{2})?")
 
 
 def join_key(name: str, key: str) -> str:
     """Return name and key as references have them: `x/feature/login%20page`, or the name alone without a key."""
-    return f"{name}/{_MISREAD.sub(_escape, key)}" if key else name
+    return f"{name}/{_NEEDS_ESCAPE.sub(_escape, key)}" if key else name
 
 
 def split_key(target: str, what: str = "name") -> tuple[str, str]:
-    """Return the checked name and key of `x` or `x/2026-12-17`; an empty key for the former. Raises `InvalidInput`."""
+    """Return the checked name and the unescaped key of `x/2026-12-17`. Raises `InvalidInput`.
+
+    For a plain name, the key is empty.
+    """
     name, slash, key = target.partition("/") if isinstance(target, str) else (target, "", "")
     check_name(name, what)
     what += f" {quoted(name)}: key"
@@ -108,8 +112,9 @@ def check_holder(value: str, what: str = "holder") -> str:
     return _check_line(value, what, HOLDER_MAX_BYTES + (guest.end() if guest else 0))
 
 
-def _check_line(value: str, what: str, most: int) -> str:
-    if len(value) > most or len(value.encode(errors="surrogatepass")) > most:
+def _check_line(value: str, what: str, max_bytes: int) -> str:
+    """Return `value` if it is one printable line of at most `max_bytes`, without space at its ends."""
+    if len(value) > max_bytes or len(value.encode(errors="surrogatepass")) > max_bytes:
         raise InvalidInput(f"{what} {quoted(value)} is too long: use at most {HOLDER_MAX_BYTES} bytes")
     if not value.isprintable():
         raise InvalidInput(f"{what} {quoted(value)} is not valid: leave out line breaks and other control characters")

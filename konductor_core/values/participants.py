@@ -1,4 +1,7 @@
-"""Participants of barriers and wait groups. An arrival ID names the work, so that all attempts at it count once."""
+"""Names the *participants* that barriers and wait groups count: Jobs, indexes of Jobs, and single pods.
+
+A participant's arrival ID names its work, and not the pod. So all attempts at that work count once.
+"""
 
 from __future__ import annotations
 
@@ -22,16 +25,20 @@ COPY: Final = "KONDUCTOR_POD_COPY"
 
 
 class Participant(NamedTuple):
-    """One who arrives. People know it by its `name`. `attempt` is the uid of its Job, with the index, or of its pod.
-
-    The pods of a Job with several completions and no index cannot be told apart. Each has its uid as `id`, and their
-    `pool` counts as many arrivals as its best attempt has made.
-    """
+    """One piece of work that arrives."""
 
     id: str
+    """The arrival ID."""
     name: str = ""
+    """The name by which people know it."""
     attempt: str = ""
+    """The uid of its Job, with the index, or of its pod."""
     pool: str = ""
+    """The name of the work, for a Job with several completions and no indexes. Else empty.
+
+    The pods of such a Job cannot be told apart. Each has its own uid as `id`, and the pool counts as many arrivals as
+    its best attempt has made.
+    """
 
     @property
     def uid(self) -> str:
@@ -40,7 +47,7 @@ class Participant(NamedTuple):
 
     @classmethod
     def of(cls, given: str | Participant, name: str = "") -> Participant:
-        """Return the participant, or one with this ID and name."""
+        """Return `given` if it is a participant, or else a participant with that ID and this name."""
         return cls(given, name) if isinstance(given, str) else given
 
     @classmethod
@@ -52,17 +59,17 @@ class Participant(NamedTuple):
 def participant_of(
     pod: tuple[str, str], job: tuple[str, str], *, work: str, index: str, is_pool: bool, given: str
 ) -> Participant:
-    """Return the participant that a pod is. `pod` and `job` are a name and a uid, both empty without a Job.
+    """Return the participant that a pod is. `pod` and `job` are each a name and a uid; `job` is empty without a Job.
 
     `work` is the name that all attempts share, if any. `given` is the pod's annotation `arrival-id`.
     """
     (pod_name, pod_uid), (job_name, job_uid) = pod, job
     if not job_uid:
-        found = Participant(work or pod_uid, pod_name, pod_uid)
+        participant = Participant(work or pod_uid, pod_name, pod_uid)
     elif index:
-        found = Participant(f"{work}/{index}", f"{job_name}-{index}", f"{job_uid}/{index}")
+        participant = Participant(f"{work}/{index}", f"{job_name}-{index}", f"{job_uid}/{index}")
     elif is_pool:
-        found = Participant(pod_uid, pod_name, job_uid, work)
+        participant = Participant(pod_uid, pod_name, job_uid, work)
     else:
-        found = Participant(work, job_name, job_uid)
-    return Participant(given, given, found.uid) if given else found
+        participant = Participant(work, job_name, job_uid)
+    return Participant(given, given, participant.uid) if given else participant

@@ -1,4 +1,4 @@
-"""Who this process is: its pod, namespace, holder and arrival ID, and IDs for its requests."""
+"""Finds out who this process is: its pod, namespace, holder name and arrival ID. Also makes IDs for its requests."""
 
 from __future__ import annotations
 
@@ -18,8 +18,9 @@ INSTALLATION: Final = "KONDUCTOR_INSTALLATION"
 """The variable with which the webhook marks the pods of its cluster."""
 MOUNTINFO: Final = "/proc/self/mountinfo"
 _POD_MOUNT: Final = re.compile(r"/pods/([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})(?:/|$)")
+"""Matches the pod's uid in a path on the node."""
 _TERMINATION_LOG: Final = r"/pods/[0-9a-f-]{36}/containers/([-a-z0-9]+)/([0-9a-f]+) /dev/termination-log "
-"""The mount of a file that the kubelet makes anew for each start of a container."""
+"""Matches the mount of a file that the kubelet makes anew for each start of a container."""
 _KUBELET_FILES: Final = {"/etc/hosts", "/dev/termination-log"}
 
 
@@ -54,7 +55,7 @@ def _named_holder(env: Mapping[str, str]) -> str:
 
 
 def _first(env: Mapping[str, str], *variables: str) -> str:
-    """Return the value of the first variable that is set, checked as a holder's name. Return nothing if none is."""
+    """Return the value of the first variable that is set, checked as a holder's name, or "" if none is set."""
     return next((check_holder(env[variable], variable) for variable in variables if env.get(variable)), "")
 
 
@@ -66,15 +67,15 @@ def arrival_id(env: Mapping[str, str], holder: str) -> str:
 
 
 def arrival_name(env: Mapping[str, str], arrival: str) -> str:
-    """Return the name under which people know the caller's own arrival: that of its Job or pod. Else return nothing."""
+    """Return the name of the caller's Job or pod if `arrival` is the caller's own arrival ID. Else return ""."""
     is_own = arrival == env.get("KONDUCTOR_ARRIVAL_ID")
     return _first(env, "KONDUCTOR_ARRIVAL_NAME") if is_own else ""
 
 
 def namespace(env: Mapping[str, str], context: str | None = None) -> str:
-    """Return the caller's namespace: environment, service account, kubeconfig's current context, `default`.
+    """Return the caller's namespace: from the environment, the service account or kubeconfig, or else `default`.
 
-    With a `context` of kubeconfig, the service account does not count.
+    If the caller names a `context` of kubeconfig, the service account does not count.
     """
     for variable in ("KONDUCTOR_NAMESPACE", "KONDUCTOR_POD_NAMESPACE", "POD_NAMESPACE"):
         if value := env.get(variable):
@@ -83,46 +84,45 @@ def namespace(env: Mapping[str, str], context: str | None = None) -> str:
         return check_namespace(value, SERVICE_ACCOUNT_NAMESPACE)
     from konductor_core.values.kubeconfig import find_context
 
-    found = find_context(env, context)
-    if found and found.namespace:
-        return check_namespace(found.namespace, f"the namespace of kubeconfig's context {found.name}")
+    kube_context = find_context(env, context)
+    if kube_context and kube_context.namespace:
+        return check_namespace(kube_context.namespace, f"the namespace of kubeconfig's context {kube_context.name}")
     return "default"
 
 
 def pod_namespace(env: Mapping[str, str], redis_user: str | None = None) -> str:
-    """Return the namespace of this process's pod, or nothing.
+    """Return the namespace of this process's pod, or "".
 
-    That of the service account counts only with the Redis user of that namespace. With a Redis of their own, programs
-    choose names for namespaces that need not exist in the cluster.
+    The service account's namespace counts only if the process logs in as the Redis user of that namespace. A program
+    with a Redis of its own chooses names for namespaces that need not exist in the cluster.
     """
     for variable in ("KONDUCTOR_POD_NAMESPACE", "POD_NAMESPACE"):
         if listed(value := env.get(variable, "")) == {value}:
             return value
-    found = read(SERVICE_ACCOUNT_NAMESPACE).strip() if redis_user else ""
-    return found if namespace_of_user(redis_user or "") == found else ""
+    account_namespace = read(SERVICE_ACCOUNT_NAMESPACE).strip() if redis_user else ""
+    return account_namespace if namespace_of_user(redis_user or "") == account_namespace else ""
 
 
 class Owner(NamedTuple):
-    """The pod that holds a lease. Its fields are empty outside pods.
-
-    There, `within` is the holder of the `koncli exec` that runs this process, if any: it cannot release before that.
-    `installation` is the ID of the installation whose webhook has admitted the pod.
-    """
+    """The pod that holds a lease. Outside pods, the fields about the pod are empty."""
 
     pod: str = ""
     uid: str = ""
     node: str = ""
     within: str = ""
+    """Outside pods: the holder of the `koncli exec` that runs this process, which cannot release before this one
+    ends."""
     installation: str = ""
+    """The ID of the installation whose webhook has admitted the pod."""
 
     @property
     def place(self) -> str:
-        """The pod or, after a slash, the outer holder, as Redis records one of them."""
+        """What Redis records as the lease's pod: the pod's name, or a slash and the holder in `within`."""
         return self.pod or (f"/{self.within}" if self.within else "")
 
 
 def split_place(place: str) -> tuple[str, str]:
-    """Return the pod and the outer holder of a recorded place; one of them is empty."""
+    """Return the pod and the outer holder in a recorded `Owner.place`. At least one of them is empty."""
     return ("", place[1:]) if place.startswith("/") else (place, "")
 
 
@@ -139,9 +139,9 @@ def owner(env: Mapping[str, str]) -> Owner:
 
 
 def _mounted_pod_uid(mountinfo: str) -> str:
-    """Return the pod's UID from the host path of a file that the kubelet mounts into every container, or nothing.
+    """Return the pod's uid from the host path of a file that the kubelet mounts into every container, or "".
 
-    Other mounts are not read: a process on the node itself sees those of every pod.
+    Other mounts are not read: a process on the node itself sees the mounts of every pod.
     """
     for line in mountinfo.splitlines():
         fields = line.split(" ")
@@ -151,13 +151,13 @@ def _mounted_pod_uid(mountinfo: str) -> str:
 
 
 def container_start() -> str:
-    """Return the name of this process's container and the ID of its start, as `app:3f1c2f9e`; outside pods nothing."""
+    """Return the name of this process's container and the ID of its start, as `app:3f1c2f9e`; outside pods ""."""
     match = re.search(_TERMINATION_LOG, read(MOUNTINFO))
     return f"{match[1]}:{match[2]}" if match else ""
 
 
 def read(path: str) -> str:
-    """Return a file's text, or nothing if it cannot be read."""
+    """Return a file's text, or "" if it cannot be read."""
     try:
         with open(path, encoding="utf-8", errors="replace") as file:  # noqa: PTH123 - pathlib is slow to import
             return file.read()

@@ -20,10 +20,12 @@ RESOURCE_NAMES: Final = ("cpu", "memory", "ephemeral-storage")
 _QUANTITY: Final = re.compile(
     r"(\+?(?:[0-9]{1,19}(?:\.[0-9]{0,9})?|\.[0-9]{1,9}))([eE][-+]?[0-9]{1,2}|[KMGTPE]i|[numkMGTPE]|)"
 )
+"""Matches the number, and its suffix or exponent."""
 _FACTORS: Final = {
     **{unit: Decimal(1_000) ** power for power, unit in enumerate([*"num", "", *"kMGTPE"], start=-3)},
     **{f"{unit}i": Decimal(1_024) ** power for power, unit in enumerate("KMGTPE", start=1)},
 }
+"""Suffix → its factor: the decimal ones from `n` to `E`, and the binary ones from `Ki` to `Ei`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,8 +1,10 @@
-"""`name/key` as people write it: where the key ends before a timeout or an amount, and keys that look like a typo.
+"""Reads `name/key` as people write it: finds where the key ends, and warns of keys that look like a typo.
 
-A typo would be a key of its own, so two holders that mean the same thing would not exclude each other. But keys also
-come from data, so they get a warning and are accepted. Each function takes the text as it was written. A key with `%XX`
-is never in doubt.
+A key is any text, so `tables/a:5m` may be the key `a` with a timeout, or the key `a:5m`. A typo makes a key of its own,
+so two holders that mean the same thing would not exclude each other. But keys also come from data, so a doubtful key
+gets a warning and is accepted.
+
+Each function takes the text as it was written. A character that is escaped as `%XX` is never in doubt.
 """
 
 from __future__ import annotations
@@ -28,13 +30,16 @@ __all__ = [
     "target_doubt",
 ]
 
-_LONGEST: Final = 4 * NAME_MAX
+_MAX_CHARS: Final = 4 * NAME_MAX
 """Characters of a name and an escaped key. Longer text is refused elsewhere."""
 _TIME: Final = re.compile(
     r"(?<!\d)(?<!\d{4}-\d\d-)([01]\d|2[0-3]):[0-5]\d(:[0-6]\d(\.\d+)?)?(Z|[-+]\d\d:?\d\d)?(?![^-_./+ ])", re.ASCII
 )
+"""Matches a time of day, such as `02:30` or `02:30:00Z`."""
 _VARIABLE: Final = re.compile(r"\$[{(]|\$[A-Z_]{2}|\{\{")
+"""Matches a variable of a shell or a template that nothing has replaced."""
 _SECOND_OBJECT: Final = re.compile(r"[ ;]+(?=[a-z0-9][-a-z0-9.]*/)")
+"""Matches the separator before what looks like a further `name/key`."""
 _NUMBER: Final = re.compile(r"[-+]?[0-9]*(\.[0-9]+)?")
 _MODES: Final = ("read", "write")
 _WITH_AMOUNTS: Final = (Kind.SEMAPHORE, Kind.RWMUTEX)
@@ -43,10 +48,12 @@ _OTHER_MODES: Final = re.compile(
     r"|excl(usive)?",
     re.IGNORECASE,
 )
+"""Matches other words for `read` and `write`."""
 _OTHER_NUMBERS: Final = re.compile(
     r"zero|one|two|three|four|five|six|seven|eight|nine|ten|eleven|twelve|all|max|half|\d+ ?(permits?|slots?|x)|x\d+",
     re.IGNORECASE,
 )
+"""Matches other ways to write a number of permits."""
 
 
 class Typo(str):
@@ -56,14 +63,14 @@ class Typo(str):
 
 
 def spelled(target: str) -> str:
-    """Return `name/key` with the escapes that leave no doubt. Raises `InvalidInput`."""
+    """Return `name/key` with its key escaped, so that it can be read in only one way. Raises `InvalidInput`."""
     return join_key(*split_key(target))
 
 
 def ends_with_time(text: str) -> bool:
-    """Tell if the last colon of a text is that of a time of day, such as `2026-12-24T02:30`."""
+    """Return whether the last colon of a text is that of a time of day, as in `2026-12-24T02:30`."""
     colon = text.rfind(":")
-    return any(found.start() < colon < found.end() for found in _TIME.finditer(text))
+    return any(time.start() < colon < time.end() for time in _TIME.finditer(text))
 
 
 def split_timeout(entry: str) -> tuple[str, str | None]:
@@ -80,7 +87,7 @@ def split_timeout(entry: str) -> tuple[str, str | None]:
 def split_amount(kind: Kind, entry: str) -> tuple[str, str | None]:
     """Return `name/key` and the amount, if any, of `name/key=amount`.
 
-    In a key, `=` begins an amount only if one of this kind follows, and not in `year=2026/month=12`.
+    Within a key, `=` begins an amount only if an amount for this kind follows. In `year=2026/month=12` it never does.
     """
     if "/" not in entry.partition("=")[0]:
         target, equals, amount = entry.partition("=")
@@ -93,7 +100,7 @@ def split_amount(kind: Kind, entry: str) -> tuple[str, str | None]:
 
 
 def _is_amount(kind: Kind, text: str) -> bool:
-    """Tell if a text is meant as an amount. `amount_of` refuses those that are misspelled."""
+    """Return whether a text is meant as an amount, even a misspelt one. `amount_of` then refuses the misspelt ones."""
     if kind is Kind.SEMAPHORE:
         return text in _MODES or bool(_NUMBER.fullmatch(text) or _OTHER_NUMBERS.fullmatch(text))
     if kind is Kind.RWMUTEX:
@@ -102,9 +109,9 @@ def _is_amount(kind: Kind, text: str) -> bool:
 
 
 def key_doubt(target: str) -> str:
-    """Return a warning if the key of `name/key` may not be meant, else nothing. The surest ones are a `Typo`."""
+    """Return a warning if the key of `name/key` may not be what the user meant, else "". A sure mistake is a `Typo`."""
     name, _, key = target.partition("/")
-    if not key or len(target) > _LONGEST:
+    if not key or len(target) > _MAX_CHARS:
         return ""
     before, colon, after = target.rpartition(":")
     if _VARIABLE.search(key):
@@ -138,7 +145,7 @@ def _log_once(warning: str) -> None:
 
 
 def amount_doubt(kind: Kind, entry: str) -> str:
-    """Return the same for `name/key=amount`, also if an `=` may be meant otherwise than it is read."""
+    """Return `key_doubt` for `name/key=amount`, or a warning if an `=` may be meant otherwise than it is read."""
     target, amount = split_amount(kind, entry)
     before, equals, after = entry.rpartition("=")
     if kind in _WITH_AMOUNTS:
@@ -150,7 +157,7 @@ def amount_doubt(kind: Kind, entry: str) -> str:
 
 
 def target_doubt(kind: Kind, target: str) -> str:
-    """Return the same for `name/key` of a kind, also if the key ends as if with an amount."""
+    """Return `key_doubt` for `name/key` of a kind, or a warning if the key ends with what looks like an amount."""
     before, equals, after = target.rpartition("=")
     if (warning := key_doubt(target)) or kind not in _WITH_AMOUNTS or not equals or "/" not in target.partition("=")[0]:
         return warning
@@ -160,5 +167,6 @@ def target_doubt(kind: Kind, target: str) -> str:
 
 
 def _equals_doubt(entry: str, meaning: str) -> str:
+    """Return the warning about the last `=` of an entry. `meaning` says whether the key includes that part."""
     before, _, after = entry.rpartition("=")
     return f"the key of {quoted(entry)} {meaning} ={after}; write {spelled(entry)} with it, or {before} without"

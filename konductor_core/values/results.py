@@ -7,15 +7,17 @@ from typing import Final, NamedTuple
 SUCCEEDED: Final = "succeeded"
 FAILED: Final = "failed"
 STOPPED: Final = "stopped"
-"""Of work that Konductor, Kubernetes or a user has ended. Its program may still have exited with 0."""
+"""The state of work that Konductor, Kubernetes or a user has ended. Its program may still have exited with 0."""
 
 
 class Result(NamedTuple):
-    """`state` is one of the words above, or empty if no result is recorded. `reason` is for people."""
+    """How some work has ended."""
 
     state: str = ""
+    """`SUCCEEDED`, `FAILED` or `STOPPED`. Empty if no result is recorded."""
     exit_code: int | None = None
     reason: str = ""
+    """A few words for people, such as `OOMKilled`."""
 
     @property
     def is_bad(self) -> bool:

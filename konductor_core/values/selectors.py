@@ -1,4 +1,7 @@
-"""Label selectors of equalities. A reference to the Jobs that one selects has it as its name: `[app=shop,tier=db]`."""
+"""Parses and matches label selectors that have only equalities.
+
+In a reference to the Jobs that a selector matches, the selector takes the place of the name: `[app=shop,tier=db]`.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ _KEY: Final = rf"((?=[^/]{{1,253}}/){NAME_PATTERN}/)?{_VALUE}"
 
 
 def selector_name(text: str) -> str:
-    """Return the one spelling of the selector `b=2, a=1`, which is `[a=1,b=2]`. Raises `InvalidInput`."""
+    """Return a selector in its normal form: `[a=1,b=2]` for `b=2, a=1`. Raises `InvalidInput`."""
     labels: dict[str, str] = {}
     for term in map(str.strip, text.split(",")):
         key, equals, value = term.replace("==", "=", 1).partition("=")
@@ -38,12 +41,12 @@ def selector_name(text: str) -> str:
 
 
 def is_selector(name: str) -> bool:
-    """Tell if the name in a reference is a selector. No object can have such a name."""
+    """Return whether the name in a reference is a selector. No object can have such a name."""
     return name.startswith("[")
 
 
 def selects(selector: str, labels: Mapping[str, object]) -> bool:
-    """Tell if an object with these labels matches what `selector_name` has returned."""
+    """Return whether an object with these labels matches a selector that `selector_name` has returned."""
     return _equalities(selector).items() <= labels.items()
 
 

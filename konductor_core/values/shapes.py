@@ -1,4 +1,8 @@
-"""Typed access to untrusted documents: a part of another type is refused with its path."""
+"""Reads typed parts of documents that users have written, such as manifests.
+
+Each function returns the value of `key` in `parent`. If the value has another type, it raises `InvalidInput`, whose
+message names the field by `path`, the place of `parent` in its document, such as `spec.`.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ Json = Mapping[str, Any]
 
 
 def mapping(parent: Json, key: str, path: str = "") -> Json:
-    """Return the object at `key`, empty if absent; `path` is the parent's place, for the message of `InvalidInput`."""
+    """Return the mapping at `key`, empty if absent."""
     value = parent.get(key)
     if value is None:
         return {}
@@ -24,7 +28,7 @@ def mapping(parent: Json, key: str, path: str = "") -> Json:
 
 
 def items(parent: Json, key: str, path: str = "") -> list[Json]:
-    """Return the list of objects at `key`, empty if absent; raise `InvalidInput` if it is anything else."""
+    """Return the list of mappings at `key`, empty if absent."""
     value = parent.get(key)
     if value is None:
         return []
@@ -34,7 +38,7 @@ def items(parent: Json, key: str, path: str = "") -> list[Json]:
 
 
 def text(parent: Json, key: str, path: str = "") -> str:
-    """Return the text at `key`, empty if absent; raise `InvalidInput` if it is anything else."""
+    """Return the text at `key`, empty if absent."""
     value = parent.get(key)
     if value is None:
         return ""
@@ -44,7 +48,7 @@ def text(parent: Json, key: str, path: str = "") -> str:
 
 
 def words(parent: Json, key: str, path: str = "") -> list[str]:
-    """Return the list of texts at `key`, empty if absent; raise `InvalidInput` if it is anything else."""
+    """Return the list of texts at `key`, empty if absent."""
     value = parent.get(key)
     if value is None:
         return []
@@ -56,15 +60,15 @@ def words(parent: Json, key: str, path: str = "") -> list[str]:
 
 
 def pairs(parent: Json, key: str, path: str = "") -> dict[str, str]:
-    """Return the mapping of texts at `key`, empty if absent; raise `InvalidInput` if it is anything else."""
-    found = mapping(parent, key, path)
-    if not all(isinstance(each, str) for each in found.values()):
+    """Return the mapping of texts at `key`, empty if absent."""
+    entries = mapping(parent, key, path)
+    if not all(isinstance(value, str) for value in entries.values()):
         raise InvalidInput(f"{path}{key} is not a mapping of texts: put numbers and booleans in quotes")
-    return {str(name): each for name, each in found.items()}
+    return {str(name): value for name, value in entries.items()}
 
 
 def flag(parent: Json, key: str, path: str = "") -> bool:
-    """Return the boolean at `key`, false if absent; raise `InvalidInput` if it is anything else."""
+    """Return the boolean at `key`, false if absent."""
     value = parent.get(key)
     if value is not None and not isinstance(value, bool):
         raise InvalidInput(f"{path}{key} {_shown(value)} is neither true nor false")
@@ -72,7 +76,7 @@ def flag(parent: Json, key: str, path: str = "") -> bool:
 
 
 def whole(parent: Json, key: str, path: str = "", minimum: int = 0) -> int | None:
-    """Return the whole number at `key`, None if absent; raise `InvalidInput` if it is less or anything else."""
+    """Return the whole number at `key`, which must be at least `minimum`, or None if absent."""
     value: object = parent.get(key)
     if value is None or (isinstance(value, int) and not isinstance(value, bool) and value >= minimum):
         return value
@@ -80,17 +84,17 @@ def whole(parent: Json, key: str, path: str = "", minimum: int = 0) -> int | Non
 
 
 def numbers(parent: Json, key: str, path: str = "") -> list[int]:
-    """Return the list of whole numbers at `key`, empty if absent; raise `InvalidInput` if it is anything else."""
+    """Return the list of whole numbers at `key`, empty if absent."""
     value = parent.get(key)
     if value is None:
         return []
-    if not isinstance(value, list) or not all(isinstance(each, int) for each in value):
+    if not isinstance(value, list) or not all(isinstance(item, int) for item in value):
         raise InvalidInput(f"{path}{key} is not a list of whole numbers")
     return value
 
 
 def quantity(parent: Json, key: str, path: str = "") -> str:
-    """Return the text or number at `key` as text, empty if absent; raise `InvalidInput` if it is anything else."""
+    """Return the text or number at `key` as text, empty if absent."""
     value = parent.get(key)
     if value is None:
         return ""
@@ -100,17 +104,17 @@ def quantity(parent: Json, key: str, path: str = "") -> str:
 
 
 def named(parent: Json, key: str, path: str = "", by: str = "name") -> list[Json]:
-    """Return the list of objects at `key`, each with a text as `by`; raise `InvalidInput` if it is anything else."""
-    found = items(parent, key, path)
-    for item in found:
+    """Return the list of mappings at `key`, each of which must have a text in its field `by`."""
+    entries = items(parent, key, path)
+    for item in entries:
         if not isinstance(item.get(by), str):
             raise InvalidInput(f"{path}{key} has an entry without a {by}: give it one")
-    return found
+    return entries
 
 
 def _are_mappings(values: list[Any]) -> bool:
     """Return whether all values are mappings. Dicts, which JSON has, need no slow check of an abstract class."""
-    return {dict}.issuperset(map(type, values)) or all(isinstance(each, Mapping) for each in values)
+    return {dict}.issuperset(map(type, values)) or all(isinstance(value, Mapping) for value in values)
 
 
 def _shown(value: object) -> str:

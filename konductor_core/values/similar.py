@@ -1,4 +1,4 @@
-"""The object that a misspelt name or a wrong kind may have meant."""
+"""Finds the object that a user may have meant by a misspelt name or a wrong kind."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ def similar_object(ref: ObjectRef, known: Iterable[ObjectRef]) -> ObjectRef | No
     """
     others = sorted({other.parent for other in known if other.namespace == ref.namespace} - {ref.parent})
     others = [other for other in others if other.name == ref.name or not is_other_version(ref, other.name)]
-    alike = [other for other in others if (other.kind in LEASED) == (ref.kind in LEASED)]
-    for candidates in (alike, others):
+    same_mechanism = [other for other in others if (other.kind in LEASED) == (ref.kind in LEASED)]
+    for candidates in (same_mechanism, others):
         if name := did_you_mean(ref.name, [other.name for other in candidates]):
             namesakes = [other for other in candidates if other.name == name]
             return min(namesakes, key=lambda other: other.kind != ref.kind)
@@ -60,7 +60,7 @@ def behind_kind(ref: ObjectRef) -> ObjectRef | None:
 
 
 def kind_advice(ref: ObjectRef) -> str:
-    """Return what to write instead of a reference that has an object `behind_kind`; nothing for other references."""
+    """Return what to write instead of a reference for which `behind_kind` finds an object. Else return ""."""
     meant = behind_kind(ref)
     if meant is None:
         return ""

@@ -1,4 +1,4 @@
-"""The names that a semaphore may give its permits."""
+"""Checks *slots*: the names that a semaphore may give its permits, such as `db-a` and `db-b`."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ if TYPE_CHECKING:
 __all__ = ["SLOTS_MAX", "SLOT_MAX", "SLOT_PATTERN", "check_slots", "named_slots", "slot_warnings"]
 
 SLOTS_MAX: Final = 256
-"""Slots of one semaphore: each grant reads all leases. `lua/lib/slots.lua` has the same number."""
+"""The most slots of one semaphore, because each grant reads all leases. `lua/lib/slots.lua` has the same number."""
 SLOT_MAX: Final = 128
-"""Characters of a name."""
+"""The most characters of a slot's name."""
 SLOT_PATTERN: Final = r"[^\s,]+"
 
 
@@ -37,7 +37,10 @@ def check_slots(slots: object, what: str = "slots") -> None:
 
 
 def named_slots(slot: str | Sequence[str] | None) -> tuple[str, ...]:
-    """Return the slots of a pause or a resume, which a holder may give as it has got them. Raises `InvalidInput`."""
+    """Return the slots that a pause or a resume names. Raises `InvalidInput`.
+
+    One text may list several slots, as a holder gets them in its environment.
+    """
     if slot is None:
         return ()
     names = [*dict.fromkeys(re.findall(SLOT_PATTERN, slot))] if isinstance(slot, str) else slot

@@ -97,4 +97,4 @@ def forbid_starts(item: pytest.Item, patch: pytest.MonkeyPatch) -> None:
         patch.setattr(os, "fork", refuse)
         patch.setattr(Server, "client", refuse)  # an earlier test may have started a shared server
         # Without /proc, as on macOS, the library would start ps to name its process. It also does without an answer.
-        patch.setattr("konductor_core.settings.callers._ask_ps", lambda _: None)
+        patch.setattr("konductor_core.settings.callers._read_process_with_ps", lambda _: None)
