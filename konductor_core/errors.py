@@ -325,8 +325,11 @@ def install(extra: str) -> str:
     source = unquote(origin.get("url", _DISTRIBUTION)).removeprefix("file://")
     requirement = f"'{source}[{extra}]'"
     if version_control := origin.get("vcs_info"):
-        revision = "".join(f"@{name}" for name in [version_control.get("requested_revision")] if name)
+        requested = version_control.get("requested_revision")
+        revision = f"@{requested}" if requested else ""
         requirement = f"'{_DISTRIBUTION}[{extra}] @ {version_control['vcs']}+{origin['url']}{revision}'"
+
+    # pipx and uv mark the environments of installed tools with a file. Their throwaway ones show only by their path.
     for file, tool in {"pipx_metadata.json": "pipx", "uv-receipt.toml": "uv tool"}.items():
         if Path(sys.prefix, file).exists() and ".cache" not in Path(sys.prefix).parts:
             return f"{tool} install --force {requirement}"

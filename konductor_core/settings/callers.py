@@ -120,9 +120,13 @@ def calling(env: Mapping[str, str]) -> str:
 def has_ended(name: str) -> bool:
     """Return whether a process of this machine had that name and has ended. Return False if that is unknown."""
     match = _NAME.fullmatch(name)
-    if match is None or match[3] != _machine():
+    if match is None:
         return False
-    pid, start = int(match[1]), int(match[2])
+    pid_text, start_text, machine = match.groups()
+    if machine != _machine():
+        return False
+    pid = int(pid_text)
+    start = int(start_text)
     if process := _read_process(pid):
         return process.start != start
     try:
@@ -140,11 +144,14 @@ def _read_process(pid: int) -> _Process | None:
     """Return a running process, or None if it has ended or is not visible."""
     text = read(f"/proc/{pid}/stat")
     if not text:
-        return None if read("/proc/self/stat") else _read_process_with_ps(pid)
+        has_proc = bool(read("/proc/self/stat"))
+        return None if has_proc else _read_process_with_ps(pid)
     # The line is `PID (PROGRAM) STATE PPID …`. The states Z and X are those of a process that has ended.
     program, _, rest = text.partition("(")[2].rpartition(")")
     fields = rest.split()
-    return None if fields[0] in {"Z", "X"} else _Process(pid, int(fields[1]), program, int(fields[19]))
+    if fields[0] in {"Z", "X"}:
+        return None
+    return _Process(pid, parent=int(fields[1]), program=program, start=int(fields[19]))
 
 
 def _read_process_with_ps(pid: int) -> _Process | None:
@@ -168,8 +175,9 @@ def _read_process_with_ps(pid: int) -> _Process | None:
 
 def _is_substitution(process: _Process) -> bool:
     """Return whether a process is the subshell of `$(...)`: its parent is a shell that reads its output."""
-    own, parent = f"/proc/{process.pid}", f"/proc/{process.parent}"
-    if read(f"{own}/cmdline") != read(f"{parent}/cmdline"):
+    own = f"/proc/{process.pid}"
+    parent = f"/proc/{process.parent}"
+    if read(f"{own}/cmdline") != read(f"{parent}/cmdline"):  # a subshell is a fork of its shell
         return False
     try:
         output = os.readlink(f"{own}/fd/1")  # noqa: PTH115 - pathlib is slow to import

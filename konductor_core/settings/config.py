@@ -233,10 +233,10 @@ class Settings(NamedTuple):
         The password file is read each time. Raises `InvalidInput` if that fails.
         """
         url = parse_redis_url(self.redis_url)
-        return url._replace(
-            username=self.redis_username or url.username,
-            password=_password_in(file) if (file := self.redis_password_file) else self.redis_password or url.password,
-        )
+        password = self.redis_password or url.password
+        if self.redis_password_file:
+            password = _password_in(self.redis_password_file)
+        return url._replace(username=self.redis_username or url.username, password=password)
 
     @classmethod
     def load(
@@ -273,6 +273,8 @@ class Settings(NamedTuple):
                 values["url_from"] = source
         if given:
             raise TypeError(f"no setting is called {', '.join(sorted(given))}")
+
+        # The defaults that depend on where the process runs.
         values.setdefault("redis_url", IN_CLUSTER_URL if _in_cluster(env) else DEFAULT_URL)
         if "namespace" not in values:
             values["namespace"] = process.namespace(env, values.get("context"))

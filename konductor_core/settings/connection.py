@@ -49,7 +49,8 @@ def present(settings: Settings) -> Settings:
     """
     if settings.connection_dir is None or settings.url_from != "KONDUCTOR_REDIS_URL":
         return settings
-    url_text, authority = (_read(settings.connection_dir, name) for name in (URL_KEY, CA_KEY))
+    url_text = _read(settings.connection_dir, URL_KEY)
+    authority = _read(settings.connection_dir, CA_KEY)
     if authority and not url_text:
         return settings._replace(redis_ca=authority)
     try:
@@ -105,7 +106,8 @@ class ConnectionFiles:
 
     def changed(self) -> Settings | None:
         """Return the settings if the files have changed since the last call, else None."""
-        if (now := boottime()) < self._next_look_at:
+        now = boottime()
+        if now < self._next_look_at:
             return None
         self._next_look_at = now + LOOK_INTERVAL
         settings = present(self._given)

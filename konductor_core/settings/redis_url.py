@@ -43,8 +43,11 @@ _Option: TypeAlias = "str | int | float | bool"
 
 
 def _truth(text: str) -> bool:
-    true, false = ("1", "t", "true", "y", "yes", "on", "enabled"), ("0", "f", "false", "n", "no", "off", "disabled")
-    return (dict.fromkeys(true, True) | dict.fromkeys(false, False))[text.lower()]
+    if text.lower() in {"1", "t", "true", "y", "yes", "on", "enabled"}:
+        return True
+    if text.lower() in {"0", "f", "false", "n", "no", "off", "disabled"}:
+        return False
+    raise ValueError
 
 
 def _seconds(text: str) -> float:
@@ -62,7 +65,10 @@ def _count(text: str) -> int:
 
 def _requirement(text: str) -> str:
     """Return a value of `ssl_cert_reqs`, which may also be written like `CERT_REQUIRED`."""
-    return {word: word for word in ("required", "optional", "none")}[text.lower().removeprefix("cert_")]
+    requirement = text.lower().removeprefix("cert_")
+    if requirement not in {"required", "optional", "none"}:
+        raise ValueError
+    return requirement
 
 
 def _version(text: str) -> str:
@@ -161,6 +167,8 @@ def parse_redis_url(url: str, what: str = "Redis URL") -> RedisUrl:
     if not separator or scheme.lower() not in SCHEMES:
         raise InvalidInput(f"{what} has {_scheme_problem(scheme, separator)}: begin it with one of {_beginnings()}")
     topology, tls = SCHEMES[scheme.lower()]
+
+    # The options, among which redis-py also takes the database and the login.
     rest, _, query = rest.partition("?")
     # Checked before any part is quoted in an error: this may be part of a password.
     _require(
@@ -170,7 +178,10 @@ def parse_redis_url(url: str, what: str = "Redis URL") -> RedisUrl:
     )
     options = _options(query.partition("#")[0], what, tls=tls)
     database = str(options.pop("db", options.pop("virtual_host", "0")))
-    login = [str(options.pop(name, "")) or None for name in ("username", "password")]
+    option_username = str(options.pop("username", "")) or None
+    option_password = str(options.pop("password", "")) or None
+
+    # The login, the hosts and the path. What the path means depends on the topology.
     authority, slash, path = rest.partition("/")
     credentials, _, hosts = authority.rpartition("@")
     username, colon, password = credentials.partition(":")
@@ -194,8 +205,8 @@ def parse_redis_url(url: str, what: str = "Redis URL") -> RedisUrl:
         tls=tls,
         hosts=_hosts(hosts, topology, what),
         db=_database(segments, database, topology, what),
-        username=unquote(username) or login[0],
-        password=unquote(password) or login[1] or ("" if colon else None),
+        username=unquote(username) or option_username,
+        password=unquote(password) or option_password or ("" if colon else None),
         options=options,
         **named,
     )
@@ -229,17 +240,26 @@ def _normalized(url: str, what: str) -> str:
     scheme, separator, rest = url.partition("://")
     if scheme.lower() != "sentinel":
         return _SAME_SCHEMES.get(scheme.lower(), scheme) + separator + rest
-    logins, hosts, paths, queries = set(), [], set(), []
-    for each in re.split(r"(?i);sentinel://", rest.removesuffix(";")):
-        each, _, query = each.partition("?")  # noqa: PLW2901 - the part before it
-        authority, _, path = each.partition("/")
+
+    # Celery writes `sentinel://a:26379/0;sentinel://b:26379/0`.
+    logins = set()
+    paths = set()
+    hosts = []
+    queries = []
+    for sentinel in re.split(r"(?i);sentinel://", rest.removesuffix(";")):
+        address, _, query = sentinel.partition("?")
+        authority, _, path = address.partition("/")
         login, _, host = authority.rpartition("@")
-        logins |= {login + "@"} if login else set()
-        paths |= {"/" + path} if path else set()
         hosts.append(host)
-        queries += [query] if query else []
+        if login:
+            logins.add(f"{login}@")
+        if path:
+            paths.add(f"/{path}")
+        if query:
+            queries.append(query)
     _require(len(logins) <= 1 and len(paths) <= 1, what, "has Sentinels with different passwords or databases")
-    return f"sentinel://{''.join(logins)}{','.join(hosts)}{''.join(paths)}{'?' if queries else ''}{'&'.join(queries)}"
+    options = f"?{'&'.join(queries)}" if queries else ""
+    return f"sentinel://{''.join(logins)}{','.join(hosts)}{''.join(paths)}{options}"
 
 
 def _scheme_problem(scheme: str, separator: str) -> str:
@@ -298,7 +318,8 @@ def _options(query: str, what: str, *, tls: bool) -> dict[str, _Option]:
     """Return the checked options in a URL's query, without those that are empty or `IGNORED`."""
     if not query:
         return {}
-    options, pairs = {}, parse_qsl(query, keep_blank_values=True)
+    options = {}
+    pairs = parse_qsl(query, keep_blank_values=True)
     refuse_unknown([name for name, _ in pairs], sorted([*OPTIONS, *IGNORED]), what, "option")
     for name, text in pairs:
         if name in IGNORED or not text:

@@ -69,4 +69,6 @@ class SharingPolicy(NamedTuple):
 def _has_restarted(start: str) -> bool:
     """Return whether this process runs in a later start of the container `start`. The kubelet runs one at a time."""
     own = process.container_start()
-    return start != own and start.partition(":")[0] == own.partition(":")[0]
+    container, _, _ = start.partition(":")
+    own_container, _, _ = own.partition(":")
+    return start != own and container == own_container

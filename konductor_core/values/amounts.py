@@ -39,7 +39,8 @@ def named(kind: Kind, name: str, permits: int, key: str = "") -> str:
 
 def leased_object(ref: str) -> tuple[Kind, str, str]:
     """Return kind, name and key of `mutex/x` or `mutex/x/key`. Raises `InvalidInput`."""
-    kind, target = _leased_kind(ref), ref.partition("/")[2]
+    kind = _leased_kind(ref)
+    _, _, target = ref.partition("/")
     name, key = split_key(target)
     log_typo(target)
     return kind, name, key
@@ -86,7 +87,8 @@ def parse_amount(text: str) -> tuple[str, int]:
     Without an amount, that is one permit, or for an RWMutex the lock for writing. Raises `InvalidInput`.
     """
     kind = _leased_kind(text)
-    target, amount = split_amount(kind, text.partition("/")[2])
+    _, _, entry = text.partition("/")
+    target, amount = split_amount(kind, entry)
     name = f"{kind.key}/{join_key(*split_key(target))}"
     if amount is None:
         return name, MODE_PERMITS["write"] if kind is Kind.RWMUTEX else 1
@@ -94,5 +96,5 @@ def parse_amount(text: str) -> tuple[str, int]:
         return name, amount_of(kind, amount, name)
     except InvalidInput as error:
         if "/" in target:
-            error.hint = f"if all of it is the key, write {spelled(text.partition('/')[2])}"
+            error.hint = f"if all of it is the key, write {spelled(entry)}"
         raise

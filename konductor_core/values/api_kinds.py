@@ -32,7 +32,7 @@ class ApiKind(NamedTuple):
     @property
     def api_version(self) -> str:
         """The group and the version as a manifest has them."""
-        return "/".join(filter(None, (self.group, self.version)))
+        return "/".join(part for part in (self.group, self.version) if part)
 
     @property
     def is_secret(self) -> bool:

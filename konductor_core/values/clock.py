@@ -33,9 +33,12 @@ Each call to Redis reads it several times. This form takes a third less time tha
 
 def container_age() -> float:
     """Return the seconds since this container was started, or its pod if its containers share processes."""
-    # The 20th field after the program's name is the start of the process, in clock ticks since the boot.
-    fields = read("/proc/1/stat").rpartition(")")[2].split()
-    return boottime() - int(fields[19]) / os.sysconf("SC_CLK_TCK") if len(fields) > 19 else 0.0
+    _, _, after_name = read("/proc/1/stat").rpartition(")")
+    fields = after_name.split()
+    if len(fields) <= 19:
+        return 0.0
+    start_ticks = int(fields[19])  # the start of the process, in clock ticks since the boot
+    return boottime() - start_ticks / os.sysconf("SC_CLK_TCK")
 
 
 def boot_id() -> str:

@@ -85,8 +85,9 @@ class _Fields(NamedTuple):
         """Yield the times in UTC from one day on: forwards with a `step` of 1, backwards with -1."""
         for distance in range(_SEARCHED_DAYS):
             day = first + timedelta(days=step * distance)
-            matches = (day.day in self.days, day.isoweekday() % 7 in self.weekdays)
-            if day.month in self.months and (any(matches) if self.either_day else all(matches)):
+            day_fields_match = (day.day in self.days, day.isoweekday() % 7 in self.weekdays)
+            is_due_day = any(day_fields_match) if self.either_day else all(day_fields_match)
+            if day.month in self.months and is_due_day:
                 yield from sorted(self._times_of(day, zone))[::step]
 
     def _times_of(self, day: date, zone: tzinfo | None) -> Iterator[datetime]:

@@ -42,6 +42,8 @@ def nanoseconds(text: str) -> int:
     text = text.strip()
     if text == "0":
         return 0
+
+    # Rewrite `01:30:00` and ISO 8601's `PT1H30M` as `1h30m`. In the date of ISO 8601, `M` means months.
     if clock := _CLOCK.fullmatch(text):
         first, second, third = clock.groups()
         if third is None:
@@ -50,27 +52,33 @@ def nanoseconds(text: str) -> int:
     elif text.startswith(("P", "p")):
         date, _, time = text[1:].upper().partition("T")
         text = date.replace("M", "mo") + time.lower()
+
     parts = _parts(text)
-    return sum(
-        -(-int(whole + fraction) * _unit_ns(unit, f"{whole}.{fraction}".rstrip("."), parts) // 10 ** len(fraction))
-        for whole, fraction, unit in parts
-    )
+    total = 0
+    for whole, fraction, unit in parts:
+        # Compute with integers, because a float would lose digits: 1.5h is 15 hours divided by 10.
+        number = f"{whole}.{fraction}".rstrip(".")
+        scaled = int(whole + fraction) * _unit_ns(unit, number, parts)
+        total += -(-scaled // 10 ** len(fraction))  # rounds up
+    return total
 
 
-def _parts(text: str) -> list[tuple[str, ...]]:
+def _parts(text: str) -> list[tuple[str, str, str]]:
     """Return the whole digits, the digits of the fraction, and the unit of each part."""
-    parts, position = [], 0
+    parts = []
+    position = 0
     while match := _PART.match(text, position):
-        if not (match[1] or match[2]):
+        whole, fraction, unit = match.groups("")
+        if not (whole or fraction):
             break
-        parts.append(match.groups(""))
+        parts.append((whole, fraction, unit))
         position = match.end()
     if not parts or position < len(text):
         raise ValueError(f"is not a duration: {EXAMPLES}")
     return parts
 
 
-def _unit_ns(unit: str, number: str, parts: list[tuple[str, ...]]) -> int:
+def _unit_ns(unit: str, number: str, parts: list[tuple[str, str, str]]) -> int:
     """Return the nanoseconds of the unit that follows `number`. The other `parts` show what an `M` means."""
     if not unit:
         raise ValueError(

@@ -46,7 +46,10 @@ def namespace_of_user(user: str) -> str:
 
     If another user already had the plain name, a suffix such as `.db0` follows the namespace.
     """
-    return user.removeprefix(USER_PREFIX).partition(".")[0] if user.startswith(USER_PREFIX) else ""
+    if not user.startswith(USER_PREFIX):
+        return ""
+    namespace, _, _ = user.removeprefix(USER_PREFIX).partition(".")
+    return namespace
 
 
 def holder_in(namespace: str, home: str, holder: str) -> str:
@@ -65,7 +68,7 @@ def split_guest(holder: str) -> tuple[str, str]:
 
 def guest_of(holder: str, namespace: str) -> str:
     """Return the namespace of a holder of an object in `namespace`, or "" if the holder is from that same namespace."""
-    guest = split_guest(holder)[0]
+    guest, _ = split_guest(holder)
     return "" if guest == namespace else guest
 
 

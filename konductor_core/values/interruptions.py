@@ -51,7 +51,8 @@ def _is_handler(frame: FrameType) -> bool:
     Otherwise the frame must run the code of a handler that is installed.
     """
     for value in frame.f_locals.values():
-        if type(value[-1] if type(value) is tuple and value else value) is FrameType:
+        last_argument = value[-1] if type(value) is tuple and value else value
+        if type(last_argument) is FrameType:
             return True
     handlers = map(_signal.getsignal, _signal.valid_signals())
     return any(getattr(handler, "__code__", None) is frame.f_code for handler in handlers)

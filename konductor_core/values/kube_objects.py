@@ -150,7 +150,10 @@ class KubePod(KubeObject):
         A pod that has outlived its Job names it only in its labels, and not even there with `manualSelector`.
         """
         job = self.controlling_job
-        if not job.name and (uid := text(self.labels, JOB_UID, "metadata.labels.")):
+        if job.name:
+            return job
+        uid = text(self.labels, JOB_UID, "metadata.labels.")
+        if uid:
             return JobId(text(self.labels, JOB_NAME, "metadata.labels."), uid)
         return job
 
@@ -165,7 +168,8 @@ class KubePod(KubeObject):
         seconds = self.spec.get("terminationGracePeriodSeconds")
         if not isinstance(seconds, int):
             seconds = _DEFAULT_GRACE_S
-        return 1000 * min(max(seconds, self.metadata.get("deletionGracePeriodSeconds") or 0), _LONGEST_GRACE_S)
+        of_deletion: int = self.metadata.get("deletionGracePeriodSeconds") or 0
+        return 1000 * min(max(seconds, of_deletion), _LONGEST_GRACE_S)
 
     @property
     def has_stopped(self) -> bool:

@@ -24,8 +24,7 @@ The time is in minutes since 1970, which no date such as 20261229 can be.
 
 
 def last_held_ms(score: int) -> int:
-    """Return when a hold was last held, from its score in Redis. A superseded hold has that time as a negative score.
-    """
+    """Return when a hold was last held, from its score in Redis. A superseded hold has that time as a negative score."""
     return abs(score)
 
 
@@ -69,7 +68,8 @@ def guess_origin(pod: str) -> tuple[str, str, str]:
         return "Deployment", workload, ""
     if match := _SCHEDULED.fullmatch(workload):
         return "Job", match[1], match[3] or ""
-    return "Pod" if workload == pod else "Job", workload, ""
+    kind = "Pod" if workload == pod else "Job"
+    return kind, workload, ""
 
 
 def without_scheduled_time(job: str) -> str:
@@ -86,9 +86,11 @@ def without_last_part(pod: str) -> str:
 def workloads_of(pod: str) -> list[str]:
     """Return the names that a pod's workload may have: also without an index, and without the time of a CronJob."""
     names = [workload_of(pod)]
-    while (parts := names[-1].rpartition("-"))[0] and parts[2].isdecimal():
-        names.append(parts[0])
-    return names
+    while True:
+        shorter, _, suffix = names[-1].rpartition("-")
+        if not shorter or not suffix.isdecimal():
+            return names
+        names.append(shorter)
 
 
 def failure_facts(reason: str) -> dict[str, Any]:

@@ -41,7 +41,8 @@ def base_holder(env: Mapping[str, str]) -> str:
     """
     if value := _named_holder(env):
         return value
-    host, uid = env.get("HOSTNAME") or os.uname().nodename or "localhost", owner(env).uid
+    host = env.get("HOSTNAME") or os.uname().nodename or "localhost"
+    uid = owner(env).uid
     return check_holder(f"{host}/{uid}" if uid else host, "the host's name")
 
 
@@ -80,8 +81,10 @@ def namespace(env: Mapping[str, str], context: str | None = None) -> str:
     for variable in ("KONDUCTOR_NAMESPACE", "KONDUCTOR_POD_NAMESPACE", "POD_NAMESPACE"):
         if value := env.get(variable):
             return check_namespace(value, variable)
-    if not context and (value := read(SERVICE_ACCOUNT_NAMESPACE).strip()):
-        return check_namespace(value, SERVICE_ACCOUNT_NAMESPACE)
+    if not context:
+        account_namespace = read(SERVICE_ACCOUNT_NAMESPACE).strip()
+        if account_namespace:
+            return check_namespace(account_namespace, SERVICE_ACCOUNT_NAMESPACE)
     from konductor_core.values.kubeconfig import find_context
 
     kube_context = find_context(env, context)
@@ -97,7 +100,9 @@ def pod_namespace(env: Mapping[str, str], redis_user: str | None = None) -> str:
     with a Redis of its own chooses names for namespaces that need not exist in the cluster.
     """
     for variable in ("KONDUCTOR_POD_NAMESPACE", "POD_NAMESPACE"):
-        if listed(value := env.get(variable, "")) == {value}:
+        value = env.get(variable, "")
+        is_one_namespace = listed(value) == {value}
+        if is_one_namespace:
             return value
     account_namespace = read(SERVICE_ACCOUNT_NAMESPACE).strip() if redis_user else ""
     return account_namespace if namespace_of_user(redis_user or "") == account_namespace else ""
@@ -145,7 +150,11 @@ def _mounted_pod_uid(mountinfo: str) -> str:
     """
     for line in mountinfo.splitlines():
         fields = line.split(" ")
-        if len(fields) > 4 and fields[4] in _KUBELET_FILES and (match := _POD_MOUNT.search(fields[3])):
+        if len(fields) <= 4:
+            continue
+        host_path, mount_point = fields[3:5]
+        match = _POD_MOUNT.search(host_path) if mount_point in _KUBELET_FILES else None
+        if match:
             return match[1]
     return ""
 

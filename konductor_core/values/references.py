@@ -73,9 +73,15 @@ def ends_with_time(text: str) -> bool:
     return any(time.start() < colon < time.end() for time in _TIME.finditer(text))
 
 
+def _has_key_before(entry: str, separator: str) -> bool:
+    """Return whether a key begins before the first `separator`, which may then be a part of that key."""
+    before, _, _ = entry.partition(separator)
+    return "/" in before
+
+
 def split_timeout(entry: str) -> tuple[str, str | None]:
     """Return `name/key` and the timeout, if any, of `name/key:timeout`."""
-    if "/" not in entry.partition(":")[0]:
+    if not _has_key_before(entry, ":"):
         target, colon, timeout = entry.partition(":")
     elif ends_with_time(entry):
         return entry, None
@@ -89,12 +95,13 @@ def split_amount(kind: Kind, entry: str) -> tuple[str, str | None]:
 
     Within a key, `=` begins an amount only if an amount for this kind follows. In `year=2026/month=12` it never does.
     """
-    if "/" not in entry.partition("=")[0]:
+    if not _has_key_before(entry, "="):
         target, equals, amount = entry.partition("=")
         return (target.strip(), amount.strip()) if equals else (entry, None)
     target, equals, amount = (part.strip() for part in entry.rpartition("="))
     earlier, _, last = target.rpartition("/")
-    if not equals or ("=" in earlier and "=" not in last):
+    is_partition_path = "=" in earlier and "=" not in last  # like `year=2026/month=12`
+    if not equals or is_partition_path:
         return entry, None
     return (target, amount) if _is_amount(kind, amount) else (entry, None)
 
@@ -133,7 +140,8 @@ def key_doubt(target: str) -> str:
 
 def log_typo(target: str) -> None:
     """Log the `Typo` in the key of `name/key`, if it has one, for callers without a place for warnings."""
-    if isinstance(warning := key_doubt(target), Typo):
+    warning = key_doubt(target)
+    if isinstance(warning, Typo):
         _log_once(warning)
 
 
@@ -150,8 +158,10 @@ def amount_doubt(kind: Kind, entry: str) -> str:
     before, equals, after = entry.rpartition("=")
     if kind in _WITH_AMOUNTS:
         return key_doubt(target) if amount is not None else target_doubt(kind, entry)
-    if (warning := key_doubt(target)) or not equals or "/" not in entry.partition("=")[0]:
+    warning = key_doubt(target)
+    if warning or not equals or not _has_key_before(entry, "="):
         return warning
+    # This kind takes no amounts, yet its key ends like `a=2`.
     is_doubtful = after.isdecimal() and "=" not in before
     return _equals_doubt(entry, "does not include" if amount else "includes") if is_doubtful else ""
 
@@ -159,7 +169,8 @@ def amount_doubt(kind: Kind, entry: str) -> str:
 def target_doubt(kind: Kind, target: str) -> str:
     """Return `key_doubt` for `name/key` of a kind, or a warning if the key ends with what looks like an amount."""
     before, equals, after = target.rpartition("=")
-    if (warning := key_doubt(target)) or kind not in _WITH_AMOUNTS or not equals or "/" not in target.partition("=")[0]:
+    warning = key_doubt(target)
+    if warning or kind not in _WITH_AMOUNTS or not equals or not _has_key_before(target, "="):
         return warning
     # In `year=2026/month=12`, the number is no amount.
     is_doubtful = "=" not in before or (not after.isdecimal() and _is_amount(kind, after))

@@ -52,7 +52,8 @@ def named_slots(slot: str | Sequence[str] | None) -> tuple[str, ...]:
 
 def slot_warnings(slots: Sequence[str], prefix: str) -> list[str]:
     """Return warnings about valid names that look like a count or a list. `prefix` is `--` or `spec.`."""
-    if len(slots) == 1 and re.fullmatch(r"[1-9][0-9]*", count := slots[0]):
+    if len(slots) == 1 and re.fullmatch(r"[1-9][0-9]*", slots[0]):
+        (count,) = slots
         return [f"{prefix}slots makes one slot named {quoted(count)}: list names, or set {prefix}permits to {count}"]
     for slot in slots:
         is_address = re.fullmatch(r"\[[0-9a-fA-F]*:[0-9a-fA-F:.]+\](:[0-9]+)?", slot)
