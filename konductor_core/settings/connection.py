@@ -60,12 +60,10 @@ def present(settings: Settings) -> Settings:
     given = parse_redis_url(settings.redis_url)
     if url.username != given.username:
         return settings
-    replicas_text, username, password = (
-        _read(settings.connection_dir, name) for name in (MIN_REPLICAS_KEY, *SENTINEL_KEYS)
-    )
-    required_replicas = (
-        settings.min_replicas if url.topology == given.topology else 0
-    )  # else the variable was for former servers
+    replicas_text = _read(settings.connection_dir, MIN_REPLICAS_KEY)
+    username, password = (_read(settings.connection_dir, name) for name in SENTINEL_KEYS)
+    # After a change of the topology, the variable's number was meant for the former servers.
+    required_replicas = settings.min_replicas if url.topology == given.topology else 0
     return settings._replace(
         redis_url=url.url,
         redis_ca=authority or None,

@@ -24,7 +24,7 @@ The time is in minutes since 1970, which no date such as 20261229 can be.
 
 
 def last_held_ms(score: int) -> int:
-    """Return when a hold was last held, from its score in Redis. A superseded hold has that time as a negative score."""
+    """Return when a hold was last held, from its score in Redis. A superseded hold has a negative score."""
     return abs(score)
 
 
