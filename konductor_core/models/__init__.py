@@ -1,9 +1,10 @@
 """The models: what manifests ask for and what snapshots show, as frozen dataclasses.
 
-Of each kind there is a spec (`BarrierSpec`), read from manifests by `from_dict`, and a status (`BarrierStatus`), whose
-`to_dict` is the JSON that koncli prints. `SPECS` is the registry of the kinds that exist.
+Each kind has a spec (`BarrierSpec`), which `from_dict` reads from a manifest, and a status (`BarrierStatus`), whose
+`to_dict` is the JSON that koncli prints. `SPECS` lists the kinds. `base.py` explains how a field describes itself.
 
-Names are imported when they are first used: making these classes takes longer than all else koncli does at its start.
+Each name is imported when it is first used, because making these classes takes longer than all the rest of koncli's
+start.
 """
 
 from __future__ import annotations

@@ -69,7 +69,7 @@ class BarrierSpec(Spec):
             raise InvalidInput(f"quorum {self.quorum} cannot be combined with cyclic: leave one of them out")
 
     def flaw_for_holds(self, key: str) -> str:
-        """Return why the barrier, or this key of it, might never end a hold, and the remedy; else nothing."""
+        """Return why the barrier, or this key of it, might never end a hold, and the remedy. Else return ""."""
         if self.cyclic:
             return "is cyclic, so that it never stays open to end a hold: use a keyed barrier"
         if not self.timeout_ms:

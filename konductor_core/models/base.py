@@ -84,25 +84,28 @@ _SHAPE: Final = "shape"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shape:
-    """The description of one field. `minimum` and `maximum` bound an integer; for a duration they are milliseconds.
-
-    `name` is the JSON name where it isn't the field's own in camelCase. `of` is the model of a list's items, and
-    `maximum` how many there may be. With `sparse`, what is empty or false is left out of the JSON, and so is the
-    default. An `endless` duration may be `forever`. No two parts have the same value in the field `unique`.
-    A choice with a `pattern` also takes the texts that match it, which manifests write in `_alternatives`.
-    """
+    """The description of one field: its form, its limits, and how JSON shows it."""
 
     form: Form
     description: str
     minimum: int | None = None
+    """The least value of an integer, or of a duration in milliseconds."""
     maximum: int | None = None
+    """The greatest value of an integer, or the most items of a list of parts."""
     choices: tuple[str, ...] = ()
     pattern: str | None = None
+    """The form of a duration. A choice with a pattern also takes the texts that match it, which manifests write in
+    other fields."""
     name: str | None = None
+    """The name in JSON, if that is not the field's own name in camelCase."""
     of: type[Model] | None = None
+    """The model of a list's items."""
     sparse: bool = False
+    """True if JSON leaves out the default value, and an empty or false one."""
     endless: bool = False
+    """True if a duration may be `forever`."""
     unique: str = ""
+    """A field in which no two parts may have the same value."""
 
     def metadata(self) -> dict[str, Shape]:
         """Return the `metadata=` of the field."""
@@ -133,7 +136,7 @@ def moment(description: str, *, name: str | None = None) -> dict[str, Shape]:
 
 
 def choice(description: str, *choices: str, sparse: bool = False) -> dict[str, Shape]:
-    """Describe one of a few words. With `sparse`, the default is written nowhere."""
+    """Describe one of a few words. With `sparse`, neither JSON nor Redis gets the default."""
     return Shape(form="choice", description=description, choices=choices, sparse=sparse).metadata()
 
 
@@ -187,23 +190,23 @@ def internal() -> dict[str, Shape]:
     return Shape(form="internal", description="").metadata()
 
 
-def shape_of(each: Field[Any]) -> Shape:
+def shape_of(model_field: Field[Any]) -> Shape:
     """Return the shape of a dataclass field of a model."""
-    shape: Shape = each.metadata[_SHAPE]
+    shape: Shape = model_field.metadata[_SHAPE]
     return shape
 
 
 def fields_of(model: type[Model]) -> list[Field[Any]]:
-    """Return the fields of a model as its JSON shows them: those that can only be given by name are last."""
-    return sorted(fields(model), key=lambda each: bool(each.kw_only))
+    """Return the fields of a model in the order of its JSON: the keyword-only fields are last."""
+    return sorted(fields(model), key=lambda model_field: bool(model_field.kw_only))
 
 
 @cache
-def json_name(each: Field[Any]) -> str:
+def json_name(model_field: Field[Any]) -> str:
     """Return a field's name in manifests and JSON: `max_bypass_ms` is `maxBypass`."""
-    if name := shape_of(each).name:
+    if name := shape_of(model_field).name:
         return name
-    first, *rest = each.name.removesuffix("_ms").split("_")
+    first, *rest = model_field.name.removesuffix("_ms").split("_")
     return first + "".join(word.capitalize() for word in rest)
 
 
@@ -216,19 +219,20 @@ class Model:
     def to_dict(self) -> dict[str, Any]:
         """Return the fields under their JSON names, in order, without those that are None."""
         document: dict[str, Any] = {}
-        for each in fields_of(type(self)):
-            value, shape = getattr(self, each.name), shape_of(each)
-            is_usual = value == each.default or (not value and shape.form != "duration")
+        for model_field in fields_of(type(self)):
+            value, shape = getattr(self, model_field.name), shape_of(model_field)
+            is_usual = value == model_field.default or (not value and shape.form != "duration")
             if value is None or shape.form == "internal" or (shape.sparse and is_usual):
                 continue
             if shape.form == "spec":
                 document |= value.to_dict()
             else:
-                document[json_name(each)] = _shown(value, shape)
+                document[json_name(model_field)] = _shown(value, shape)
         return document
 
 
 def _shown(value: Any, shape: Shape) -> Any:  # noqa: ANN401 - any field's value
+    """Return the value of a field as JSON shows it."""
     match shape.form:
         case "duration":
             return limit_text(value) if shape.endless else to_text(value)
@@ -262,22 +266,21 @@ class Column:
 
 
 class Checked(Model):
-    """The base of specs and their parts. The constructor checks every field, and their combination.
-
-    `rules` tell the API server what `_cross_check` checks. The `ignored` fields are accepted with a warning, their
-    description. `_alternatives` has the fields that a manifest may have in place of one; `from_dict` translates them.
-    """
+    """The base of specs and their parts. The constructor checks every field, and their combination."""
 
     __slots__ = ()
     rules: ClassVar[tuple[Rule, ...]] = ()
+    """What `_cross_check` checks, in the form in which the API server checks it."""
     ignored: ClassVar[Mapping[str, Shape]] = {}
+    """Fields that a manifest may have, but that have no effect. The description of each is its warning."""
     _alternatives: ClassVar[Mapping[str, Mapping[str, Shape]]] = {}
+    """Field → the fields that a manifest may have in its place. The subclass's `from_dict` translates them."""
 
     def __post_init__(self) -> None:
-        for each in fields(self):
-            value = getattr(self, each.name)
-            if value is not None or each.default is not None:
-                _check(value, shape_of(each), json_name(each))
+        for model_field in fields(self):
+            value = getattr(self, model_field.name)
+            if value is not None or model_field.default is not None:
+                _check(value, shape_of(model_field), json_name(model_field))
         self._cross_check()
 
     def _cross_check(self) -> None:
@@ -294,18 +297,18 @@ class Checked(Model):
             document = {}
         if not isinstance(document, Mapping):
             raise InvalidInput(f"{where} {quoted(document)} is not a mapping: write its fields below it")
-        known = {json_name(each): each for each in fields_of(cls)}
+        known = {json_name(model_field): model_field for model_field in fields_of(cls)}
         refuse_unknown({name: value for name, value in document.items() if name not in cls.ignored}, known, where)
         for name, shape in cls.ignored.items():
             if document.get(name) is not None:
                 _read(document[name], shape, f"{where}.{name}")
         values: dict[str, Any] = {}
-        for name, each in known.items():
+        for name, model_field in known.items():
             value = document.get(name)
             if value is not None:
-                values[each.name] = _read(value, shape_of(each), f"{where}.{name}")
-            elif each.default is MISSING:
-                raise InvalidInput(f"{where}.{name} is missing: {_wanted(shape_of(each))}")
+                values[model_field.name] = _read(value, shape_of(model_field), f"{where}.{name}")
+            elif model_field.default is MISSING:
+                raise InvalidInput(f"{where}.{name} is missing: {_remedy_for_missing(shape_of(model_field))}")
         return cls(**values)
 
     @classmethod
@@ -317,7 +320,7 @@ class Checked(Model):
 
 @dataclass(frozen=True, slots=True)
 class Spec(Checked):
-    """The base of all specs. `about` describes the kind in a sentence, for `kubectl explain`.
+    """The base of all specs.
 
     A `keyed` object has a state of its own for each key. Its `key_ttl_ms` is that of its kind unless given.
     """
@@ -325,6 +328,7 @@ class Spec(Checked):
     kind: ClassVar[Kind]
     """The kind of the object."""
     about: ClassVar[str]
+    """Describes the kind in a sentence, for `kubectl explain`."""
     _derived: ClassVar[tuple[str, ...]] = ()
     """Attributes that Redis stores with the fields."""
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -361,10 +365,10 @@ class Spec(Checked):
 
 # ------------------------------------------------------------------- values of manifests
 
-_NAMES: Final = {"name": check_name, "namespace": check_namespace}
+_NAME_CHECKS: Final = {"name": check_name, "namespace": check_namespace}
 
 
-def _wanted(shape: Shape) -> str:
+def _remedy_for_missing(shape: Shape) -> str:
     """Return the remedy for a missing field."""
     match shape.form:
         case "duration":
@@ -398,8 +402,8 @@ def _read(value: object, shape: Shape, what: str) -> Any:  # noqa: ANN401 - any 
 def _read_parts(value: object, shape: Shape, what: str) -> tuple[Checked, ...]:
     if not isinstance(value, (list, tuple)):
         raise InvalidInput(f"{what} {quoted(value)} is not a list: begin each item with '-'")
-    of = cast("type[Checked]", shape.of)
-    return tuple(of.from_dict(each, where=f"{what}[{at}]") for at, each in enumerate(value))
+    model = cast("type[Checked]", shape.of)
+    return tuple(model.from_dict(item, where=f"{what}[{index}]") for index, item in enumerate(value))
 
 
 def _check(value: Any, shape: Shape, what: str) -> None:  # noqa: ANN401 - any field's value
@@ -412,9 +416,9 @@ def _check(value: Any, shape: Shape, what: str) -> None:  # noqa: ANN401 - any f
                 raise InvalidInput(f"{what} {quoted(value)} is neither true nor false: write one of them")
         case "choice":
             if value not in shape.choices and not (shape.pattern and re.fullmatch(shape.pattern, str(value))):
-                raise InvalidInput(f"{what} {quoted(value)} is unknown: {_instead(value, shape.choices)}")
+                raise InvalidInput(f"{what} {quoted(value)} is unknown: {_remedy_for_unknown(value, shape.choices)}")
         case "name" | "namespace":
-            _NAMES[shape.form](value, what)
+            _NAME_CHECKS[shape.form](value, what)
         case "parts":
             _check_parts(value, shape, what)
         case "slots":
@@ -435,12 +439,13 @@ def _check_parts(given: tuple[Checked, ...], shape: Shape, what: str) -> None:
 def _check_duration(value: object, shape: Shape, what: str) -> None:
     if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value <= MAX_MS:
         raise InvalidInput(f"{what} {quoted(value)} is not a number of milliseconds up to ten years")
-    least = shape.minimum or 0
-    if value < least:
-        remedy = "leave it out for none" if least == 1 else f"use at least {to_text(least)}"
+    minimum_ms = shape.minimum or 0
+    if value < minimum_ms:
+        remedy = "leave it out for none" if minimum_ms == 1 else f"use at least {to_text(minimum_ms)}"
         raise InvalidInput(f"{what} {to_text(value)} is too short: {remedy}")
 
 
-def _instead(value: object, choices: tuple[str, ...]) -> str:
+def _remedy_for_unknown(value: object, choices: tuple[str, ...]) -> str:
+    """Return the closest of many choices, or else all choices, as the remedy for an unknown one."""
     guess = did_you_mean(value, choices) if isinstance(value, str) and len(choices) > 3 else None
     return f"did you mean {guess}?" if guess else f"use {either(choices)}"

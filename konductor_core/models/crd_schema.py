@@ -1,6 +1,7 @@
-"""Models to CustomResourceDefinitions: structural OpenAPI v3 schemas, columns and rules. Pure.
+"""Makes the CustomResourceDefinitions from the models: OpenAPI v3 schemas, printer columns and CEL rules. Does no I/O.
 
-The API server refuses everything that the schema can express. Problems that only Redis knows appear in `Ready`.
+The API server refuses everything that the schema can express. Problems that only Redis knows appear in the status
+condition `Ready`.
 """
 
 from __future__ import annotations
@@ -33,7 +34,9 @@ LEFT_OUT: Final = frozenset({"name", "namespace", "labels", "owner", "observedAt
 
 _DURATIONS: Final = "like 30s, 1h30m or 500ms, in lower case and without spaces: write 24h for 1d, 168h for 1w"
 DURATION_LENGTH: Final = 32
+"""The most characters of a duration. Without a bound, the API server would find the rules too costly."""
 TEXT_LENGTH: Final = 1_024
+"""The most characters of any other text in a spec."""
 _BOUNDS: Final = frozenset({"minimum", "maximum", "pattern", "maxLength", "maxItems"})
 
 
@@ -98,6 +101,7 @@ def _column(column: Column) -> dict[str, Any]:
 
 
 def _schema(spec: type[Spec], status: type[Status]) -> dict[str, Any]:
+    """Return the schema of a whole custom resource."""
     return {
         "type": "object",
         "description": spec.about,
@@ -124,51 +128,60 @@ def _spec(spec: type[Spec]) -> dict[str, Any]:
 
 
 def _checked(spec: type[Checked]) -> dict[str, Any]:
-    properties = {json_name(each): _with_default(each, _property(shape_of(each))) for each in fields_of(spec)}
+    """Return the schema of a spec or of one of its parts, with the required fields and the CEL rules."""
+    properties = {json_name(field): _with_default(field, _property(shape_of(field))) for field in fields_of(spec)}
     properties |= {name: _property(shape) for name, shape in spec.ignored.items()}
     alternatives = spec._alternatives  # noqa: SLF001 - hidden from users only
     for shapes in alternatives.values():
         properties |= {name: _property(shape) for name, shape in shapes.items()}
     schema: dict[str, Any] = {"type": "object", "properties": properties}
-    required = [json_name(each) for each in fields_of(spec) if each.default is MISSING]
+    required = [json_name(field) for field in fields_of(spec) if field.default is MISSING]
     required = [name for name in required if name not in alternatives]
     if required:
         schema["required"] = required
     rules = [{"rule": rule.expression, "message": rule.message} for rule in spec.rules]
-    rules += [rule for each in fields_of(spec) if shape_of(each).form == "duration" for rule in _duration_rules(each)]
+    rules += [
+        rule for field in fields_of(spec) if shape_of(field).form == "duration" for rule in _duration_rules(field)
+    ]
     if rules:
         schema["x-kubernetes-validations"] = rules
     return schema
 
 
-def _with_default(each: Field[Any], schema: dict[str, Any]) -> dict[str, Any]:
-    shape = shape_of(each)
-    if each.default is MISSING or each.default in (None, ()) or (shape.sparse and shape.form in {"choice", "duration"}):
+def _with_default(field: Field[Any], schema: dict[str, Any]) -> dict[str, Any]:
+    """Return the schema of a field with its default, if the API server is to fill that in."""
+    shape = shape_of(field)
+    if (
+        field.default is MISSING
+        or field.default in (None, ())
+        or (shape.sparse and shape.form in {"choice", "duration"})
+    ):
         return schema
-    return schema | {"default": to_text(each.default) if shape.form == "duration" else each.default}
+    return schema | {"default": to_text(field.default) if shape.form == "duration" else field.default}
 
 
-def _duration_rules(each: Field[Any]) -> list[dict[str, str]]:
-    """Return the schema of a duration: bounded text, with its format in the description."""
-    name, shape = json_name(each), shape_of(each)
+def _duration_rules(field: Field[Any]) -> list[dict[str, str]]:
+    """Return the CEL rules for a duration: one for its form, and one for its bounds."""
+    name, shape = json_name(field), shape_of(field)
     valid = f"self.{name}.matches(r'{shape.pattern}')"
-    least = to_text(shape.minimum or 0)
-    bounds = f"duration(self.{name}) >= duration('{least}') && duration(self.{name}) <= duration('{to_text(MAX_MS)}')"
+    minimum = to_text(shape.minimum or 0)
+    bounds = f"duration(self.{name}) >= duration('{minimum}') && duration(self.{name}) <= duration('{to_text(MAX_MS)}')"
     if shape.endless:
         bounds = f"self.{name} == '{FOREVER}' || {bounds}"
-    wanted = f"{FOREVER} or a duration" if shape.endless else "a duration"
-    most = f"{name} must be at most ten years (87600h)"
-    none = ", or left out for none" if shape.minimum == 1 else ""
+    expected = f"{FOREVER} or a duration" if shape.endless else "a duration"
+    too_long = f"{name} must be at most ten years (87600h)"
+    hint_at_none = ", or left out for none" if shape.minimum == 1 else ""
     return [
-        {"rule": f"!has(self.{name}) || {valid}", "message": f"{name} must be {wanted} {_DURATIONS}"},
+        {"rule": f"!has(self.{name}) || {valid}", "message": f"{name} must be {expected} {_DURATIONS}"},
         {
             "rule": f"!has(self.{name}) || !{valid} || ({bounds})",
-            "message": most if least == "0s" else f"{name} must be at least {least}{none}; {most}",
+            "message": too_long if minimum == "0s" else f"{name} must be at least {minimum}{hint_at_none}; {too_long}",
         },
     ]
 
 
 def _status(status: type[Status]) -> dict[str, Any]:
+    """Return the schema of a status: the model's fields, those that the controller derives, and the list of keys."""
     properties = {name: schema for name, schema in _properties(status).items() if name not in LEFT_OUT}
     properties |= _DERIVED.get(status.kind, {})
     properties |= {
@@ -177,10 +190,12 @@ def _status(status: type[Status]) -> dict[str, Any]:
             "description": "Keys of a keyed object, the newest first: the busiest and those used last.",
             "items": {"type": "object", "properties": dict(properties)},
         },
-        "keysTotal": _shown("integer", "The number of keys that are not forgotten yet."),
-        "keysBusy": _shown("integer", "The number of keys that are held, waited for or paused."),
-        "keysSummary": _shown("string", "For people: the key that the other fields show, and how many keys are busy."),
-        "longestTTL": _shown("string", "The longest TTL that a lease of any key has had."),
+        "keysTotal": _simple_field("integer", "The number of keys that are not forgotten yet."),
+        "keysBusy": _simple_field("integer", "The number of keys that are held, waited for or paused."),
+        "keysSummary": _simple_field(
+            "string", "For people: the key that the other fields show, and how many keys are busy."
+        ),
+        "longestTTL": _simple_field("string", "The longest TTL that a lease of any key has had."),
         "observedGeneration": {
             "type": "integer",
             "format": "int64",
@@ -201,22 +216,25 @@ def _status(status: type[Status]) -> dict[str, Any]:
 
 
 def _properties(model: type[Model]) -> dict[str, Any]:
-    """Return the schema of every field that the model's JSON shows; a nested spec's fields are its own.
+    """Return the schema of every field that the model's JSON shows. The fields of a nested spec count as its own.
 
-    It has no bounds: a true status must not be refused.
+    The schemas have no bounds, because the API server must not refuse a status that is true.
     """
     properties: dict[str, Any] = {}
-    for each in fields_of(model):
-        shape = shape_of(each)
+    for field in fields_of(model):
+        shape = shape_of(field)
         if shape.form == "spec":
             spec = SPECS[model.kind]  # type: ignore[attr-defined]  # only a status has one
-            properties |= {json_name(part): _unbounded(_property(shape_of(part))) for part in fields_of(spec)}
+            properties |= {
+                json_name(spec_field): _unbounded(_property(shape_of(spec_field))) for spec_field in fields_of(spec)
+            }
         elif shape.form != "internal":
-            properties[json_name(each)] = _unbounded(_property(shape))
+            properties[json_name(field)] = _unbounded(_property(shape))
     return properties
 
 
 def _unbounded(schema: dict[str, Any]) -> dict[str, Any]:
+    """Return a schema without its bounds, and without the CEL rules of its items."""
     # Rules in a list without bounds would use up the API server's budget for the whole CRD.
     if "x-kubernetes-validations" in schema.get("items", ()):
         item = {name: value for name, value in schema["items"].items() if name != "x-kubernetes-validations"}
@@ -225,6 +243,7 @@ def _unbounded(schema: dict[str, Any]) -> dict[str, Any]:
 
 
 def _property(shape: Shape) -> dict[str, Any]:
+    """Return the schema of one field."""
     schema: dict[str, Any] = {"description": shape.description}
     match shape.form:
         case "integer":
@@ -264,7 +283,7 @@ _PLAIN: Final[dict[str, dict[str, Any]]] = {
     },
     "map": {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}},
 }
-"""Schemas of the forms that need no bounds."""
+"""The schemas of the forms that are the same for every field."""
 
 _CONDITIONS: Final[dict[str, Any]] = {
     "type": "array",
@@ -309,25 +328,28 @@ _UNSEEN: Final = {
 
 
 def _phase(phases: object, description: str) -> dict[str, Any]:
+    """Return the schema of a phase. `phases` is a `Literal` of its values."""
     return {"type": "string", "enum": list(get_args(phases)), "description": description}
 
 
-def _shown(form: str, description: str) -> dict[str, Any]:
+def _simple_field(form: str, description: str) -> dict[str, Any]:
     return {"type": form, **({"format": "int64"} if form == "integer" else {}), "description": description}
 
 
 _HELD: Final[dict[str, Any]] = {
-    "holder": _shown("string", "The holder; absent if there is none."),
-    "token": _shown("integer", "The fencing token of its grant."),
+    "holder": _simple_field("string", "The holder; absent if there is none."),
+    "token": _simple_field("integer", "The fencing token of its grant."),
 }
 
-_FAILED: Final = {"blockedBy": _shown("string", "The failed Job or pod without which it, or a key, cannot open.")}
+_FAILED: Final = {
+    "blockedBy": _simple_field("string", "The failed Job or pod without which it, or a key, cannot open.")
+}
 _DERIVED: Final[dict[Kind, dict[str, Any]]] = {
-    Kind.BARRIER: {"progress": _shown("string", "Arrivals and expected arrivals, such as 3/5."), **_FAILED},
+    Kind.BARRIER: {"progress": _simple_field("string", "Arrivals and expected arrivals, such as 3/5."), **_FAILED},
     Kind.WAITGROUP: _FAILED,
     Kind.SEMAPHORE: {
         "phase": _phase(SemaphorePhase, "Paused in a pause or without permits, Full when all are in use, else Ready."),
-        "available": _shown("integer", "The number of free permits."),
+        "available": _simple_field("integer", "The number of free permits."),
     },
     Kind.LEASE: {
         "phase": _phase(LeasePhase, "Paused in a pause, Held while it has a holder, else Available."),
@@ -344,18 +366,20 @@ _DERIVED: Final[dict[Kind, dict[str, Any]]] = {
     },
     Kind.RWMUTEX: {
         "phase": _phase(RWMutexPhase, "Paused in a pause, WriteLocked with a writer, ReadLocked with readers."),
-        "writer": _shown("string", "The writer; absent if there is none."),
-        "readers": _shown("integer", "The number of readers."),
+        "writer": _simple_field("string", "The writer; absent if there is none."),
+        "readers": _simple_field("integer", "The number of readers."),
     },
     Kind.GATE: {
-        "progress": _shown("string", "Conditions met of all conditions, such as 2/3."),
-        "decidedAt": _shown("string", "The time of the verdict, and of its checks.") | {"format": "date-time"},
-        "conditionsHash": _shown("string", "A hash of the conditions in force. No verdict is restored for others."),
-        "installation": _shown("string", "The ID of the cluster. No verdict is restored in another."),
+        "progress": _simple_field("string", "Conditions met of all conditions, such as 2/3."),
+        "decidedAt": _simple_field("string", "The time of the verdict, and of its checks.") | {"format": "date-time"},
+        "conditionsHash": _simple_field(
+            "string", "A hash of the conditions in force. No verdict is restored for others."
+        ),
+        "installation": _simple_field("string", "The ID of the cluster. No verdict is restored in another."),
     },
     Kind.ONCE: {
         "phase": _phase(OncePhase, "Done once completed, Running while a runner has the lease, else Pending."),
-        "executor": _shown("string", "The present runner, or the one that completed it; absent without one."),
+        "executor": _simple_field("string", "The present runner, or the one that completed it; absent without one."),
     },
 }
-"""Further fields of a status, next to those of its model."""
+"""The fields that the controller adds to the status of each kind, beside those of the model."""

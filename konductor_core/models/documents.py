@@ -1,7 +1,8 @@
-"""YAML and JSON text as kubectl reads it: mappings, each with the line where it begins.
+"""Reads YAML and JSON as kubectl does, and returns each document with the line where it begins.
 
-kubectl scans YAML as libyaml does, gives plain scalars the types of go-yaml 2, and converts the result to JSON. So
-`22:22`, a date and a single `=` are text, `yes` and `on` are true, `0777` is octal, and every key is text.
+A manifest must mean the same to `koncli apply` as to kubectl, and PyYAML alone reads some values otherwise. kubectl
+scans YAML as libyaml does, gives plain scalars the types of go-yaml 2, and converts the result to JSON. So `22:22`, a
+date and a single `=` are text, `yes` and `on` are true, `0777` is octal, and every key is text.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ def load_yaml(text: str, source: str) -> list[Document]:
     """
     documents: list[Document] = []
     try:
-        values = list(_values(_MARK.sub("", text), source))
+        values = list(_values(_BYTE_ORDER_MARK.sub("", text), source))
     except InvalidInput as error:
         if "{{" in text:
             error.hint = "render the templates of a Helm chart first: helm template CHART > rendered.yaml"
@@ -65,8 +66,8 @@ def load_yaml(text: str, source: str) -> list[Document]:
     return documents
 
 
-_MARK: Final = re.compile("^\N{BYTE ORDER MARK}", re.MULTILINE)
-"""Also in the middle, where files were joined."""
+_BYTE_ORDER_MARK: Final = re.compile("^\N{BYTE ORDER MARK}", re.MULTILINE)
+"""Matches at the start of any line, because joined files have such marks in the middle."""
 
 
 def dump_yaml(document: object, *, ascii_only: bool = False) -> str:
@@ -93,7 +94,7 @@ def _mapping(value: object, where: str) -> dict[str, Any]:
 
 
 def _values(text: str, source: str) -> Iterator[tuple[object, int, list[int]]]:
-    """Yield (value, line, lines of the items if it has some) for each document."""
+    """Yield the value of each document, its line, and the lines of its `items` if those are known."""
     if text.lstrip()[:1] in {"{", "["}:
         try:
             yield from [(value, line, []) for value, line in _json_values(text, source)]
@@ -106,11 +107,11 @@ def _values(text: str, source: str) -> Iterator[tuple[object, int, list[int]]]:
     yield from _yaml_values(text, source)
 
 
-_CHARACTER: Final = re.compile(r"\S")
+_NON_SPACE: Final = re.compile(r"\S")
 
 
 def _json_values(text: str, source: str) -> Iterator[Document]:
-    """Yield the values of a JSON text. It may have several."""
+    """Yield each value of a JSON text with its line. As for kubectl, the text may have several values."""
 
     def unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         mapping = dict(pairs)
@@ -121,7 +122,7 @@ def _json_values(text: str, source: str) -> Iterator[Document]:
 
     decoder = json.JSONDecoder(object_pairs_hook=unique, parse_float=_typed)
     end = 0
-    while begin := _CHARACTER.search(text, end):
+    while begin := _NON_SPACE.search(text, end):
         value, end = decoder.raw_decode(text, begin.start())
         yield value, text.count("\n", 0, begin.start()) + 1
 
@@ -135,12 +136,13 @@ def _cause(error: Exception) -> str:
 
 
 def _yaml_values(text: str, source: str) -> Iterator[tuple[object, int, list[int]]]:
+    """Yield what `_values` yields, for YAML. PyYAML only makes the nodes; `_Reader` gives them their values."""
     line = 1
     try:
         # Without libyaml, PyYAML uses its own scanner, which rejects some tabs that kubectl accepts.
-        kind: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-        check_limits(yaml.parse(text, kind), len(text), source)
-        loader = kind(text)
+        loader_class: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+        check_limits(yaml.parse(text, loader_class), len(text), source)
+        loader = loader_class(text)
         loader.resolve = _tag
         while loader.check_node():
             node = loader.get_node()
@@ -156,6 +158,7 @@ def _yaml_values(text: str, source: str) -> Iterator[tuple[object, int, list[int
 
 
 def _refuse_yaml(error: Any, text: str, source: str) -> NoReturn:  # noqa: ANN401 - its class is PyYAML's
+    """Raise `InvalidInput` for an error of PyYAML, in plainer words for the usual mistakes."""
     mark = error.problem_mark or error.context_mark
     problem = f"{error.problem} {error.context or ''}".rstrip()
     before, line = ["", "", *text.splitlines(), ""][mark.line + 1 : mark.line + 3]
@@ -183,6 +186,7 @@ _PLAIN: Final = "plain"
 
 _MERGE: Final = "<<"
 _TYPED: Final = frozenset({_PLAIN, *(f"tag:yaml.org,2002:{name}" for name in ("bool", "float", "int", "null"))})
+"""The tags of the scalars that may be something else than text."""
 
 
 def _tag(_: object, value: str | None, implicit: Any) -> str:  # noqa: ANN401 - a pair for scalars, else a flag
@@ -191,7 +195,7 @@ def _tag(_: object, value: str | None, implicit: Any) -> str:  # noqa: ANN401 - 
 
 
 class _Reader:
-    """The values of one document's nodes. An alias is the same object as its anchor, not a copy."""
+    """Converts the nodes of one document to values. An alias gives the same object as its anchor, not a copy."""
 
     def __init__(self, source: str) -> None:
         self._source = source
@@ -216,29 +220,30 @@ class _Reader:
 
     def _mapping(self, node: Node) -> dict[str, object]:
         mapping: dict[str, object] = {}
-        own: set[str] = set()
+        own_keys: set[str] = set()
         for key_node, value_node in node.value:
             if key_node.tag == _PLAIN and key_node.value == _MERGE:
                 mapping.update(self._merged(value_node))
                 continue
             key = self._key(key_node)
-            if key in own:
+            if key in own_keys:
                 _warn_of_duplicate(self._where(key_node), key)
-            own.add(key)
+            own_keys.add(key)
             mapping[key] = self.value(value_node)
         return mapping
 
     def _merged(self, node: Node) -> dict[str, object]:
-        """Return the mappings that `<<` merges. The first one has precedence."""
+        """Return the entries that the key `<<` merges into a mapping. Of several sources, the first has precedence."""
         value = self.value(node)
         merged: dict[str, object] = {}
-        for each in reversed(value) if isinstance(value, list) else [value]:
-            if not isinstance(each, Mapping):
+        for source in reversed(value) if isinstance(value, list) else [value]:
+            if not isinstance(source, Mapping):
                 self._refuse(node, f"{_MERGE} {quoted(value)} is not a mapping: name the anchor of one")
-            merged.update(each)
+            merged.update(source)
         return merged
 
     def _key(self, node: Node) -> str:
+        """Return a mapping's key as text, since JSON has no other keys."""
         key = self.value(node)
         if key is None or isinstance(key, (dict, list)):
             self._refuse(node, f"{json.dumps(key)} cannot be a key: write text")
@@ -257,7 +262,8 @@ _WORDS: Final[dict[str, bool | None]] = {
     **dict.fromkeys(["n", "N", "no", "No", "NO", "off", "Off", "OFF", "false", "False", "FALSE"], False),
 }
 _WHOLE: Final = re.compile(r"([-+]?0)(?:[oO]?([0-7]+)|([xX][0-9a-fA-F]+|[bB][01]+))|[-+]?(?:0|[1-9][0-9]{0,19})")
-_ENDLESS: Final = re.compile(r"[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN)")
+"""Matches an integer. For one with a base, the groups are its sign with the 0, and its octal or other digits."""
+_NON_FINITE: Final = re.compile(r"[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN)")
 _DECIMAL: Final = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
 
 
@@ -265,11 +271,11 @@ def _typed(text: str) -> str | float | bool | None:
     """Return a plain scalar as go-yaml 2 reads it. An integer of more than 64 bits is a decimal or text."""
     if text in _WORDS:
         return _WORDS[text]
-    if _ENDLESS.fullmatch(text):
+    if _NON_FINITE.fullmatch(text):
         return math.nan
     digits = text if text.startswith("_") else text.replace("_", "")
-    if found := _WHOLE.fullmatch(digits):
-        sign, octal, _ = found.groups()
+    if match := _WHOLE.fullmatch(digits):
+        sign, octal, _ = match.groups()
         whole = int(f"{sign}o{octal}" if octal else digits, 0)
         if -(2**63) <= whole < 2**64:
             return whole

@@ -1,4 +1,7 @@
-"""Participants of barriers and wait groups that have failed, and the commands that repair them."""
+"""The model of a barrier's or wait group's participant that has failed, with the commands that repair it.
+
+A *participant* is a Job, an index of a Job, or a pod without a Job.
+"""
 
 from __future__ import annotations
 
@@ -45,21 +48,22 @@ class Failure(Named, Model):
         default=False, compare=False, metadata=flag("True if its annotation last-try is false.", sparse=True)
     )
     short_reason: str = field(default="", compare=False, metadata=internal())
-    """The reason without the end of its Job, where that only follows from the pod's failure."""
+    """The `reason` without the part about the Job's end, if that end only follows from the pod's failure."""
     is_pod_gone: bool = field(default=False, compare=False, metadata=internal())
     """True if the `pod` was deleted, and its logs with it."""
     job_state: str = field(default="", metadata=internal())
-    """`deleted` or `complete`; empty for any other Job."""
+    """`deleted` or `complete` for such a Job. Empty for any other."""
     is_managed: bool = field(default=False, compare=False, metadata=internal())
-    """True if a JobSet or another controller, except a CronJob, owns its Job."""
+    """True if a JobSet or another controller, except a CronJob, owns the Job."""
     job_time_ms: int = field(default=0, compare=False, metadata=internal())
-    """The time by which `onConflict` dates its Job, or 0."""
+    """The time by which `onConflict` dates the Job, or 0."""
     locks: str = field(default="", compare=False, metadata=internal())
-    """The objects that its annotations acquire, separated by spaces; behind their namespace, if that is a host."""
+    """The objects that the pod's annotations acquire, separated by spaces. One in another namespace has that in
+    front."""
     hold: str = field(default="", compare=False, metadata=internal())
-    """The holder of its hold, as its own namespace knows it."""
+    """The holder name of the pod's hold, as the pod's own namespace knows it."""
     step: str = field(default="", compare=False, metadata=internal())
-    """Its name among the steps of that hold."""
+    """The participant's name among the steps of that hold."""
 
     @property
     def needs_action(self) -> bool:
@@ -93,7 +97,7 @@ class Failure(Named, Model):
         return f"{self.shown} has failed: {self.reason}" + ("; it has tries left" if self.has_tries_left else "")
 
     def logs_command(self, namespace: str) -> str:
-        """Return the command that shows its logs, or else the Events of its Job; nothing if both are gone."""
+        """Return the command that shows the pod's logs, or else the Events of the Job. Return "" if both are gone."""
         if self.is_pod_gone or (not self.pod and self.job_state == "deleted"):
             return ""
         if not self.pod:
@@ -102,12 +106,15 @@ class Failure(Named, Model):
         return command_line("kubectl", "-n", namespace, "logs", f"pod/{self.pod}", *container)
 
     def rerun_command(self, namespace: str) -> str:
-        """Return the command that runs its Job again; nothing if `koncli rerun` would not."""
+        """Return the command that runs the Job again, or "" if `koncli rerun` would not run it."""
         is_due = self.job and self.needs_rerun and not self.needs_manifest and not self.is_managed
         return command_line("koncli", "rerun", f"job/{self.job}", "-n", namespace) if is_due else ""
 
     def sentence(self, namespace: str) -> str:
-        """Return the summary with both commands; for a failed wait, with the command that finds its cause."""
+        """Return the summary with the commands for the logs and the repair.
+
+        For a failed wait, return the command that finds the cause of that wait instead.
+        """
         explain = command_line("koncli", "explain", self.job or self.shown, "-n", namespace)
         if self.waited_for:
             return f"{self.shown} has failed in its wait for {self.waited_for} (to find the cause: {explain})"
@@ -123,7 +130,7 @@ class Failure(Named, Model):
 
 
 def command_line(*words: str) -> str:
-    """Return a command line; nothing if a terminal may act on its characters."""
+    """Return words as a quoted command line, or "" if a terminal may act on its characters."""
     line = shlex.join(words)
     return line if line.isprintable() else ""
 

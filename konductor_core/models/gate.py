@@ -1,4 +1,8 @@
-"""Gate: its conditions, its spec, and its status."""
+"""The models of a Gate: its conditions, its spec, and its status.
+
+A *condition* requires a state of one object, such as `job/migrate=Complete`. The annotation `wait-for` has the same
+conditions, so this module also parses their short form.
+"""
 
 from __future__ import annotations
 
@@ -76,9 +80,13 @@ STATES: Final[Mapping[str, tuple[str, ...]]] = {
     "WaitGroup": ("Done", "Waiting", "Idle"),
     "Gate": ("Open", "Closed", "Waiting", "Failed"),
 }
-"""Kinds with states of their own, of which the first is the default. All others are *further kinds*."""
+"""The kinds that have states of their own. The first state of each is the default.
+
+All other kinds are *further kinds*, for which a condition names the type of a status condition.
+"""
 
 REPLICATED: Final = frozenset({"Deployment", "StatefulSet", "DaemonSet"})
+"""The workloads that have a number of replicas."""
 WORKLOADS: Final = frozenset({"Job", "Pod", *REPLICATED})
 """Kinds whose names also stand for their pods."""
 
@@ -89,7 +97,7 @@ OTHER_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "Lease": {"Acquired": "Held"},
     "WaitGroup": {"Zero": "Done", "NonZero": "Waiting"},
 }
-"""Other names of some states that manifests may use."""
+"""Kind → another name of a state, which manifests may use → that state."""
 
 AMOUNTS: Final[Mapping[str, str]] = {
     "Job": "completions",
@@ -100,7 +108,7 @@ AMOUNTS: Final[Mapping[str, str]] = {
     "Barrier": "arrivals",
     "Semaphore": "free permits",
 }
-"""Kinds whose conditions can require an amount, and the count it refers to; only with the first state."""
+"""The kinds whose conditions can require an amount → what is counted. An amount goes only with the default state."""
 
 _SPELLINGS: Final[Mapping[str, tuple[str, ...]]] = {
     "Job": ("batch", "jobs"),
@@ -124,7 +132,10 @@ def _type_of(spelled: str) -> str:
 
 
 def _with_type(document: Mapping[str, Any], where: str) -> dict[str, Any]:
-    """Return a manifest's condition with `type` and `state` in place of `apiVersion`, `kind` and `condition`."""
+    """Return a manifest's condition with `type` and `state` in place of `apiVersion`, `kind` and `condition`.
+
+    `where` is the condition's path, for errors. Raises `InvalidInput`.
+    """
     names = ("apiVersion", "kind", "condition")
     api_version, kind, condition = (shapes.text(document, name, f"{where}.") for name in names)
     rest = {name: value for name, value in document.items() if name not in names and value is not None}
@@ -153,23 +164,28 @@ _CONDITION_TYPE: Final = re.compile(r"\w[-\w./]{0,127}", re.ASCII)
 
 
 def _with_escaped_key(words: str) -> str:
-    """Escape `:` and `=` in the key of a condition where they begin neither a value nor a state."""
-    found = _KEYED.fullmatch(words)
-    if not found:
+    """Return the short form of a condition with those `:` and `=` escaped that are part of its key.
+
+    In `barrier/load/day=3=Open`, the first `=` belongs to the key, and the second begins the state.
+    """
+    match = _KEYED.fullmatch(words)
+    if not match:
         return words
-    begin, key = found.groups()
+    before_key, key = match.groups()
     key, value = (key, "") if ends_with_time(key) or ":" not in key else key.rsplit(":", 1)
     before, equals, state = key.rpartition("=")
-    states = {each for table in (STATES, OTHER_NAMES) for names in table.values() for each in names}
+    states = {state_name for table in (STATES, OTHER_NAMES) for names in table.values() for state_name in names}
     is_state = bool(equals) and (not state or did_you_mean(state, states, 0.75))
     key = before if is_state else key
-    log_typo(f"{begin.split('/')[-2]}/{key}")
+    log_typo(f"{before_key.split('/')[-2]}/{key}")
     escaped = key.replace(":", "%3A").replace("=", "%3D")
-    return begin + escaped + (f"={state}" if is_state else "") + (f":{value}" if value else "")
+    return before_key + escaped + (f"={state}" if is_state else "") + (f":{value}" if value else "")
 
 
 _KEYED: Final = re.compile(rf"((?:[^/=:]+/)??(?:{'|'.join(Kind)})/[^/=:]+/)(.+)", re.IGNORECASE)
+"""Matches the short form of a condition with a key. The groups are all up to the key, and the rest."""
 _TEXT: Final = re.compile(r"([^=:]+)(?:=([^=:]*))?(?::([^=:]*))?")
+"""Matches the short form of a condition. The groups are the object, the state and the value."""
 
 
 def _is_bare_name(word: str) -> bool:
@@ -182,7 +198,7 @@ def _is_bare_name(word: str) -> bool:
 
 
 def _require_group(kind: object, what: str, remedy: str) -> None:
-    """Refuse a type that is unknown and has no group, and say how to name a further kind."""
+    """Refuse a kind that is unknown and has no API group. `remedy` says how to name a further kind."""
     if isinstance(kind, str) and kind not in STATES and "." not in kind:
         _refuse_never_ready(kind, what)
         guess = did_you_mean(kind, STATES)
@@ -197,6 +213,7 @@ def _refuse_never_ready(kind: str, what: str) -> None:
 
 
 def _article(word: str) -> str:
+    """Return a kind with `a` or `an` before it."""
     return f"an {word}" if word == "RWMutex" else f"a {word}"
 
 
@@ -206,6 +223,7 @@ def _names_of(kind: str, state: str) -> list[str]:
 
 
 def _state_rules() -> tuple[Rule, ...]:
+    """Return for each kind the rule by which the API server refuses an unknown state."""
     return tuple(
         Rule(
             f"!has(self.type) || self.type != '{kind}' || !has(self.state) || "
@@ -295,7 +313,9 @@ class Condition(Checked):
     def from_dict(cls, document: object, *, where: str = "spec") -> Self:
         """Build a condition from either of its forms in a manifest. Raises `InvalidInput`."""
         if isinstance(document, Mapping):
-            refuse_unknown(document, [*(own.name for own in fields(cls)), "apiVersion", "kind", "condition"], where)
+            refuse_unknown(
+                document, [*(model_field.name for model_field in fields(cls)), "apiVersion", "kind", "condition"], where
+            )
             document = _with_type(document, where)
             _require_group(document.get("type"), f"{where}.type", "write its apiVersion and kind instead")
         return super(Condition, cls).from_dict(document, where=where)
@@ -327,19 +347,19 @@ class Condition(Checked):
         """
         match = _TEXT.fullmatch(_with_escaped_key(words))
         path = match[1].split("/") if match else [""]
-        start = 0 if path[0].lower() in {kind.key for kind in Kind} or len(path) == 2 else 1
+        kind_index = 0 if path[0].lower() in {kind.key for kind in Kind} or len(path) == 2 else 1
         if len(path) == 1 and _is_bare_name(path[0]):
             raise InvalidInput(
                 f"condition {quoted(words)} has no kind: put the kind before the name, like job/{path[0]} or "
                 f"service/{path[0]}"
             )
-        if not match or not all(path) or len(path) < start + 2:
+        if not match or not all(path) or len(path) < kind_index + 2:
             raise InvalidInput(
                 f"condition {quoted(words)} is not valid: write [NAMESPACE/]TYPE/NAME[/KEY][=STATE][:VALUE], "
                 "like job/migrate, deployment/web=Available or semaphore/slots:2"
             )
         state, value = match[2], match[3]
-        kind, name = path[start], "/".join(path[start + 1 :])
+        kind, name = path[kind_index], "/".join(path[kind_index + 1 :])
         name, key = split_key(name, f"condition {quoted(words)}: name")
         if value is not None and not (value.isascii() and value.isdigit() and len(value) < 10):
             raise InvalidInput(f"condition {quoted(words)} has the value {quoted(value)}: write a whole number")
@@ -348,7 +368,7 @@ class Condition(Checked):
         return cls(
             type=kind,
             name=name,
-            namespace=path[0] if start else None,
+            namespace=path[0] if kind_index else None,
             state=state,
             value=None if value is None else int(value),
             key=key or None,
@@ -398,6 +418,7 @@ class Condition(Checked):
 
 
 def _read_conditions(stored_json: str) -> tuple[Condition, ...]:
+    """Return the conditions that Redis stores as JSON. Those of further kinds are stored as a manifest has them."""
     return tuple(Condition.from_dict(item) if "kind" in item else Condition(**item) for item in json.loads(stored_json))
 
 

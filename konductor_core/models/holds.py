@@ -1,4 +1,7 @@
-"""The record of a hold at one object. `lua/lib/hold_records.lua` keeps it, and docs/holds.md has its states."""
+"""The record of a *hold*: a lock that several pods keep between them, until a Job has ended or a barrier has opened.
+
+`lua/lib/hold_records.lua` keeps one record for each hold at an object, and docs/holds.md has its states.
+"""
 
 from __future__ import annotations
 
@@ -93,7 +96,7 @@ class Hold(Model):
         return self.state == "finished" and self.outcome not in {"Failed", "MaxHoldExceeded"}
 
     def admits(self, step: str) -> bool:
-        """Tell if a step of the run may take the lock again, as far as other holders are concerned.
+        """Return whether a step of the run may take the lock again, as far as other holders are concerned.
 
         Tools predict with this what `is_out_of_turn` in `lua/lib/holds.lua` decides.
         """

@@ -1,4 +1,4 @@
-"""Read manifests: files with objects for `kubectl apply` and `koncli apply`."""
+"""Reads the manifests of Konductor's objects from the files that users give to `kubectl apply` or `koncli apply`."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ __all__ = ["Document", "Manifest", "is_of_other_group", "load_yaml", "parse_docu
 log = logging.getLogger(__name__)
 
 OTHER_GROUP: Final = "sync.konductor.io"
+"""The API group of LogicIQ's Konductor, another project, whose manifests users may try here."""
 _FIELDS: Final = ("apiVersion", "kind", "metadata", "spec", "status")
 _METADATA_READ: Final = ("name", "namespace", "labels", "uid")
 _METADATA_IGNORED: Final = (
@@ -37,11 +38,12 @@ _METADATA_IGNORED: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """One object in a file. `namespace` is None if the file has none."""
+    """One object in a file."""
 
     kind: Kind
     name: str
     namespace: str | None
+    """None if the file names none."""
     labels: Mapping[str, str]
     spec: Spec
     uid: str | None = field(default=None)
@@ -107,13 +109,13 @@ def parse_documents(text: str, source: str) -> list[Manifest]:
 
 
 def is_of_other_group(document: Mapping[str, Any]) -> bool:
-    """Tell if a document is a manifest for LogicIQ's Konductor."""
+    """Return whether a document is a manifest for LogicIQ's Konductor."""
     return str(document.get("apiVersion")).partition("/")[0] == OTHER_GROUP
 
 
 def _line_of(word: str, text: str, first: int) -> int:
-    """Return the first line from `first` on that has a word."""
-    return next((at for at, line in enumerate(text.split("\n"), 1) if at >= first and word in line), first)
+    """Return the number of the first line from line `first` on that contains a word, or else `first`."""
+    return next((number for number, line in enumerate(text.split("\n"), 1) if number >= first and word in line), first)
 
 
 def _kind(document: Mapping[str, Any]) -> Kind:

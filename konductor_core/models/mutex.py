@@ -73,9 +73,10 @@ class MutexStatus(PermitStatus):
     )
 
     def would_supersede(self, time_ms: int, hold: str = "") -> bool:
-        """Tell if a new Job of this time would lose to a newer request. With the holder of its `hold`, that competes.
+        """Return whether a new Job with this time would lose to a newer request.
 
-        Tools predict with this what `lua/lib/conflicts.lua` decides.
+        For a Job that is part of a hold, `hold` is the holder name, and the hold competes in the Job's place. Tools
+        predict with this what `lua/lib/conflicts.lua` decides.
         """
         if self.spec.on_conflict not in {"KeepNewest", "Replace"}:
             return False

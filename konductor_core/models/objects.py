@@ -1,4 +1,4 @@
-"""Shared by all kinds: the common fields of a status, and events."""
+"""The models that all kinds share: the common fields of a status, the waiters at a latch, and events."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ __all__ = ["Event", "Listener", "Missing", "Named", "Status", "named"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Status(Model):
-    """The head of every kind's status.
+    """The fields that the status of every kind has.
 
-    `epoch` names one life of the object. `owner` is `cr/<uid>` or `cli`. `now_ms` is the server's time of the
-    snapshot, `next_change_ms` what the script said about when to look again.
+    An `epoch` is one life of the object, from its creation or reset on. `now_ms` is the server's time of the snapshot.
     """
 
     kind: ClassVar[Kind]
     """The kind of the object."""
     columns: ClassVar[tuple[Column, ...]]
+    """What `kubectl get` shows of the kind."""
 
     name: str = field(metadata=text("Name of the object."))
     key: str = field(default="", metadata=text("For a keyed object, the key that this status describes.", sparse=True))
@@ -40,7 +40,7 @@ class Status(Model):
     created_ms: int = field(metadata=moment("The time at which this epoch began.", name="createdAt") | restored())
     now_ms: int = field(metadata=moment("The server's time of this snapshot.", name="observedAt"))
     next_change_ms: int = field(metadata=internal())
-    """The next time at which the status changes without a call."""
+    """The milliseconds until the status changes without a call, as when a lease expires; -1 if it will not."""
 
     @property
     def ref(self) -> ObjectRef:
@@ -153,6 +153,7 @@ class Event(Model):
         return self._moment() if self.type == "waited" else None
 
     def _moment(self) -> int | None:
+        """Return the time in the event's `detail`, if that is a time."""
         detail = self.detail or ""
         return int(detail) if detail.isdecimal() and len(detail) < 15 else None
 

@@ -1,4 +1,4 @@
-"""The pause of an object that grants permits."""
+"""The models of a pause, during which an object grants no permits, and of the pause of one slot."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 __all__ = ["Pause", "SlotPause", "describe_slots"]
 
 SLOTS_NAMED: Final = 3
+"""The most paused slots that a message names."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,6 +1,8 @@
-"""The fields of models as Redis stores them: named texts. Define, read and restore all follow from this.
+"""Converts the fields of models to and from the named texts that Redis stores.
 
-The field `key_ttl_ms` is `keyttl` there, and so on, unless `stored` or `restored` in its metadata gives another name.
+Defining an object, reading its status and restoring it after a loss of data all follow from the fields' declarations.
+In Redis, a field has its name without underscores and `_ms`: `key_ttl_ms` is `keyttl`. `stored` or `restored` in its
+metadata can give it another name or format.
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ if TYPE_CHECKING:
     from dataclasses import Field
 
 Record: TypeAlias = dict[str, str | int]
+"""Names and values, as the Redis Functions take and return them."""
 M = TypeVar("M", bound=Model)
 
 
@@ -30,6 +33,8 @@ class Codec(NamedTuple):
 
 
 class _Storage(NamedTuple):
+    """What `stored` and `restored` put into the metadata of a field."""
+
     name: str = ""
     unset: str = ""
     codec: Codec | None = None
@@ -45,10 +50,11 @@ _CODECS: Final = {
     "slots": Codec(" ".join, lambda names: tuple(names.split())),
     **dict.fromkeys(("string", "choice", "name", "namespace"), _TEXT),
 }
+"""Form of a field → its usual format in Redis."""
 
 
 def stored(name: str = "", *, unset: str = "", codec: Codec | None = None) -> dict[str, Any]:
-    """Return the metadata of a field with another name in Redis, a text for "not set", or a format of its own."""
+    """Return the metadata of a field with another `name` in Redis, a text `unset` for None, or a format of its own."""
     return {"storage": _Storage(name, unset, codec)}
 
 
@@ -71,12 +77,14 @@ def json_list(of: type[Model]) -> Codec:
 
 
 class StoredField(NamedTuple):
-    """A field of a model, and its form in Redis. Define or restore send it if it `is_written`."""
+    """A field of a model, and its form in Redis."""
 
     field: Field[Any]
     codec: Codec
     unset: str
+    """The text that stands for None."""
     is_written: bool
+    """True if defining or restoring an object sends the field. Only the Redis Functions write the other fields."""
 
 
 def stored_fields(model: type[Model]) -> dict[str, StoredField]:
@@ -85,7 +93,7 @@ def stored_fields(model: type[Model]) -> dict[str, StoredField]:
     for field in fields(model):
         storage = field.metadata.get("storage", _Storage())
         codec = storage.codec or _CODECS.get(shape_of(field).form)
-        # A spec's `keyed` follows from `keyttl`. The hash has a field of that name too, with the version of the spec.
+        # A spec's `keyed` follows from `keyttl`. The field `keyed` in Redis is another thing: the spec's version.
         if codec and field.name != "keyed":
             name = storage.name or field.name.removesuffix("_ms").replace("_", "")
             by_name[name] = StoredField(field, codec, storage.unset, storage.is_restored or issubclass(model, Spec))
@@ -120,23 +128,26 @@ def encode_status(model: type[Model], document: Mapping[str, Any]) -> Record:
 
 
 def decoder(model: type[M]) -> Callable[..., M]:
-    """Return the function that makes a model of a record, and of values that take the place of stored ones."""
-    texts, others, zeros = [], [], {}
+    """Return a function that makes a model from a `Record`. Its keyword arguments take the place of stored values.
+
+    The fields are sorted here, once, so that the function is fast.
+    """
+    text_fields, other_fields, zeros = [], [], {}
     for name, (field, codec, unset, _) in stored_fields(model).items():
         form = shape_of(field).form
         if form == "string":  # the empty text is a value too
-            texts.append((name, field.name))
+            text_fields.append((name, field.name))
         else:
-            others.append((name, field.name, codec.decode, (None, "", unset)))
+            other_fields.append((name, field.name, codec.decode, (None, "", unset)))
         if form == "integer" and field.default is MISSING:
             zeros[field.name] = 0  # a counter is stored with its first count
 
     def decode(record: Mapping[str, Any], /, **given: object) -> M:
         values: dict[str, Any] = zeros.copy()
-        for name, attribute in texts:
+        for name, attribute in text_fields:
             if name in record:
                 values[attribute] = record[name]
-        for name, attribute, convert, absent in others:
+        for name, attribute, convert, absent in other_fields:
             if (text := record.get(name)) not in absent:
                 values[attribute] = convert(text)
         values |= given

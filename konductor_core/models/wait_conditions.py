@@ -1,8 +1,8 @@
-"""The conditions of `wait-for`: those of a gate, and three forms that a gate lacks.
+"""Parses the conditions of `wait-for`. They are those of a gate, and three further forms.
 
-job[app=shop,tier=db]:3                            a `JobSelector`
-job/work=Finished                                  a `JobEnd`
-rollout.argoproj.io/api={.status.phase}=Healthy    a `StatusField`
+- `job[app=shop,tier=db]:3` is a `JobSelector`.
+- `job/work=Finished` is a `JobEnd`.
+- `rollout.argoproj.io/api={.status.phase}=Healthy` is a `StatusField`.
 """
 
 from __future__ import annotations
@@ -32,12 +32,18 @@ FINISHED: Final = "Finished"
 
 _OURS: Final = frozenset(Kind)
 _SEGMENT: Final = r"[^/\s,=:\[]+"
+"""Matches a namespace, a kind or a name."""
 _SELECTED_TYPE: Final = rf"(?:{_SEGMENT}/)?{_SEGMENT}"
 _START: Final = r"(?:^|(?<=[,\n]))[ \t]*"
+"""Matches the start of a condition in a list."""
 _SELECTOR: Final = re.compile(rf"({_SELECTED_TYPE})\[([^\]]*)(\]?)(.*)", re.DOTALL)
+"""The groups are the kind, the labels, the closing bracket if there is one, and the rest."""
 _FIELD: Final = re.compile(r"""([^=]+)=['"]?(\{.*)""", re.DOTALL)
+"""The groups are the object, and all from the opening brace on."""
 _PATH_AND_VALUE: Final = re.compile(r"""\{(\.status(?:\.[-\w]+)+)\}['"]?(.*)""", re.DOTALL | re.ASCII)
+"""The groups are the path between the braces, and the rest."""
 _END: Final = re.compile(r"([^=:]+)=([^=:]*)(:.*)?")
+"""The groups are the object, the state, and the value with its colon."""
 _KUBECTL_FORMS: Final = (
     (r"""([-\w/.]+) +(?:-l|--selector)[ =]?['"]?([^\s'"]+)['"]?""", r"\1[\2]", ", with all labels in the brackets"),
     (r"([^\s=]+)(?:=| +--for[ =])(?:(?:jsonpath|condition)=)+(\S+)", r"\1=\2", ""),
@@ -47,7 +53,7 @@ _KUBECTL_FORMS: Final = (
 
 
 class _Parsed(Condition):
-    """A condition that only `parse_condition` makes, and checks."""
+    """The base of the further forms. Its constructor checks nothing, because `parse_condition` has done that."""
 
     __slots__ = ()
 
@@ -56,7 +62,7 @@ class _Parsed(Condition):
 
 
 class JobSelector(_Parsed):
-    """All Jobs with some labels must be in the state, and they must be `value` at least. The `name` is the selector."""
+    """Requires a state of all Jobs that a selector matches. `name` is the selector, and `value` the least number of Jobs."""
 
     __slots__ = ()
 
@@ -65,25 +71,25 @@ class JobSelector(_Parsed):
 
 
 class JobEnd(_Parsed):
-    """One Job must be `FINISHED`."""
+    """Requires that one Job has ended, whether it has succeeded or failed."""
 
     __slots__ = ()
 
 
 class StatusField(_Parsed):
-    """A field of an object's status must have a value. The `state` is both, as in `{.status.phase}=Healthy`."""
+    """Requires a value of a field in an object's status. `state` has both, as in `{.status.phase}=Healthy`."""
 
     __slots__ = ()
 
     @property
     def path_and_value(self) -> tuple[str, str]:
-        """`.status.phase` and `Healthy`."""
+        """The two parts of the state, such as `.status.phase` and `Healthy`."""
         path, _, value = self.wanted.partition("=")
         return path[1:-1], value
 
 
 def is_in_redis(condition: Condition) -> bool:
-    """Tell if a condition names an object of one of Konductor's kinds."""
+    """Return whether a condition names an object of one of Konductor's kinds."""
     return condition.type in _OURS
 
 
@@ -98,12 +104,12 @@ def split_at_commas(text: str) -> list[str]:
 
 
 def ends_in_selector(text: str) -> bool:
-    """Tell if the beginning of a list of conditions stops between the brackets of a selector."""
+    """Return whether `text`, the beginning of a list of conditions, stops between the brackets of a selector."""
     return re.search(rf"{_START}{_SELECTED_TYPE}\[[^\]]*\Z", text) is not None
 
 
 def ends_in_field_value(text: str) -> bool:
-    """Tell if the beginning of a list of conditions stops in the value of a status field."""
+    """Return whether `text`, the beginning of a list of conditions, stops in the value of a status field."""
     return re.search(rf"""{_START}{_SEGMENT}/{_SEGMENT}=['"]?\{{[^,\n]*\}}['"]?=[^,\n]*\Z""", text) is not None
 
 
@@ -147,13 +153,14 @@ def _parse_end(words: str, named: Condition, end: re.Match[str]) -> JobEnd:
 def _refuse_kubectl_form(words: str) -> None:
     """Raise `InvalidInput` with the right form if a condition is written like the arguments of `kubectl wait`."""
     for pattern, form, remark in _KUBECTL_FORMS:
-        if found := re.fullmatch(pattern, words):
-            meant = found.expand(form)
+        if match := re.fullmatch(pattern, words):
+            meant = match.expand(form)
             parse_condition(meant)  # if that form is refused too, its error is the more useful one
             raise InvalidInput(f"condition {quoted(words)} is written as for kubectl: write {meant}{remark}")
 
 
 def _parse_selector(words: str, kind: str, labels: str, bracket: str, rest: str) -> JobSelector:
+    """Parse a condition with a selector. `words` is all of it, and the other arguments are the groups of `_SELECTOR`."""
     what = f"condition {quoted(words)}"
     named = Condition.parse(f"{kind}/any")
     if named.type != "Job":
@@ -174,6 +181,7 @@ def _parse_selector(words: str, kind: str, labels: str, bracket: str, rest: str)
 
 
 def _parse_field(words: str, named: Condition, field: str) -> StatusField:
+    """Parse a condition on a status field. `named` has its object, and `field` the text from the opening brace on."""
     what = f"condition {quoted(words)}"
     # The status of a Service has nothing but lists.
     if named.type in {"Job", "Service"} or is_in_redis(named):

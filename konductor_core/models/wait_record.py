@@ -1,7 +1,9 @@
-"""WaitRecord: what the controller remembers for `wait-for`. It has no object in Redis and no status.
+"""Defines the CustomResourceDefinition of WaitRecord, in which the controller remembers Jobs for `wait-for`.
 
-A record has one of three contents: the conditions that a revision has passed, the outcome of a Job, or the proof that
-outcomes count for a workload. Kubernetes deletes a record together with its owner.
+A pod with `wait-for: job/migrate` must be able to start after `migrate` was deleted. A record has one of three
+contents: the conditions that a workload's revision has passed, the *outcome* of a Job, or the *proof* that certain
+outcomes count for a workload. Kubernetes deletes a record together with its owner. A record has no object in Redis, and
+no status.
 """
 
 from __future__ import annotations
@@ -111,7 +113,8 @@ def crd() -> dict[str, Any]:
         "spec": {
             "group": GROUP,
             "scope": "Namespaced",
-            # It is not in the category `konductor`, or `kubectl delete konductor --all` would block old releases.
+            # It is not in the category `konductor`. Otherwise `kubectl delete konductor --all` would delete the
+            # records, and block the pods of earlier revisions.
             "names": {"kind": KIND, "listKind": f"{KIND}List", "plural": PLURAL, "singular": KIND.lower()},
             "versions": [{**version, "schema": {"openAPIV3Schema": schema}}],
         },

@@ -1,4 +1,7 @@
-"""Limits for YAML, checked on its events before any value is made: a few aliases can stand for gigabytes."""
+"""Refuses YAML that would take too much memory or stack, because a few aliases can stand for gigabytes.
+
+The check reads the parser's events, before any value is made.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +18,13 @@ if TYPE_CHECKING:
 __all__ = ["DEEPEST", "check_limits"]
 
 DEEPEST: Final = 200
-"""Levels of mappings and lists."""
+"""The most levels of mappings and lists."""
 _ALLOWANCE: Final = 2**20
+"""Characters that aliases may add to any text."""
 _FACTOR: Final = 10
-"""Aliases may add so many characters, and so many times those of the text."""
+"""Aliases may also add so many times the text's own length."""
 _VALUE: Final = 8
-"""Characters that each value counts besides its own."""
+"""Characters that each value counts besides its own, so that empty values are not free."""
 
 
 def check_limits(events: Iterable[Any], length: int, source: str) -> None:
