@@ -220,7 +220,9 @@ class Model:
         """Return the fields under their JSON names, in order, without those that are None."""
         document: dict[str, Any] = {}
         for model_field in fields_of(type(self)):
-            value, shape = getattr(self, model_field.name), shape_of(model_field)
+            value = getattr(self, model_field.name)
+            shape = shape_of(model_field)
+            # A duration of zero is a value of its own, and differs from an absent one.
             is_usual = value == model_field.default or (not value and shape.form != "duration")
             if value is None or shape.form == "internal" or (shape.sparse and is_usual):
                 continue
@@ -279,7 +281,8 @@ class Checked(Model):
     def __post_init__(self) -> None:
         for model_field in fields(self):
             value = getattr(self, model_field.name)
-            if value is not None or model_field.default is not None:
+            is_unset = value is None and model_field.default is None
+            if not is_unset:
                 _check(value, shape_of(model_field), json_name(model_field))
         self._cross_check()
 
@@ -388,7 +391,8 @@ def _read(value: object, shape: Shape, what: str) -> Any:  # noqa: ANN401 - any 
     if shape.form == "duration":
         if isinstance(value, (int, float)) and not isinstance(value, bool) and value != 0:
             raise InvalidInput(f"{what} {quoted(value)} has no unit: for seconds write {value}s")
-        value = (limit_ms if shape.endless else to_ms)(value, what=what)  # type: ignore[arg-type]  # anything else is refused there
+        parse = limit_ms if shape.endless else to_ms
+        value = parse(value, what=what)  # type: ignore[arg-type]  # other types raise there
     if shape.form == "integer" and isinstance(value, str) and value.isdigit():
         raise InvalidInput(f"{what} {quoted(value)} is text: write the number without quotes")
     if shape.form == "boolean" and isinstance(value, str) and value.lower() in {"true", "false"}:
@@ -415,7 +419,8 @@ def _check(value: Any, shape: Shape, what: str) -> None:  # noqa: ANN401 - any f
             if not isinstance(value, bool):
                 raise InvalidInput(f"{what} {quoted(value)} is neither true nor false: write one of them")
         case "choice":
-            if value not in shape.choices and not (shape.pattern and re.fullmatch(shape.pattern, str(value))):
+            is_known = value in shape.choices or (shape.pattern and re.fullmatch(shape.pattern, str(value)))
+            if not is_known:
                 raise InvalidInput(f"{what} {quoted(value)} is unknown: {_remedy_for_unknown(value, shape.choices)}")
         case "name" | "namespace":
             _NAME_CHECKS[shape.form](value, what)

@@ -102,10 +102,12 @@ def _column(column: Column) -> dict[str, Any]:
 
 def _schema(spec: type[Spec], status: type[Status]) -> dict[str, Any]:
     """Return the schema of a whole custom resource."""
+    # A semaphore needs `permits` or `slots`, although neither is required by itself.
+    needs_spec = "required" in _spec(spec) or spec.kind is Kind.SEMAPHORE
     return {
         "type": "object",
         "description": spec.about,
-        **({"required": ["spec"]} if "required" in _spec(spec) or spec.kind is Kind.SEMAPHORE else {}),
+        **({"required": ["spec"]} if needs_spec else {}),
         "properties": {
             "apiVersion": {"type": "string"},
             "kind": {"type": "string"},

@@ -54,15 +54,16 @@ def load_yaml(text: str, source: str) -> list[Document]:
         if not isinstance(kind, str) or not kind.endswith("List") or "items" not in document:
             documents.append((document, line))
             continue
+
+        # A list such as `kubectl get -o yaml` prints: each item is a document.
         items = [] if document["items"] is None else document["items"]
         if not isinstance(items, list):
             raise InvalidInput(f"{source}:{line}: items of a {kind} {quoted(items)} is not a list")
         # The items of a ConfigMapList may leave out their kind.
         shared = {} if kind == "List" else {"apiVersion": document.get("apiVersion"), "kind": kind.removesuffix("List")}
         lines = item_lines or [line] * len(items)
-        documents += [
-            ({**shared, **_mapping(item, f"{source}:{at}")}, at) for item, at in zip(items, lines, strict=True)
-        ]
+        for item, item_line in zip(items, lines, strict=True):
+            documents.append(({**shared, **_mapping(item, f"{source}:{item_line}")}, item_line))
     return documents
 
 
@@ -161,7 +162,9 @@ def _refuse_yaml(error: Any, text: str, source: str) -> NoReturn:  # noqa: ANN40
     """Raise `InvalidInput` for an error of PyYAML, in plainer words for the usual mistakes."""
     mark = error.problem_mark or error.context_mark
     problem = f"{error.problem} {error.context or ''}".rstrip()
-    before, line = ["", "", *text.splitlines(), ""][mark.line + 1 : mark.line + 3]
+    # The line of the mark and the one before it. The padding covers a mark in the first line, or behind the last.
+    padded_lines = ["", *text.splitlines(), ""]
+    before, line = padded_lines[mark.line : mark.line + 2]
     if line[mark.column :].startswith("\t"):
         problem = "a tab cannot indent: use spaces"
     elif ":\N{NO-BREAK SPACE}" in before + line:
@@ -279,6 +282,9 @@ def _typed(text: str) -> str | float | bool | None:
         whole = int(f"{sign}o{octal}" if octal else digits, 0)
         if -(2**63) <= whole < 2**64:
             return whole
-    if _DECIMAL.fullmatch(digits) and math.isfinite(number := float(digits)):
-        return int(number) if number.is_integer() and abs(number) < 2**63 else number
+    if _DECIMAL.fullmatch(digits):
+        number = float(digits)
+        if math.isfinite(number):
+            is_whole = number.is_integer() and abs(number) < 2**63  # JSON writes 1.0 as 1
+            return int(number) if is_whole else number
     return text

@@ -119,8 +119,9 @@ class Failure(Named, Model):
         if self.waited_for:
             return f"{self.shown} has failed in its wait for {self.waited_for} (to find the cause: {explain})"
         commands = {"logs": self.logs_command(namespace)}
-        end = HoldEnd.of(self.hold, namespace)
-        if self.needs_rerun and end and not end.uid:
+        hold_end = HoldEnd.of(self.hold, namespace)
+        is_held_until_barrier = hold_end is not None and not hold_end.uid
+        if self.needs_rerun and is_held_until_barrier:
             # This text is stored, and the repair of a run changes once another one has had its lock.
             commands["to find the repair"] = explain
         elif self.needs_rerun:

@@ -172,12 +172,21 @@ def _with_escaped_key(words: str) -> str:
     if not match:
         return words
     before_key, key = match.groups()
-    key, value = (key, "") if ends_with_time(key) or ":" not in key else key.rsplit(":", 1)
+
+    # The last colon begins the value, unless it is that of a time such as 02:30.
+    value = ""
+    if ":" in key and not ends_with_time(key):
+        key, value = key.rsplit(":", 1)
+
+    # The last `=` begins the state if something like a state follows it, even a misspelt or an empty one.
     before, equals, state = key.rpartition("=")
     states = {state_name for table in (STATES, OTHER_NAMES) for names in table.values() for state_name in names}
     is_state = bool(equals) and (not state or did_you_mean(state, states, 0.75))
-    key = before if is_state else key
-    log_typo(f"{before_key.split('/')[-2]}/{key}")
+    if is_state:
+        key = before
+
+    *_, name, _ = before_key.split("/")
+    log_typo(f"{name}/{key}")
     escaped = key.replace(":", "%3A").replace("=", "%3D")
     return before_key + escaped + (f"={state}" if is_state else "") + (f":{value}" if value else "")
 
@@ -347,7 +356,9 @@ class Condition(Checked):
         """
         match = _TEXT.fullmatch(_with_escaped_key(words))
         path = match[1].split("/") if match else [""]
-        kind_index = 0 if path[0].lower() in {kind.key for kind in Kind} or len(path) == 2 else 1
+        # Three parts are `NAMESPACE/TYPE/NAME`, or for one of Konductor's kinds `TYPE/NAME/KEY`.
+        begins_with_kind = path[0].lower() in {kind.key for kind in Kind} or len(path) == 2
+        kind_index = 0 if begins_with_kind else 1
         if len(path) == 1 and _is_bare_name(path[0]):
             raise InvalidInput(
                 f"condition {quoted(words)} has no kind: put the kind before the name, like job/{path[0]} or "
@@ -358,9 +369,11 @@ class Condition(Checked):
                 f"condition {quoted(words)} is not valid: write [NAMESPACE/]TYPE/NAME[/KEY][=STATE][:VALUE], "
                 "like job/migrate, deployment/web=Available or semaphore/slots:2"
             )
-        state, value = match[2], match[3]
-        kind, name = path[kind_index], "/".join(path[kind_index + 1 :])
-        name, key = split_key(name, f"condition {quoted(words)}: name")
+
+        _, state, value = match.groups()
+        kind = path[kind_index]
+        target = "/".join(path[kind_index + 1 :])
+        name, key = split_key(target, f"condition {quoted(words)}: name")
         if value is not None and not (value.isascii() and value.isdigit() and len(value) < 10):
             raise InvalidInput(f"condition {quoted(words)} has the value {quoted(value)}: write a whole number")
         kind = _type_of(kind)
@@ -383,12 +396,16 @@ class Condition(Checked):
                 raise InvalidInput(f"condition {self} has a key, but {_article(self.type)} has none: leave it out")
         if self.type not in STATES:
             self._check_further_kind()
+
+        # The state. A further kind takes any.
         states = STATES.get(self.type) or (self.wanted,)
         is_text = isinstance(self.state, str)
         if self.state is not None and not (is_text and self.wanted in states):
             guess = did_you_mean(self.state, states) if is_text else None
             remedy = f"did you mean {guess}?" if guess else f"use {either(states)}"
             raise InvalidInput(f"condition {self} wants the state {quoted(self.state)}, which is unknown: {remedy}")
+
+        # The value.
         if self.value is None:
             return
         if self.type not in AMOUNTS:

@@ -101,6 +101,9 @@ class Hold(Model):
         Tools predict with this what `is_out_of_turn` in `lua/lib/holds.lua` decides.
         """
         names = [known.name for known in self.steps]
-        if not self.overtaken_by or (step and names[:1] == [step]):
+        is_first_step = step and names[:1] == [step]
+        if not self.overtaken_by or is_first_step:
             return True
-        return not self.run and not (step and step in names)  # without a run, this may be the next run's first step
+        # Without a run, an unknown step may be the first one of the next run.
+        is_known_step = step and step in names
+        return not self.run and not is_known_step

@@ -53,7 +53,9 @@ class LeaseStatus(PermitStatus):
     @property
     def phase(self) -> LeasePhase:
         """Paused in a pause, Held while it has a holder, else Available."""
-        return "Paused" if self.pauses else "Held" if self.holders_total else "Available"
+        if self.pauses:
+            return "Paused"
+        return "Held" if self.holders_total else "Available"
 
     def _summary(self) -> dict[str, Any]:
         summary: dict[str, Any] = {"phase": self.phase}

@@ -99,10 +99,11 @@ def parse_documents(text: str, source: str) -> list[Manifest]:
     manifests = []
     for document, line in load_yaml(text, source):
         try:
-            manifests.append(manifest := Manifest.from_dict(document))
+            manifest = Manifest.from_dict(document)
         except InvalidInput as error:
-            at = _line_of(OTHER_GROUP, text, line) if is_of_other_group(document) else line
-            raise InvalidInput(f"{source}:{at}: {error.message}", hint=error.hint) from None
+            error_line = _line_of(OTHER_GROUP, text, line) if is_of_other_group(document) else line
+            raise InvalidInput(f"{source}:{error_line}: {error.message}", hint=error.hint) from None
+        manifests.append(manifest)
         for warning in manifest.spec.warnings(document.get("spec")):
             log.warning("%s:%d: %s %s: %s", source, line, manifest.kind, manifest.name, warning)
     return manifests

@@ -80,15 +80,19 @@ class MutexStatus(PermitStatus):
         """
         if self.spec.on_conflict not in {"KeepNewest", "Replace"}:
             return False
-        if hold and (hold == self.newest or any(h.holder == hold and not h.superseded_by for h in self.holders)):
+        is_holding = any(lease.holder == hold and not lease.superseded_by for lease in self.holders)
+        if hold and (hold == self.newest or is_holding):
             return False
+        # A hold that has competed before keeps the time that it had then.
         time_ms = next((known.time_ms for known in self.competitors if known.name == hold and known.time_ms), time_ms)
         return time_ms > 0 and legacy.latest_possible_ms(time_ms) < (self.newest_ms or 0)
 
     @property
     def phase(self) -> MutexPhase:
         """Paused in a pause, Locked while it has a holder, else Unlocked."""
-        return "Paused" if self.pauses else "Locked" if self.holders_total else "Unlocked"
+        if self.pauses:
+            return "Paused"
+        return "Locked" if self.holders_total else "Unlocked"
 
     def _summary(self) -> dict[str, Any]:
         owner = {"holder": self.first.holder, "token": self.first.token} if self.first else {}

@@ -73,7 +73,8 @@ class Override(Checked):
 
     def __str__(self) -> str:
         """Return `key=permits`, with the key escaped as in references."""
-        return f"{join_key('', self.key)[1:]}={self.permits}"
+        escaped_key = join_key("", self.key).removeprefix("/")
+        return f"{escaped_key}={self.permits}"
 
 
 def _parse_overrides(words: str) -> tuple[Override, ...]:
@@ -217,13 +218,15 @@ class SemaphoreStatus(PermitStatus):
             return free
         usable = set(self.spec.slots) - {pause.slot for pause in self.paused_slots}
         held = {slot for lease in self.holders for slot in lease.slots}
+        # A snapshot may list only some leases. The slots of the others are unknown, so they count as usable ones.
         unlisted = self.in_use - sum(lease.permits for lease in self.holders)
         return max(0, min(free, len(usable - held) - unlisted))
 
     @property
     def phase(self) -> SemaphorePhase:
         """Paused during a pause, also of all slots, or without permits; Full when none is available; else Ready."""
-        if self.pauses or self.spec.permits == 0 or 0 < len(self.spec.slots) == len(self.paused_slots):
+        are_all_slots_paused = 0 < len(self.spec.slots) == len(self.paused_slots)
+        if self.pauses or self.spec.permits == 0 or are_all_slots_paused:
             return "Paused"
         return "Ready" if self.available else "Full"
 

@@ -104,7 +104,8 @@ def encode_spec(spec: Spec) -> Record:
     """Return all fields of a spec as Redis stores them."""
     record: Record = {name: getattr(spec, name) for name in spec._derived}  # noqa: SLF001 - not for users
     for name, (field, codec, unset, _) in stored_fields(type(spec)).items():
-        value, shape = getattr(spec, field.name), shape_of(field)
+        value = getattr(spec, field.name)
+        shape = shape_of(field)
         is_default_choice = shape.form == "choice" and shape.sparse and value == field.default
         record[name] = unset if value is None or is_default_choice else codec.encode(value)
     return record
@@ -114,7 +115,8 @@ def encode_status(model: type[Model], document: Mapping[str, Any]) -> Record:
     """Return the `restored` fields in the JSON of a status, or of an item of its lists, as Redis stores them."""
     record = {}
     for name, (field, codec, _, is_written) in stored_fields(model).items():
-        value, shape = document.get(json_name(field)), shape_of(field)
+        value = document.get(json_name(field))
+        shape = shape_of(field)
         if value is None or value is False or not is_written:
             continue
         if shape.form == "time":
@@ -132,7 +134,9 @@ def decoder(model: type[M]) -> Callable[..., M]:
 
     The fields are sorted here, once, so that the function is fast.
     """
-    text_fields, other_fields, zeros = [], [], {}
+    text_fields = []
+    other_fields = []
+    zeros = {}
     for name, (field, codec, unset, _) in stored_fields(model).items():
         form = shape_of(field).form
         if form == "string":  # the empty text is a value too
@@ -148,7 +152,8 @@ def decoder(model: type[M]) -> Callable[..., M]:
             if name in record:
                 values[attribute] = record[name]
         for name, attribute, convert, absent in other_fields:
-            if (text := record.get(name)) not in absent:
+            text = record.get(name)
+            if text not in absent:
                 values[attribute] = convert(text)
         values |= given
         return model(**values)

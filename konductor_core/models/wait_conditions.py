@@ -62,7 +62,7 @@ class _Parsed(Condition):
 
 
 class JobSelector(_Parsed):
-    """Requires a state of all Jobs that a selector matches. `name` is the selector, and `value` the least number of Jobs."""
+    """Requires a state of all Jobs that match the selector in `name`. `value` is the least number of such Jobs."""
 
     __slots__ = ()
 
@@ -96,10 +96,16 @@ def is_in_redis(condition: Condition) -> bool:
 def split_at_commas(text: str) -> list[str]:
     """Split a list of conditions at the commas outside of selectors. Line breaks in a selector become spaces."""
     parts = [""]
-    for place, piece in enumerate(re.split(rf"({_START}{_SELECTED_TYPE}\[[^\]]*\])", text)):
-        first, *others = [piece.replace("\n", " ")] if place % 2 else piece.split(",")
-        parts[-1] += first
-        parts += others
+    # With a group in its pattern, `re.split` puts each selector between the texts around it.
+    pieces = re.split(rf"({_START}{_SELECTED_TYPE}\[[^\]]*\])", text)
+    for position, piece in enumerate(pieces):
+        is_selector = position % 2 == 1
+        if is_selector:
+            parts[-1] += piece.replace("\n", " ")
+        else:
+            first, *others = piece.split(",")
+            parts[-1] += first
+            parts += others
     return parts
 
 
@@ -117,35 +123,42 @@ def parse_condition(words: str) -> Condition:
     """Parse one condition of `wait-for`. Raises `InvalidInput`."""
     if selector := _SELECTOR.fullmatch(words):
         return _parse_selector(words, *selector.groups())
-    field, end = _FIELD.fullmatch(words), _END.fullmatch(words)
+    field = _FIELD.fullmatch(words)
+    end = _END.fullmatch(words)
     if " " in words and not field:
         _refuse_kubectl_form(words)
         raise InvalidInput(f"{quoted(words)} has a space: put commas between conditions")
     try:
-        return Condition.parse(words)  # first, because a key may have any characters
+        return Condition.parse(words)  # tried before the other forms, because a key may have any characters
     except InvalidInput:
         if field:
             return _parse_field(words, Condition.parse(field[1]), field[2])
         _refuse_kubectl_form(words)
         if "/[" in words:
             raise InvalidInput(f"{quoted(words)} has a slash before its selector: write job[LABEL=VALUE]") from None
-        if end is None or (named := Condition.parse(end[1])).type != "Job":
+
+        # What remains is a Job with a state that a gate does not know. For anything else, the gate's error stands.
+        if end is None:
             raise
-        if did_you_mean(end[2], [*STATES["Job"], *OTHER_NAMES["Job"]], 0.75):
-            raise  # the error corrects the state's spelling, or is about the value
-    return _parse_end(words, named, end)
+        target, state, value = end.groups()
+        named = Condition.parse(target)
+        if named.type != "Job":
+            raise
+        if did_you_mean(state, [*STATES["Job"], *OTHER_NAMES["Job"]], 0.75):
+            raise  # that error corrects the state's spelling, or is about the value
+    return _parse_end(words, named, state, value)
 
 
-def _parse_end(words: str, named: Condition, end: re.Match[str]) -> JobEnd:
+def _parse_end(words: str, named: Condition, state: str, value: str | None) -> JobEnd:
     """Parse a condition on a Job whose state is none of those that a gate knows."""
-    if not did_you_mean(end[2], [FINISHED], 0.75):
+    if not did_you_mean(state, [FINISHED], 0.75):
         raise InvalidInput(
             f"condition {quoted(words)} wants an unknown state: write {named} for its success, {named}={FINISHED} for "
             "any end, =Failed or =Running"
         )
-    if end[2] != FINISHED:
+    if state != FINISHED:
         raise InvalidInput(f"condition {quoted(words)} wants an unknown state: did you mean {FINISHED}?")
-    if end[3]:
+    if value:
         raise InvalidInput(f"condition {quoted(words)} has a value and the state {FINISHED}: leave one of them out")
     return JobEnd("Job", named.name, named.namespace, FINISHED)
 
@@ -160,7 +173,7 @@ def _refuse_kubectl_form(words: str) -> None:
 
 
 def _parse_selector(words: str, kind: str, labels: str, bracket: str, rest: str) -> JobSelector:
-    """Parse a condition with a selector. `words` is all of it, and the other arguments are the groups of `_SELECTOR`."""
+    """Parse a condition with a selector. `words` is all of it; the other arguments are the groups of `_SELECTOR`."""
     what = f"condition {quoted(words)}"
     named = Condition.parse(f"{kind}/any")
     if named.type != "Job":
@@ -177,7 +190,8 @@ def _parse_selector(words: str, kind: str, labels: str, bracket: str, rest: str)
         name = selector_name(labels)
     except InvalidInput as error:
         raise InvalidInput(f"{what}: {error.message}") from None
-    return JobSelector("Job", name, named.namespace, ending[1], int(ending[2]) if ending[2] else None)
+    state, minimum = ending.groups()
+    return JobSelector("Job", name, named.namespace, state, int(minimum) if minimum else None)
 
 
 def _parse_field(words: str, named: Condition, field: str) -> StatusField:
@@ -191,17 +205,18 @@ def _parse_field(words: str, named: Condition, field: str) -> StatusField:
         )
     if named.namespace:
         raise InvalidInput(f"{what} reads a status field, which needs the pod's own namespace: leave out the namespace")
-    found = _PATH_AND_VALUE.fullmatch(field)
-    if found is None:
+    match = _PATH_AND_VALUE.fullmatch(field)
+    if match is None:
         raise InvalidInput(
             f"{what} has no plain path below .status: write names with dots between them, as in {{.status.phase}}=Ready"
         )
-    if found[2] and not re.match("=(?!=)", found[2]):
-        raise InvalidInput(f"{what} has {quoted(found[2])} after its path: only one = and a value can follow")
-    value = found[2][1:].strip("'\"")  # as kubectl does
+    path, after_path = match.groups()
+    if after_path and not re.match("=(?!=)", after_path):
+        raise InvalidInput(f"{what} has {quoted(after_path)} after its path: only one = and a value can follow")
+    value = after_path.removeprefix("=").strip("'\"")  # kubectl also drops the quotes
     if not re.fullmatch(r"[^\s,]+", value):
         raise InvalidInput(
             f"{what} needs a value without spaces and commas, which would end it: write one after =, or wait for "
             "another field or a status condition"
         )
-    return StatusField(named.type, named.name, None, f"{{{found[1]}}}={value}")
+    return StatusField(named.type, named.name, None, f"{{{path}}}={value}")

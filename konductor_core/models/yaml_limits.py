@@ -29,30 +29,35 @@ _VALUE: Final = 8
 
 def check_limits(events: Iterable[Any], length: int, source: str) -> None:
     """Raise `InvalidInput` if the events of a text of this length nest too deeply, or expand too far."""
-    left, size = _ALLOWANCE + _FACTOR * length, 0
-    anchors: dict[str | None, tuple[float, int]] = {}  # the size and the depth of each
+    allowance_left = _ALLOWANCE + _FACTOR * length
+    size = 0  # of all values so far, with their aliases expanded
+    anchors: dict[str | None, tuple[float, int]] = {}  # the size and the depth of each; infinite while it is open
     opened: list[tuple[str | None, int]] = []  # the anchor of each open collection, and the size before it
-    depths = [0]
+    depths = [0]  # the greatest depth so far within the document, and within each open collection
     for event in events:
         if isinstance(event, yaml.ScalarEvent):
             size += len(event.value) + _VALUE
             anchors[event.anchor] = (len(event.value) + _VALUE, 0)
         elif isinstance(event, yaml.AliasEvent):
-            more, depth = anchors.get(event.anchor, (0, 0))
-            if more == math.inf:
+            added, depth = anchors.get(event.anchor, (0, 0))
+            if added == math.inf:
                 raise _refusal(event, source, f"the alias *{event.anchor} stands inside its own anchor: remove it")
-            if more > left:
+            if added > allowance_left:
                 problem = "its aliases expand to more than 1 MiB and ten times the file's size: use fewer of them"
                 raise _refusal(event, source, problem)
-            left, size, depths[-1] = left - int(more), size + int(more), max(depths[-1], depth)
+            allowance_left -= int(added)
+            size += int(added)
+            depths[-1] = max(depths[-1], depth)
         elif isinstance(event, yaml.CollectionStartEvent):
             anchors[event.anchor] = (math.inf, 0)
             opened.append((event.anchor, size))
             depths.append(0)
             size += _VALUE
         elif isinstance(event, yaml.CollectionEndEvent):
-            (anchor, before), depth = opened.pop(), depths.pop() + 1
-            anchors[anchor], depths[-1] = (size - before, depth), max(depths[-1], depth)
+            anchor, size_before = opened.pop()
+            depth = depths.pop() + 1
+            anchors[anchor] = (size - size_before, depth)
+            depths[-1] = max(depths[-1], depth)
         if len(opened) + depths[-1] > DEEPEST:
             raise _refusal(event, source, f"it is nested too deeply: use at most {DEEPEST} levels")
 
