@@ -1,6 +1,23 @@
 -- The contents of the library. `make generate` puts the files in place of their lines.
 -- All files see the names of the prelude: the state of the call, and what reads and registers. Every other file has a
 -- scope of its own. It declares the names that it imports from files above it, and those that it exports.
+--
+-- Each other file in lua/ is one *operation*, a function that clients call. Each file in lua/lib/ says at its top which
+-- Redis keys it keeps, and what is true of them between calls. There, `<namespace>` stands for `konductor:{ns}`, and
+-- `<object>` for `konductor:{ns}:<kind>:<name>`, the Redis key of an object's hash. docs/redis.md lists all keys and
+-- fields. To see why a lock has only one holder, read lib/permits, lib/leases, lib/turns and permit_acquire.
+--
+-- An *object* is the state of one resource, such as a mutex. A *key* is one of the independent copies of a keyed
+-- object, such as `orders` in `mutex/table/orders`. A *moment* is a time in milliseconds since 1970, by the server's
+-- clock.
+--
+-- Four facts explain most of what looks odd:
+-- - Redis runs one function at a time, but does not undo the writes of one that fails. So arguments are checked first.
+-- - No code runs when a lease expires or a deadline passes. The next call applies that, and each reply has
+--   `next_change_ms`, the time until the next such change, or -1.
+-- - Users may write anything under the Redis keys of their namespace, and a long call stops all other clients. So loops
+--   and reads have limits: see lib/base.
+-- - During an upgrade, the functions of *earlier releases* work on the same data, and ignore what they do not know.
 
 --@prelude lib/base
 --@prelude lib/operations

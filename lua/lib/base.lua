@@ -1,4 +1,5 @@
 -- The base of every function: the state of the current call, exact text for large numbers, checked arguments.
+-- It keeps no Redis key.
 
 -- Variables of a library keep their values after a call, also after a failed one. These are all that ever change, and
 -- `begin_call` sets each of them.
@@ -21,12 +22,14 @@ local LAST_HOLDER, LAST_NAMESPACE -- the holder whose namespace was asked for la
 local PAGE = 25
 local LONGEST_TEXT = 16777216
 
+-- Returns the server's time in milliseconds and in microseconds.
 local function read_clock()
   local clock = call('TIME')
   local micros = clock[1] * 1000000 + clock[2] -- `tonumber` would parse each text twice
   return (micros - micros % 1000) / 1000, micros
 end
 
+-- Sets the state of a new call. Fails if the routing key is not in a namespace.
 local function begin_call(keys, args)
   KEY, ARGV = keys[1] or '', args
   PREFIX, NAMESPACE = string.match(KEY, '^(konductor:{([^}]+)}:)')
@@ -57,7 +60,7 @@ local function text(number)
   return string.format(number % 1 == 0 and number < 2 ^ 53 and number > -2 ^ 53 and '%d' or '%.0f', number)
 end
 
--- Returns values that were read. Fails if the call has read too much text.
+-- Charges the length of values that were read to TEXT, and returns them. Fails if the call has read too much text.
 local function weigh(values)
   for i = 1, #values do
     TEXT = TEXT - (values[i] and #values[i] or 0)
@@ -107,12 +110,12 @@ local function score_of(value)
   return tonumber(value)
 end
 
--- Formats a moment, also for a lease without an end.
+-- Formats a moment, or returns '+inf' for math.huge, the end of a lease that never expires.
 local function end_of(moment)
   return moment == math.huge and '+inf' or text(moment)
 end
 
--- Milliseconds from now until a moment; -1 means never.
+-- Returns the milliseconds from now until a moment: 0 if it has passed, and -1 for never.
 local function until_moment(moment)
   if moment == math.huge then
     return -1

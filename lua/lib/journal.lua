@@ -1,4 +1,11 @@
--- Records what a call changed: the object's fields, its history, the dirty set, the nudge.
+-- Records what a call has changed, and tells the controller and the waiters. It writes the fields of the object's hash
+-- that other files have `set`, and keeps:
+-- - `<object>:events`, a stream of about 500 events. Each begins with `type holder token permits detail name`.
+-- - `<object>:history`, a stream of about 2,000 events on the leases of a keyed object's keys. It has a TTL.
+-- - `<namespace>:dirty`, a zset of changed object -> its last change. Beyond DIRTY_LIMIT, the oldest entry is dropped.
+-- - `<namespace>:awaited`, a zset of absent object -> until when it counts as awaited.
+-- - `<namespace>:wake:<request>`, the list of messages for one queued waiter. It expires WAITER_TTL after the last.
+-- It publishes on the channels `<namespace>:nudge` and `<object>:state`. No call fails because it may not publish.
 
 --@import names: awaited_key, dirty_key, is_parked, wake_key
 --@import saved_events: saved_events
@@ -29,6 +36,7 @@ local function set(object, field, value)
   object.fields[field] = value
 end
 
+-- Writes the fields that `set` has collected.
 local function save(object)
   local list = {}
   for field, value in pairs(object.fields) do
@@ -66,8 +74,9 @@ local function read_fields(meta)
   return weigh(call('HGETALL', meta))
 end
 
--- Appends an event. All events have the same fields in the same order, so a stream node stores the names only once.
--- Only some have `slots`, or `more`: a list of names and values.
+-- Appends an event of the type `kind` to the object's history, and marks the object as changed. All events have the
+-- same fields in the same order, so a stream node stores the names only once. Only some have `slots`, or `more`: a list
+-- of names and values.
 -- A keyed object with permits has a second stream, in which the leases of its keys outlive the keys. That has a TTL,
 -- because earlier releases leave it behind when they delete the object.
 local function record(object, kind, holder, token, permits, detail, name, slots, more)
@@ -118,7 +127,7 @@ local function announce(object)
   announce_at(PREFIX, object.parent_id or object.id, text(NOW))
 end
 
--- Removes members whose moment has passed, at most 1,000 per call, and returns them.
+-- Removes the members of a sorted set whose score is a moment that has come, at most 1,000, and returns them.
 local function drop_past(key)
   local past = members_between(key, '-inf', text(NOW), 1000)
   if #past > 0 then
@@ -127,8 +136,8 @@ local function drop_past(key)
   return past
 end
 
--- Records that a request waits for an absent object. No other key would show that wait. Followers are told of a new
--- one, but the controller has nothing to reconcile.
+-- Records that a request waits for an absent object. No other Redis key would show that wait. If the waiter `is_new`,
+-- the subscribers of `nudge` are told. The object does not become dirty: the controller has nothing to reconcile.
 local function note_awaited(object, is_new)
   drop_past(awaited_key())
   call('ZADD', awaited_key(), text(NOW + WAITER_TTL), object.id)

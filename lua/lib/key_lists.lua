@@ -1,4 +1,11 @@
--- The lists that a keyed object has of its keys. They end with its last key. At the limit, idle keys make room.
+-- The lists that a keyed object, the *parent*, has of its keys, such as `orders` of `mutex/table/orders`. Keeps the
+-- zsets `<parent>:keys`, `<parent>:busy` and `<parent>:ends`, which expire with the last key, and the parent's field
+-- `newest`, the key that was made last. For each key it keeps the zset `<object>:wanted` and the field `wanted`.
+--
+-- - The lists may lag: a key stays in `keys` after Redis has expired it, and in `busy` after its use has ended by
+--   itself, until `make_room` or `sweep` removes it.
+-- - At the limit, an idle key makes room, but never one with a live lease, a waiter or a pause. The parent's `token` is
+--   then at least that key's last token, and every new key continues above the parent's token.
 
 --@import journal: drop_past, set
 --@import names: acquire_keys, meta_of, waiters_key
@@ -34,10 +41,12 @@ local function wanted_key(object)
   return object.meta .. ':wanted'
 end
 
+-- Returns the highest score of a sorted set, or 0 if it is empty.
 local function last_score(zset)
   return score_of(call('ZRANGE', zset, '-1', '-1', 'WITHSCORES')[2] or '0')
 end
 
+-- Lets a Redis key expire at a moment, or never for math.huge.
 local function end_at(key, moment)
   if moment == math.huge then
     call('PERSIST', key)
@@ -61,6 +70,7 @@ function key_lists.leave(parent)
   end_lists(parent, NOW + MEMORY_TTL)
 end
 
+-- Undoes `leave`, for the successor.
 key_lists.take_over = end_with_last_key
 
 function key_lists.clear(parent)
@@ -74,7 +84,7 @@ function key_lists.remove(parent, key)
   end_with_last_key(parent)
 end
 
--- Lets the parts of a key end by themselves at a moment. `note_use` must follow.
+-- Lets the Redis keys `parts` of a key expire at a moment, and lists the key until then. `note_use` must follow.
 function key_lists.keep_until(object, moment, parts)
   for _, part in ipairs(parts) do
     end_at(part, moment)
@@ -118,6 +128,7 @@ function key_lists.want(object, request)
   end
 end
 
+-- Undoes `want`.
 function key_lists.unwant(object, request)
   if object.wanted > NOW and call('ZREM', wanted_key(object), request) == 1 then
     object.changed = true
@@ -225,7 +236,7 @@ function key_lists.counts(parent)
   return call('ZCOUNT', keys_key(parent), text(NOW), '+inf'), call('ZCARD', busy_key(parent))
 end
 
--- Returns members of a sorted set that have no end.
+-- Returns up to ENDLESS_BATCH members of a sorted set that have no end.
 local function endless(zset)
   return members_between(zset, '+inf', '+inf', ENDLESS_BATCH)
 end

@@ -1,5 +1,11 @@
--- Keys of keyed objects. Each key is an object with a state of its own and a copy of its parent's spec. The parent's
--- field `keyed` is '<epoch>.<version of the spec>'. A key has the value that its copy is from.
+-- The keys of keyed objects, such as `orders` of `mutex/table/orders`. Each key is an object with a state of its own
+-- and a copy of its parent's spec. A change or reset of the parent does not rewrite thousands of keys: `keys.follow`
+-- brings each up to date at its next use.
+--
+-- Keeps the field `keyed`. In the parent it is '<epoch>.<version of the spec>', and a key has the value that its copy
+-- is from. No parent has the version 0, so a copy with that version is always replaced. The parent's field `reach` is
+-- the longest TTL that a lease of a key has had, if that exceeds the spec's. This file also adds restored objects to
+-- the set `<namespace>:index`, and removes deleted ones. That set lists no keys.
 
 --@import journal: broadcast, set, wake
 --@import key_lists: key_lists
@@ -7,8 +13,9 @@
 --@import records: records
 --@export MAKES, MENTIONS, USES, keys
 
--- What a call does with the object that it names: the first one that `MAKES` a key creates it, any other `USES` it.
--- A call that `MENTIONS` an object only looks after the requests and leases that are there, and is never refused.
+-- What a call does with the key that it names. A call that `MAKES` a key creates it if it is missing, and one that
+-- `USES` a key acts only on an existing one. A call that `MENTIONS` an object only looks after the requests and leases
+-- that are there, and is never refused.
 local MAKES, USES, MENTIONS = 'makes', 'uses', 'mentions'
 
 local keys = {}
@@ -53,7 +60,8 @@ do
     return not object.keyed ~= not spec.keyttl
   end
 
-  -- Prepares an object for a new spec of its own. One that replaces another need not be keyed if that was.
+  -- Prepares an object for a new spec of its own: a keyed one gets a new version. If the spec is not keyed, but
+  -- replaces one that was, all keys end.
   function keys.adapt(object, spec)
     if spec.keyttl then
       keys.renew_version(object)
@@ -97,8 +105,8 @@ do
   end
 
   -- Brings an object up to date for a call. A key gets its parent's spec if that has changed, and ends with its
-  -- parent's epoch. `kind` has the fields of the spec, and functions that create, update and clear. A call without a
-  -- `use` may name a keyed object without a key.
+  -- parent's epoch. `use` is MAKES, USES, MENTIONS or nil. With MAKES or USES, a keyed object must be named with a key.
+  -- `kind` has the `fields` of the spec, and the functions `create`, `update` and `clear`.
   function keys.follow(object, use, kind)
     if not object.parent then
       if use and use ~= MENTIONS and object.keyed then
@@ -112,6 +120,8 @@ do
     if version and version == object.keyed and has_whole_spec(object, kind.fields) then
       return
     end
+    -- The key is new, or its copy is outdated. `within` is the parent's epoch that the copy is from. The key's state
+    -- `is_kept` if that is the present epoch, or one whose leases the parent has taken over.
     local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')
     local within = string.match(object.keyed or '', '^%d+')
     local is_kept = within == p[1] or p[4] and within and tonumber(p[4]) <= tonumber(within)
@@ -174,7 +184,8 @@ do
     end
   end
 
-  -- Does that for each key of a keyed object. Beyond the steps of a call, waiters ask at their heartbeat.
+  -- Lets the first waiters of each busy key of a keyed object ask again. Beyond the steps of a call, waiters ask at
+  -- their heartbeat.
   function keys.wake_waiters(object)
     if object.keyed and not object.parent then
       for _, key in ipairs(key_lists.page(object.meta, true, 0, LONGEST_ARGS)) do

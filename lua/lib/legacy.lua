@@ -1,5 +1,6 @@
--- Facts that the stored formats have only inside a number or a name. Earlier releases read and write them so, and
--- docs/redis.md lists them. Add none: a new fact gets a field. values/legacy.py has those that Python reads.
+-- Encodes and decodes information that the stored formats have only inside a number or a name. Earlier releases read
+-- and write it so, and docs/redis.md lists the cases. Add none: new information gets a field. values/legacy.py has the
+-- cases that Python reads. This file keeps no Redis key.
 
 --@export legacy
 
@@ -19,6 +20,7 @@ function legacy.owed_text(count, is_final)
   return is_final and count or '0' .. count
 end
 
+-- True if a count from `owed_text` is that of a failure which cannot be repaired.
 function legacy.is_final(owed_text)
   return string.sub(owed_text, 1, 1) ~= '0'
 end
@@ -38,18 +40,18 @@ function legacy.is_from_kubernetes(time)
   return time % 1000 == 0
 end
 
--- True if an arrival is counted under a uid, as in formats 1 and 2.
+-- True if an arrival is counted under the uid of a Job or pod, as the earlier formats 1 and 2 count all of them.
 function legacy.is_uid(id)
   return string.match(id, UID)
 end
 
--- Returns the work of such an arrival: '<uid>/2', 'extract-2' -> 'extract/2'.
+-- Returns the arrival ID for an arrival that is counted under a uid: '<uid>/2', 'extract-2' -> 'extract/2'.
 function legacy.work_of(uid, name)
   local index = string.match(uid, UID .. '(/%d+)$')
   return index and string.sub(name, 1, -#index - 1) .. index or name
 end
 
--- Returns the Job that the name of such an arrival shows, or ''.
+-- Returns the Job in the generated name of a pod: 'extract-x7k2p' -> 'extract'. Returns '' for any other name.
 function legacy.pool_of(name)
   local is_generated = string.match(string.sub(name, -SUFFIX_LENGTH), '^%-[bcdfghj-np-tvwxz24-9]+$')
   return is_generated and string.sub(name, 1, -SUFFIX_LENGTH - 1) or ''

@@ -1,4 +1,9 @@
--- Waiters that listen until an object opens. Each counts as alive until a moment, and has a name.
+-- Counts the *listeners* of a latch or a once: waiters that stand in no queue, but subscribe to the object's channel
+-- until it opens. (The listener of permit_listen is something else.)
+--
+-- Keeps the zset `<object>:waiters`, request -> until when it counts as alive, and the hash `<object>:names`, request
+-- -> '<since> <pod> <holder>'. Only requests in `waiters` have a name. Both expire WAITER_TTL after the last heartbeat.
+-- Neither decides whether an object opens.
 
 --@import journal: drop_past, record
 --@import names: names_key, waiters_key
@@ -38,6 +43,7 @@ local function drop_listeners(meta)
   call('UNLINK', waiters_key(meta), names_key(meta))
 end
 
+-- Returns the number of living listeners.
 local function listening(meta)
   return call('ZCOUNT', waiters_key(meta), '(' .. text(NOW), '+inf')
 end

@@ -1,4 +1,5 @@
--- Names of keys. All of a namespace share a hash tag, so they are on the server that the routing key leads to.
+-- The names of Redis keys. This file reads and writes none of them. All Redis keys of a namespace share a hash tag, so
+-- they are on the server that the routing key leads to. `meta` is the Redis key of an object's hash.
 
 --@export acquire_keys, alive_key, awaited_key, dirty_key, guest_of, guests_key, hold_key, holds_key, id_of, index_key
 --@export is_parked, lease_key, meta_of, names_key, namespace_of, pulse_key, request_key, sequence_key, spare_key
@@ -20,10 +21,12 @@ local function sequence_key()
   return PREFIX .. 'seq'
 end
 
+-- The hash of a request that waits, or has been cancelled.
 local function request_key(request)
   return PREFIX .. 'request:' .. request
 end
 
+-- The list on which the waiter of a request blocks.
 local function wake_key(request)
   return PREFIX .. 'wake:' .. request
 end
@@ -39,7 +42,7 @@ local function awaited_key()
   return PREFIX .. 'awaited'
 end
 
--- Exists while the keeper of a pod runs.
+-- Exists while the keeper of a pod runs: the sidecar that renews the pod's leases.
 local function alive_key(uid)
   return PREFIX .. 'alive:' .. uid
 end
@@ -54,7 +57,7 @@ local function evaluated_key()
   return PREFIX .. 'evaluated'
 end
 
--- The leases that outlast their pods.
+-- The namespace's holds, which are leases that outlast their pods.
 local function holds_key()
   return PREFIX .. 'holds'
 end
@@ -84,10 +87,12 @@ local function waiters_key(meta)
   return meta .. ':waiters'
 end
 
+-- The start, the pod and the holder of each waiter of a latch.
 local function names_key(meta)
   return meta .. ':names'
 end
 
+-- The hash that describes one lease.
 local function lease_key(object, holder)
   return object.meta .. ':lease:' .. holder
 end
@@ -102,6 +107,7 @@ local function hold_key(object, holder)
   return object.meta .. ':hold:' .. holder
 end
 
+-- The copy of a lease's hash that outlasts the lease's expiry: see lib/grace.
 local function spare_key(object, holder)
   return object.meta .. ':spare:' .. holder
 end

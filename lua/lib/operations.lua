@@ -1,7 +1,11 @@
--- Registers the operations of the library, as functions named <library>_<operation>.
+-- Registers the operations of the library, as functions named <library>_<operation>. It keeps no Redis key.
+--
+-- A server is *full* when it has reached maxmemory. Holders must still be able to release then, and waiters to keep
+-- their places. Where a comment elsewhere says that a command "comes first" because it frees memory, it relies on
+-- `thrifty_commands`.
 
--- Whether an operation runs at maxmemory. One that frees memory does, or needs next to none. The server refuses any
--- other one; clients then call its twin, <library>_<operation>_at_maxmemory.
+-- Whether an operation runs on a full server. One that FREES memory does, or needs next to none. The server refuses one
+-- that GROWS, and clients then call <library>_<operation>_at_maxmemory, which has `thrifty_commands`.
 local FREES, GROWS = true, false
 
 -- The commands that a server refuses at maxmemory, and those that may free memory.
@@ -37,6 +41,7 @@ local function thrifty_commands()
   end
 end
 
+-- Registers one Redis function. `commands` returns its `call` and `try`, and `run` returns its reply.
 local function provide(name, flags, commands, run, shortcut)
   redis.register_function{
     function_name = LIBRARY .. '_' .. name, flags = flags,
@@ -55,7 +60,7 @@ end
 -- What each operation does, by its name.
 local OPERATIONS = {}
 
--- `shortcut` may answer a common case first: see lib/shortcuts.
+-- Registers an operation. `frees` is FREES or GROWS. `shortcut` may answer a common case first: see lib/shortcuts.
 local function operation(name, frees, run, shortcut)
   OPERATIONS[name] = run
   provide(name, frees and {'allow-oom'} or {}, all_commands, run, shortcut)

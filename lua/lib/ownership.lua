@@ -1,4 +1,5 @@
--- Ownership of objects: by 'cli', or by the custom resource 'cr/<uid>'.
+-- Decides who may change or delete an object. Its owner is 'cli', for koncli and the library, or the custom resource
+-- 'cr/<uid>'. `current` is the object's field `owner`, and `owner` is the caller. This file keeps no Redis key.
 
 --@export INHERITED, is_foreign, is_successor, may_delete
 
@@ -17,7 +18,7 @@ local function is_successor(current, owner)
     and string.sub(owner, 1, 3) == 'cr/'
 end
 
--- An inherited object has no resource that could be deleted, so koncli may delete it.
+-- True if the caller is the owner. An inherited object has no resource that could be deleted, so koncli may delete it.
 local function may_delete(current, owner)
   return current == owner or current == INHERITED and owner == 'cli'
 end

@@ -1,7 +1,10 @@
--- Named fields in arguments and replies. flows/protocol/named_fields.py is the other side.
+-- Named fields in arguments and replies. flows/protocol/named_fields.py is the other side. It keeps no Redis key.
+--
+-- A *record* is a table of text values by name. In ARGV, names and values alternate, and the pair `+ <list>` begins the
+-- next record of that list: `permits 2 + holders holder a + holders holder b`.
 --
 -- The build takes the names from the models. FIELDS has lists: `permit_spec`, `barrier_spec` and so on for specs;
--- `permit_state` and so on, `holder` and `arrival` for what is restored. IS_NUMBER has those of whole numbers.
+-- `permit_state` and so on, `holder` and `arrival` for what is restored. IS_NUMBER has the names of whole numbers.
 
 --@export FIELDS, records
 
@@ -12,8 +15,8 @@ local MOST_ROWS = 1500
 local records = {}
 
 -- Returns the record in the arguments from ARGV[first] on, and the lists of records that follow it, by their names.
--- Empty fields are left out. Fails for a wrong number, so call it before the first write.
--- A record that is no model gives the set of its own `numbers`.
+-- Empty fields are left out. Fails for a wrong number, so call it before the first write. For a record that is no
+-- model, `numbers` is the set of the fields that must be whole numbers.
 function records.read(first, numbers)
   numbers = numbers or IS_NUMBER
   local head, lists = {}, {}
@@ -31,7 +34,7 @@ function records.read(first, numbers)
   return head, lists
 end
 
--- Returns one list of records in the arguments, as far as one call can look after it.
+-- Returns the first MOST_ROWS records of the list `name` in the arguments.
 function records.rows(first, name, numbers)
   local _, lists = records.read(first, numbers)
   local rows = lists[name] or {}

@@ -1,4 +1,6 @@
--- Restores objects that Redis has lost: only where none exists, and if no epoch has ended since.
+-- Restores an object that Redis has lost, from the last status of its custom resource. It never overwrites an object
+-- that exists, and brings back no epoch that `<object>:did:last-epoch` shows to have ended. It keeps no Redis key of
+-- its own.
 
 --@import journal: broadcast
 --@import records: records
@@ -17,7 +19,8 @@ local function read_lost()
   return {spec = spec, within = ARGV[3], delay = whole(4, 'delay', 0), state = state, lists = lists}
 end
 
--- `conclude` is `finish` of the mechanism. Returns the code of the reply.
+-- Calls `revive` to write the object, if that is lost. `conclude` is the `finish` of permits or of latches, and runs in
+-- any case. Returns RESTORED or UNCHANGED.
 local function restore(object, lost, revive, conclude)
   local ended = tonumber(recall(object, 'last-epoch') or '') or 0
   local is_lost = not object.epoch and ended < tonumber(lost.state.epoch)

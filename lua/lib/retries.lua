@@ -1,4 +1,9 @@
--- Remembers for a minute what a request did, so that a retry gets the same reply and changes nothing.
+-- Remembers for a minute what a request did, so that a retry gets the same reply and changes nothing. Without that, a
+-- release whose reply was lost could free the lease that its holder has got since.
+--
+-- Keeps the strings `<object>:did:<what>`. Each has a TTL, and outlasts a reset or deletion of the object. `what` is
+-- the id of a request, or names something else to remember, such as `last-epoch` or `expired/<holder>`. lib/ages and
+-- lib/conflicts keep some for longer than a minute.
 
 --@export forget, memory_key, next_epoch, recall, remember
 
@@ -10,6 +15,7 @@ local function remember(object, what, outcome)
   call('SET', memory_key(object, what), outcome, 'PX', MEMORY_TTL)
 end
 
+-- Returns what `remember` has stored, or false.
 local function recall(object, what)
   return call('GET', memory_key(object, what))
 end
@@ -18,7 +24,8 @@ local function forget(object, what)
   call('UNLINK', memory_key(object, what))
 end
 
--- Returns the next epoch of the object, greater than any before.
+-- Returns the next epoch of an object: the time in microseconds, but greater than the present epoch even if the clock
+-- has gone back. The epoch of a deleted object counts for as long as it is remembered.
 local function next_epoch(object)
   local before = object.epoch or recall(object, 'last-epoch') or '0'
   return text(math.max(NOW_US, tonumber(before) + 1))

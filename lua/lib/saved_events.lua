@@ -1,9 +1,10 @@
 -- Keeps requests that get no lease from pushing the leases out of an object's history. After every BATCH events of
--- requests, all other new events are copied with their IDs from `o:events` to `o:saved`. So grants and releases cost
+-- requests, all other new events are copied from `<object>:events` to `<object>:saved`. So grants and releases cost
 -- nothing more, and an object that refuses nobody has no second stream. flows/reading/lease_events.py joins the two.
 --
--- Fields of the object: `unsaved` counts the events of requests in this batch, `savedgrants` is the number of grants
--- before the batch, and `saveduntil` is the ID of the last event that was read.
+-- Keeps the stream `<object>:saved`. Each of its events has the ID of the original, and none is about a request.
+-- Keeps three fields of the object's hash: `unsaved` counts the events of requests in this batch, `savedgrants` is the
+-- number of grants before the batch, and `saveduntil` is the ID of the last event that was read.
 
 --@export saved_events
 
@@ -29,6 +30,7 @@ local function still_has(stream, id)
   return id and try('XRANGE', stream, id, id)[1]
 end
 
+-- Copies the events after the ID `last`, except those of requests.
 local function copy_since(object, last)
   local saved = object.meta .. ':saved'
   if not still_has(object.events, last) then
@@ -55,7 +57,7 @@ local function copy_since(object, last)
   try('PEXPIRE', saved, text(left > 0 and left or WEEK))
 end
 
--- Counts the event of a request for an existing object with permits.
+-- Counts the event of a request for an existing object with permits, and copies events if that completes a batch.
 function saved_events.note_request(object, kind)
   local count = tonumber(try('HINCRBY', object.meta, 'unsaved', 1))
   if not count or count < BATCH then
