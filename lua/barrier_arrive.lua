@@ -23,6 +23,8 @@ local function rename(object, who)
   end
 end
 
+-- Returns ARRIVED if the participant is counted now, ALREADY if its work counts, and OPEN if the barrier no longer
+-- waits and has all its `expected` arrivals.
 local function count_arrival(object, who)
   -- A pod that has ended counts in one cycle. If an earlier release has counted it in this one, its work is noted.
   local counted_in = who.ended and tonumber(call('ZSCORE', object.cycles, who.uid) or '')

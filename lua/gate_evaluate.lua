@@ -13,6 +13,7 @@
 
 local EVALUATED_TTL = 5000
 
+-- Stores the `fields` of an evaluation, and its verdict unless that is Waiting. Returns UPDATED or UNCHANGED.
 local function note(object, verdict, fields)
   local code, reason = UNCHANGED, fields.reason
   for field, value in pairs(fields) do

@@ -49,6 +49,8 @@ local function note_failure(object, each, rank)
   end
 end
 
+-- Writes `coming` anew from a list of participants. Failed ones that the list leaves out stay, and work that counts is
+-- left out.
 local function replace(object, counted, list)
   local before, given = table.concat(members(object.coming, 0, LONGEST_ARGS), '\n'), {}
   for _, each in ipairs(list) do
@@ -97,6 +99,7 @@ local function tally(object, kind, unlisted)
   return sum
 end
 
+-- True if the latch has failed or cannot open only because of superseded work. `sum` is from `tally`.
 local function is_superseded(object, kind, sum)
   local state = object.state
   if sum.needs_action then

@@ -12,6 +12,7 @@
 --@import participants: participants
 --@import waitgroup: change_counter, counter, end_round, repeated
 
+-- Subtracts from the unnamed members. Returns false, and changes nothing, if there are too few.
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
   if left >= 0 then
@@ -36,7 +37,8 @@ local function finish_unnamed(object, who, count)
   return own + new
 end
 
--- Returns the same for a named member. A name that was never added counts for one of the unnamed members.
+-- Returns 1 if a named member is done now, and 0 if it was done before. A name that was never added counts for one of
+-- the unnamed members; the result is nil if there is none.
 local function finish_named(object, who)
   local is_member = call('ZREM', object.members, who.id, who.uid) > 0
   local at = tonumber(call('ZSCORE', object.finished, who.uid) or '') or math.huge

@@ -1,4 +1,10 @@
--- Opens and fails barriers. A barrier that is not cyclic has one cycle, number 1.
+-- Opens and fails barriers. A *cycle* lasts until the barrier opens. A barrier that is not cyclic has one, number 1.
+--
+-- Keeps the zset `<object>:arrivals`, id -> when it arrived in the current cycle, and the zset `<object>:cycles`,
+-- attempt or cyclic arrival -> its last cycle. In the hash, `lastcycle` is the last cycle that has opened.
+-- - A barrier opens only from the phase Waiting, and only with at least `target` distinct ids in `arrivals`.
+-- - A cyclic barrier that opens stays Waiting, with the next `cycle` and no arrivals.
+-- - Any other stays Open until a new epoch, or until a worker of its gang leaves: see barrier_withdraw.
 
 --@import coming: coming
 --@import failing: failing
@@ -14,7 +20,7 @@
 local CYCLES_LIMIT = 10000
 local NAMED_MOST = 3
 
--- The number of distinct arrivals that opens the barrier.
+-- Returns the number of distinct arrivals that opens the barrier.
 local function target(object)
   local quorum = number(object, 'quorum')
   return quorum > 0 and quorum or number(object, 'expected')
@@ -28,11 +34,13 @@ local function arrived(object)
   return call('ZCARD', object.arrivals)
 end
 
+-- Returns the moment at which a waiting barrier fails, or math.huge.
 local function deadline(object)
   local moment = is_whole(object) and 0 or number(object, 'deadline')
   return object.state.phase == 'Waiting' and moment > 0 and moment or math.huge
 end
 
+-- Opens the current cycle, and tells the waiters.
 local function open(object)
   local cycle, count = object.state.cycle, arrived(object)
   change(object, 'opened', text(NOW))

@@ -1,4 +1,8 @@
 -- The participants that a barrier or a wait group is known to wait for, and why some of them have failed.
+--
+-- Reads the zset `<object>:coming`, which latch_expect writes. A member is an id, a line break and a name. Failed
+-- participants have a score of 0 or less, and all others 1. An arrival does not remove its entry, so `coming.list`
+-- leaves out the work that counts.
 
 --@import legacy: legacy
 --@import notes: notes
@@ -10,12 +14,14 @@ local coming = {}
 do
   local SHOWN = 100
 
-  -- Tells whether a field of a failure is true. Its JSON is flat and compact, and decoding thousands would be slow.
+  -- True if a field of a failure is true. Its JSON is flat and compact, and decoding thousands would be slow.
   local function has_flag(json, field)
     return string.find(json, '"' .. field .. '":true', 1, true) ~= nil
   end
 
-  -- Returns the failure of a participant: its time, the arrivals that are lost, whether for good, a sentence, JSON.
+  -- Returns the failure of a participant, or nil. It has the moment `at`, the number of arrivals that are `lost`,
+  -- whether that `is_final`, a `sentence` for people, and `json`. It `needs_action` unless superseded work has caused
+  -- it.
   function coming.failure(object, id)
     local noted = notes.get(object, 'failure', id) or ''
     local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\n]*)\n(.*)')

@@ -1,7 +1,14 @@
--- Shared by the latches that participants can fail: barriers and wait groups. Each adds itself to `failing.kinds`, with
---   counted: the name of the zset of finished work       progress(object): count, target, and a note for waiters
---   resume(object, timeout): after a reopening            is_blocked(object, lost, living): true if it cannot open
---   take_back(object, row, work): removes a row from the finished work
+-- Shared by the latches that participants can fail: barriers and wait groups. Writes the fields `phase`, `failed`,
+-- `reason` and `superseded` of the latch's hash, and keeps no Redis key of its own. A failure removes no finished work,
+-- so a reopened latch continues where it was.
+--
+-- Each kind adds its table of lib/latch_lifecycle to `failing.kinds`, with these further entries:
+--   counted                            the name of the zset of finished work
+--   progress(object)                   returns the count, the target, and a note for waiters
+--   resume(object, timeout)            continues after a reopening
+--   is_blocked(object, lost, living)   true if it cannot open, with so many arrivals lost and participants at work
+--   take_back(object, row, work)       removes a row from the finished work
+--   note_queued(object, is_queued)     only barriers: notes whether a Job of the gang is suspended
 
 --@import journal: record
 --@import latch: answered, change, finish, tell
@@ -24,7 +31,7 @@ function failing.latch(use)
   return object, kind
 end
 
--- Ends all waits with a reason.
+-- Fails the latch, and ends all waits with a reason. `moment` is text.
 function failing.fail(object, moment, reason, count, target)
   change(object, 'phase', 'Failed')
   change(object, 'failed', moment)

@@ -1,5 +1,11 @@
--- Evaluates gates. A manual override wins over the verdict of the conditions. A verdict is final for the conditions
--- and the cluster that gave it.
+-- Decides the phase of gates. The controller or a local run evaluates the conditions, and gate_evaluate stores the
+-- result.
+--
+-- Keeps only fields of the hash `<object>`, and reads `<namespace>:evaluated`, the gate that was evaluated last.
+-- - `phase` is the manual `override` if there is one, and else the `verdict` of the conditions.
+-- - A verdict of Open or Failed is final for the conditions and the cluster that gave it. Only a new epoch, new
+--   conditions or a move to another cluster discard it. `revised` is the moment of the last move or change of
+--   conditions, and `moved` that of the last move.
 
 --@import journal: broadcast, record
 --@import latch: begin_life, change, clear_fields, is_whole, number, tell
@@ -16,7 +22,7 @@ local EVALUATION_REST = 1000
 local EVALUATION = {'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}
 local DECISION = {'opened', 'failed', 'outdated', 'presentchecks'}
 
--- The moment at which a gate fails if its conditions are still undecided, with or without a manual override.
+-- Returns when a gate fails if its conditions are still undecided, with or without a manual override; or math.huge.
 local function deadline(object)
   local moment = is_whole(object) and 0 or number(object, 'deadline')
   return object.state.verdict == 'Waiting' and moment > 0 and moment or math.huge
@@ -109,6 +115,7 @@ local function judge_anew(object, moment, why)
   settle(object, why)
 end
 
+-- Discards the verdict after a takeover, because it is about the objects of the former cluster.
 local function change_cluster(object)
   change(object, 'moved', text(NOW))
   judge_anew(object, NOW, 'in another cluster')
@@ -159,8 +166,9 @@ local function is_another_evaluated(object)
   return type(latest) == 'string' and latest ~= object.meta
 end
 
--- Requests an evaluation of the conditions, unless there was one a second ago. Returns the time of the first request.
--- A waiter's heartbeat changes nothing and only tests that gates are evaluated, so any gate's evaluation answers it.
+-- Requests an evaluation of the conditions, unless there was one a second ago. Returns the moment of the first request
+-- that is not answered, or math.huge if there is none. A waiter's heartbeat changes nothing and only tests that gates
+-- are evaluated, so any gate's evaluation answers it.
 local function ask(object)
   if object.state.verdict ~= 'Waiting' or number(object, 'total') == 0 then
     return math.huge

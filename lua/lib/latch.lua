@@ -1,4 +1,9 @@
--- Shared by all latches: their hash, their epochs, and waiters that listen instead of queueing.
+-- Opens and saves *latches*: barriers, wait groups and gates, which let all their waiters go at once. The waiters stand
+-- in no queue, but listen on the channel `<object>:state`.
+--
+-- Keeps the hash `<object>`. A latch exists while that has an `epoch`. A new epoch begins without the Redis keys in
+-- PARTS, so nothing that was counted in one epoch counts in the next. In the parent of keys, `note_success` raises the
+-- fields `succeeded` and `succeededbegan`.
 
 --@import journal: announce, broadcast, check_types, note_awaited, read_fields, save, set
 --@import key_lists: key_lists
@@ -97,6 +102,7 @@ local function latch()
   return object
 end
 
+-- Returns a field of the latch's hash as a number, or 0 if it is missing or empty.
 local function number(object, field)
   return tonumber(object.state[field] or '') or 0
 end
@@ -108,6 +114,7 @@ local function change(object, field, value)
   object.changed = true
 end
 
+-- Removes fields, both in Redis (at once) and for this call.
 local function clear_fields(object, fields)
   for _, field in ipairs(fields) do
     object.state[field] = nil
@@ -116,7 +123,8 @@ local function clear_fields(object, fields)
   end
 end
 
--- Starts a new epoch. Only replies to requests that may be repeated survive. `fields` are cleared.
+-- Starts a new epoch in a `phase`: removes the parts, and clears `fields`. The waiters, the history and the replies for
+-- retries stay.
 local function begin_life(object, phase, fields)
   for _, part in ipairs(object.parts) do
     call('UNLINK', part)
@@ -158,13 +166,14 @@ local function unregister(object, request)
   end
 end
 
--- How long ago an open latch has opened; 0 if it was opened manually.
+-- Returns how many ms ago an open latch has opened, by the moment in a field; 0 if it was opened manually.
 local function open_for(object, field)
   local opened = number(object, field)
   return opened > 0 and math.max(0, NOW - opened) or 0
 end
 
--- When a waiter should ask again: a few at the deadline itself, the others later, when a message has told them.
+-- Returns in how many ms a waiter should ask again, or -1. A few ask at the deadline `moment` itself, which makes the
+-- latch fail. The others would ask later, by when a message has told them.
 local function look_again(object, moment, request)
   local left = until_moment(moment)
   if left < 0 then
@@ -229,6 +238,7 @@ local function note_success(object)
   end
 end
 
+-- Ends a call: saves the fields, renews the TTLs of a key, and announces a change.
 local function finish(object)
   save(object)
   if object.parent and object.epoch then

@@ -1,4 +1,14 @@
--- Defines and resets latches. Each kind adds the fields of its spec and the effects of a change.
+-- Defines, resets and restores latches: barriers, wait groups and gates. Keeps the spec, `owner` and `labels` in the
+-- hash `<object>`, and adds new latches to the set `<namespace>:index`.
+--
+-- Each kind describes itself in a table `kind`:
+--   fields                          the names of the fields of its spec
+--   begin(object)                   starts an epoch
+--   advance(object)                 fails the latch if its deadline has passed
+--   deadline(object)                returns that moment, or math.huge
+--   restarts(former, spec)          true if this change of the spec starts an epoch
+--   settle(object, former)          applies the effects of a new spec
+--   prepare(object, spec, is_new)   optional: sees the object with its former spec, and may take fields out of the new
 
 --@import journal: broadcast, record
 --@import keys: keys
@@ -32,9 +42,7 @@ local function differs(object, spec)
   return false
 end
 
--- Gives the object a spec, which includes its owner and labels. The `kind` has `restarts`, true if this change starts
--- an epoch; `begin`, which starts one; and `settle`, the effects of the new spec. It may have `prepare`, which sees
--- the object with its former spec, and may take fields out of the new one.
+-- Gives the object a spec, which includes its owner and labels. `event` is for the history, or nil.
 local function apply(object, spec, kind, event)
   if kind.prepare then
     kind.prepare(object, spec, event == 'created' or event == 'replaced')
@@ -53,7 +61,7 @@ local function apply(object, spec, kind, event)
   kind.settle(object, former)
 end
 
--- Returns the description of a kind, with what all latches do for their keys.
+-- Returns the description of a kind, with the functions that `keys.follow` needs added to it.
 local function latch_kind(kind)
   function kind.create(object, spec)
     apply(object, spec, kind, 'created')

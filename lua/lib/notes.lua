@@ -1,5 +1,17 @@
 -- Notes on the participants of a barrier or a wait group: ' <topic> <id>' -> '<cycle> <value>'. They are fields of the
 -- hash `called`, which every release clears and expires with its object. No id begins with a space.
+-- A note counts only in the cycle in which it was written, except for `notes.last`.
+--
+-- The topics, each with its id and its value. lib/participants explains work, attempts and pools.
+--   counted     work or uid -> its pool, the uid of the attempt that counts, or 'adopted'
+--   tried       uid -> nothing: it has been reported
+--   pool        pool -> how many pieces of its work count
+--   attempt     attempt -> how many pieces of its pool's work it has done
+--   added       attempt -> the unnamed members that it has added to a wait group, and not finished
+--   present     arrival -> the pod with which it stands or falls: see barrier_withdraw
+--   failure     work -> what `coming.failure` returns
+--   withdrawn   work -> nothing: its arrival was taken back, because it is done again
+--   adopted     'until' -> the score up to which `adopt` in lib/participants has read
 
 --@export notes
 
@@ -23,6 +35,7 @@ do
     return cycle == object.state.cycle and value or nil
   end
 
+  -- Returns a note of the current cycle as a number, or 0.
   function notes.count(object, topic, id)
     return tonumber(notes.get(object, topic, id) or '') or 0
   end

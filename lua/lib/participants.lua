@@ -1,6 +1,11 @@
--- Counts work once, however often it is attempted. A participant has an `id` that names its work, and the `attempt` at
--- it: the uid of its Job or pod. Work without a name of its own belongs to a `pool`, which counts as much as its best
--- attempt has done.
+-- Lets a barrier or a wait group count work once, however often it is attempted. A participant, `who`, has an `id` that
+-- names its work, and the `attempt` at it: the uid of its Job or pod. Work without a name of its own, such as the pods
+-- of a Job without indexes, belongs to a `pool`. That counts as much as its best attempt has done: if a Job finishes 3
+-- pods and its repeat 4, the pool counts 4.
+--
+-- Keeps no Redis key of its own, only notes: see lib/notes. It reads `counted`, the zset of what has arrived or is
+-- done, whose members are called *rows* here. *Formats* 1 to 3 are the ways in which earlier releases have stored
+-- those.
 
 --@import latch: number
 --@import legacy: legacy
@@ -121,7 +126,7 @@ do
     notes.add(object, 'pool', who.pool, new)
   end
 
-  -- True if the participant's work does not count yet.
+  -- True if the participant's work does not count yet. It may add notes on rows that have none.
   function participants.is_new(object, counted, who)
     if who.attempt == '' then
       return not participants.has(object, counted, who.id)

@@ -1,4 +1,4 @@
--- Builds the reply of a function that reads a latch.
+-- Builds the reply of a function that reads a latch. It keeps no Redis key, and writes nothing.
 
 --@import coming: coming
 --@import journal: read_fields

@@ -1,5 +1,10 @@
--- Counts the members of a wait group. A round ends each time the counter reaches zero.
--- An attempt that does not count is in `finished` with the score 0, so that no release counts it later.
+-- Counts the members of a wait group. A *round*, stored as `cycle`, ends each time the counter reaches zero, unless the
+-- group has failed. The phase is Idle until the first member is added, then Waiting, and Done between rounds.
+--
+-- Keeps the zset `<object>:members`, named member that is not done -> when it was added, and the zset
+-- `<object>:finished`, member -> when it was done. The field `anonymous` counts the unnamed members that are not done.
+-- - The counter is not stored. It is the size of `members` plus `anonymous`, which never goes below zero.
+-- - An attempt that does not count is in `finished` with the score 0, so that no release counts it later.
 
 --@import coming: coming
 --@import failing: failing
@@ -28,6 +33,7 @@ local function begin_epoch(object)
   change(object, 'cycle', '1')
 end
 
+-- Counts a call that has changed nothing because its member was known, and returns its code.
 local function repeated(object)
   change(object, 'repeats', text(number(object, 'repeats') + 1))
   return ALREADY
@@ -84,7 +90,8 @@ local WAITGROUP = latch_kind{
 }
 failing.kinds.waitgroup = WAITGROUP
 
--- Changes the counter by `step`, which returns a code. Returns the reply, which a retry gets too, but for a refusal.
+-- Runs waitgroup_add or waitgroup_done, whose `step(object, who, count)` changes the counter and returns a code.
+-- Returns the reply. A retry gets the same reply, unless that was BELOW.
 local function change_counter(use, step)
   local request, who, count = ARGV[1], participants.of(ARGV[2], 4), whole(3, 'count', 1)
   local object = latch_for(use, WAITGROUP)
