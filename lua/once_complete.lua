@@ -23,6 +23,7 @@ local function repeated(object, holder, token)
   return ALREADY, holder
 end
 
+-- Ends the run and stores its result. Returns the code of the reply, and the executor.
 local function complete(object, request, holder, token, result)
   local current, refusal = lease_to_run(object, holder, token)
   if not current then

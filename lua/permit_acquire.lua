@@ -217,6 +217,7 @@ local function grant_at_once(request)
   return {GRANTED, -1, token, object.window and STARTED or until_moment(moment)}
 end
 
+-- Grants all items without queueing. The caller has checked that they fit, and that no waiter goes first.
 local function grant_now(request)
   for _, item in ipairs(request.items) do
     key_lists.unwant(item.object, request.id)
@@ -241,6 +242,7 @@ local function awaited_by(request)
   return found
 end
 
+-- Queues a request, or lets it follow or probe another request of its holder. Returns what `decide` does.
 local function wait_in_line(request)
   local leader, at = leader_of(request)
   local following = leader and follow(request, leader, at)
@@ -337,7 +339,8 @@ local function continue(request)
   return nil
 end
 
--- Returns a code, the object that decided it and, for a refusal, the moment to look again.
+-- Returns the code of the reply, the object that decided it, and the ms after which to ask again. The last two may be
+-- nil.
 local function decide(request)
   if request.is_cancelled then
     return CANCELLED
@@ -356,12 +359,14 @@ local function decide(request)
   if CALLER_TOKENS then
     return GRANTED
   end
+  -- A holder that has a lease goes on with it, and never gets a second one.
   local code, decisive, next_change = continue(request)
   if code then
     return code, decisive, next_change
   elseif is_uninvited(request.holder) then
     return turn_away(request)
   end
+  -- The holder has nothing. First the cases in which waiting for a release would not help.
   local absent = first_item(request, function(item) return not item.object.epoch end)
   if absent then
     step_aside(request)
@@ -377,6 +382,7 @@ local function decide(request)
   if contested then
     return SUPERSEDED, contested
   end
+  -- Grant only if every object has room, and no waiter goes first at any of them.
   local busy = absent or first_item(request, function(item) return item.object.pause end)
     or first_item(request, function(item) return not fits(item.object, request.holder, item.permits) end)
     or first_item(request, function(item) return has_contender(item.object, request.holder) end)
@@ -427,7 +433,7 @@ local function decide_for_hold(request)
   return code, object, next_change
 end
 
--- Returns the holders of an object that has only a few, in an order that renewals do not change.
+-- Returns the holders of an object that has only a few, as text in an order that renewals do not change; or false.
 local function few_holders(object)
   local holders = object.window and {} or members(object.leases, 0, HOLDERS_NAMED + 1)
   table.sort(holders)

@@ -26,6 +26,7 @@ local function own_lease(object, request)
   return lease
 end
 
+-- Removes the end of a member's share of a lease, and notes `grace` and `installation` for the controller.
 local function bind(lease, member, grace, installation)
   local object = lease.object
   if lease.only_member == member then

@@ -15,6 +15,7 @@
 --@import permits: check_count, entry_of, object_named, object_of_key, return_lease
 --@import requests: leave_queue
 
+-- Takes the request with the id `request` out of one object's leases and queue. `caller` is its holder.
 local function withdraw(object, request, caller, reason, member)
   local holder = entry_of(object, {id = request, holder = caller})
   local held = call('ZSCORE', object.leases, holder)
@@ -53,6 +54,7 @@ operation('permit_cancel', FREES, function()
     key_lists.unwant(object, request)
   end
   call('UNLINK', request_key(request), wake_key(request))
+  -- An acquire that arrives after this call finds the mark, and grants nothing.
   call('HSET', request_key(request), 'cancelled', reason)
   call('PEXPIRE', request_key(request), MEMORY_TTL)
   finish()

@@ -29,6 +29,7 @@ local function stored(object, field)
   return call('HGET', object.meta, field)
 end
 
+-- True if a spec, with its labels, is not the one in force.
 local function differs(object, spec)
   for _, field in ipairs({'labels', unpack(FIELDS.permit_spec)}) do
     if stored(object, field) ~= (spec[field] or false) then

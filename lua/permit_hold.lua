@@ -14,6 +14,7 @@
 --@import membership: membership
 --@import permits: object_for
 
+-- Renews an active hold, or keeps a lost or superseded one listed. `known` is the caller's `seen`. Returns the code.
 local function keep(hold, known)
   if hold.state == 'active' then
     membership.prolong(hold.lease, moment_after(hold.lease.ttl))

@@ -26,6 +26,7 @@ local function fill_window(object)
   })
 end
 
+-- Writes a lost object from what `read_lost` has returned.
 local function revive(object, lost)
   lifecycle.begin_epoch(object)
   lifecycle.end_ttls(object)

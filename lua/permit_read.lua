@@ -46,6 +46,7 @@ local function holders_of(object, limit)
   return #scored > 0 and rows
 end
 
+-- Returns the members that wait behind a request, one on each line.
 local function followers_text(request)
   local names = {}
   for i, follower in ipairs(request.followed and may_go_on() and followers_of(request.id) or {}) do

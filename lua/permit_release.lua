@@ -48,7 +48,8 @@ local function free(object, request, holder, token, event, detail, member)
   return RELEASED
 end
 
--- Returns why a release freed nothing. It leaves a tombstone for a later import.
+-- Returns the code that says why a release freed nothing. It notes the release for a minute, so that a later import
+-- does not restore the lease.
 local function explain(object, request, holder, member)
   local expired = object.epoch and recall(object, 'expired/' .. holder) == object.epoch
     and not call('ZSCORE', object.leases, holder)

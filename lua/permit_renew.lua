@@ -49,6 +49,8 @@ local function may_join(lease, member)
   return not has_left and not membership.is_crowded(lease, member)
 end
 
+-- Returns the reply, and whether the call has only confirmed a grant without bringing the next expiry closer. `asked`
+-- is the TTL, or -1 for that of the lease.
 local function renew(object, holder, token, asked, member, ends_with_pod, by_name)
   local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
   local held = call('ZSCORE', object.leases, holder)

@@ -1,5 +1,13 @@
--- The acquires of one lease, each with its end. They are listed from the moment at which a lease has two.
--- One sorted set has them by their ends, and another by client and end. So no call reads all of them.
+-- Lists the *acquires* of one lease, each with its end. If two threads of a client acquire under one holder, each is a
+-- member of the lease, and the first release must not end the second one's share. lib/membership decides when to list
+-- them: a lease with only one acquire needs no list.
+--
+-- Keeps two zsets, so that no call reads all acquires:
+-- - `<object>:acquires:<holder>`: member -> its end.
+-- - `<object>:clients:<holder>`: client, end and member on three lines, all with the score 0, so that they sort as
+--   text.
+-- Both have the same acquires with the same ends. They count only while the lease's hash has `listed`, because earlier
+-- releases leave them behind. `lease` is the table that `membership.read` returns.
 
 --@import grace: LONGEST_OUTAGE
 --@import member_lists: client_of
@@ -51,6 +59,7 @@ function acquires.beginning_with(lease, prefix, limit)
   return list
 end
 
+-- Returns up to `limit` acquires of a client, each with its `name` and `ends`, the last to end first.
 function acquires.of_client(lease, client, limit)
   return acquires.beginning_with(lease, client .. '\n', limit)
 end
@@ -71,7 +80,7 @@ function acquires.put(lease, member, moment)
   return before ~= nil
 end
 
--- Does that for all acquires of a client.
+-- Gives all acquires of a client an end, or without a `moment` removes them. `keep` must follow.
 function acquires.put_all(lease, client, moment)
   for _, acquire in ipairs(acquires.of_client(lease, client, LONGEST_ARGS)) do
     if may_go_on() then

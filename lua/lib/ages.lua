@@ -1,5 +1,8 @@
 -- What competes at a mutex with `onConflict`, and how new it is: the hold, else the `work` that the request names (its
 -- Job, task or pod), else the request. The first request of a competitor dates it.
+--
+-- Stores those times through lib/competitors, and keeps two strings for a day: `<object>:did:asked/<work>`, the time of
+-- work whose requests bring none, and `<object>:did:parked/<work>`, the hold in whose name the controller has asked.
 
 --@import competitors: competitors
 --@import enqueue: leader_of
@@ -59,6 +62,7 @@ local function continues(hold, request)
   return request.run and request.run == (hold.run or request.run) and UNFINISHED_RUN[hold.outcome or 'Failed']
 end
 
+-- Returns the time of a hold: the recorded one if the request continues the hold, or else that of the request.
 local function time_of_hold(request, items)
   local continued = {}
   for _, item in ipairs(items) do

@@ -1,4 +1,10 @@
--- Grants to waiters whose connection is gone are taken back. A living waiter looks for them soon after each grant.
+-- Takes back grants to waiters whose connection is gone. A grant to a blocked waiter is a *claim*: a lease that ends
+-- after CLAIM_WINDOW unless the waiter confirms it. Without this file, each killed waiter would stop the queue for that
+-- long. So one living waiter, the *guard*, asks again soon after a grant, and its call looks for unread messages.
+--
+-- Keeps the list `<object>:guard`, whose message makes a waiter the guard, and two fields of the object's hash:
+-- `offered` is the moment of the first grant that is not checked yet, or 0, and `guarded` is when the guard will ask. A
+-- lease is taken back only while its hash has `claim` and the id of the dead request, so never once it is confirmed.
 
 --@import journal: record, set, wake
 --@import names: lease_key, request_key, wake_key
@@ -29,7 +35,8 @@ local function take_back(request)
   invite_back(request.id)
 end
 
--- Checks the grants since `offered`, once in each script. `offered` is 0 if all messages are known to be taken.
+-- Takes back those grants since `offered` whose waiters are gone, once in each call. `offered` is 0 if all messages are
+-- known to be taken.
 local function check_grants(object)
   local terms = terms_of(object)
   local first = terms.offered
@@ -38,6 +45,7 @@ local function check_grants(object)
   end
   object.undecided = math.huge
   terms.offered = object.offers > 0 and NOW or 0 -- a request for several objects may have been granted just now
+  -- A claim ends CLAIM_WINDOW after its grant, so the scores select the grants since `first`.
   local claims = members_between(object.leases, text(first + CLAIM_WINDOW), text(NOW + CLAIM_WINDOW),
     CHECKED_AT_ONCE, 'WITHSCORES')
   for i = 1, #claims, 2 do
@@ -71,7 +79,7 @@ local function note_offer(object, request)
   end
 end
 
--- Sends a message to the waiters behind those that were skipped, to twice as many. The next script sees who has gone.
+-- Sends a message to the waiters behind those that were skipped, to twice as many. The next call sees who has gone.
 local function test_next(object)
   if object.skipped == 0 then
     return
@@ -99,8 +107,8 @@ local function call_guard(object)
   return true
 end
 
--- Makes the caller, which stays in the queue, the guard if one is needed. Returns in how many ms it should look; `ms`
--- is its time otherwise. A guard that would soon be granted its permits is replaced by one further behind.
+-- Makes the caller, which stays in the queue, the guard if one is needed. Returns in how many ms it should ask again;
+-- `ms` is its time otherwise. A guard that would soon be granted its permits is replaced by one further behind.
 local function stand_guard(object, ms)
   local terms = terms_of(object)
   if terms.offered == 0 then

@@ -1,5 +1,9 @@
--- What a mutex with `onConflict` remembers of the work that has asked for it: `Competitor` in models/mutex.py. A hash
--- has '<time> <hold> <winner>' for each, and a sorted set says when that was written. A reset forgets them.
+-- What a mutex with `onConflict` remembers of each *competitor*: a hold, Job, task or pod that has asked for it. So the
+-- retry of a Job is as old as its first pod, and is known to have lost if that pod has. See `Competitor` in
+-- models/mutex.py.
+--
+-- Keeps the hash `<object>:competitors`, name -> '<time> <hold> <winner>', and the zset `<object>:competed`, name ->
+-- when that was written. Both have the same names, at most KEPT. A record counts for a week, or until a reset.
 
 --@import records: FIELDS, records
 --@export competitors
@@ -29,6 +33,7 @@ function competitors.get(object, name)
   return {name = name, time = tonumber(time), hold = hold ~= '' and hold, winner = winner ~= '' and winner}
 end
 
+-- Stores a record. Beyond KEPT, the one that was written longest ago is forgotten.
 function competitors.put(object, competitor)
   local hash, index = keys_of(object)
   local stored = text(tonumber(competitor.time) or 0) .. ' ' .. (competitor.hold or '') .. ' '

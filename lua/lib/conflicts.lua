@@ -1,6 +1,10 @@
 -- `onConflict` of a mutex: Skip ends a request that finds it held, KeepNewest ends older waiters, and Replace also asks
 -- the holder to stop. `winner_over` is the rule. `judge` applies it to the caller, and `review` to all that wait, also
 -- at other objects, whenever the mutex has a new holder or a new newest request. lib/ages dates the requests.
+--
+-- Keeps the zset `<object>:entrants`, which may still list requests that have ended; the fields `winner` and `lostat`
+-- of a request that has lost; and `<object>:did:told/<uid>` for a pod that has learnt of its loss. Nothing here takes a
+-- lease from a living member: Replace only asks, and the newest request waits until the lease has ended.
 
 --@import ages: ages
 --@import competitors: competitors
@@ -135,7 +139,8 @@ local function stop_outdated_holder(object, is_wanted)
   end
 end
 
--- Draws the consequences of a change of a mutex. Returns true if a waiter has lost, and so has left its queues.
+-- Asks an outdated holder to stop and, if the mutex `needs_review`, ends the waiting requests that lose. `is_wanted`
+-- says that the caller wants the mutex. Returns true if a waiter has lost, and so has left its queues.
 function conflicts.review(object, is_wanted)
   local has_loser = false
   stop_outdated_holder(object, is_wanted)

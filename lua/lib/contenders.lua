@@ -1,4 +1,7 @@
--- The waiters that contend for permits. Those of a namespace at its cap keep their places, and all others pass them.
+-- Finds the next *contender* in a queue: a living waiter that the cap of its namespace, `maxPerNamespace`, allows. The
+-- waiters of a namespace at its cap keep their places, and all others pass them. Without a cap, every waiter contends.
+--
+-- Keeps no Redis key. It notes in `object.queued` which namespaces wait, and lib/shares stores that.
 
 --@import names: namespace_of
 --@import permits: head_of, terms_of
@@ -6,6 +9,7 @@
 --@import shares: shares
 --@export BACKFILL_SCAN, has_contender, next_contender
 
+-- How many waiters that do not fit a search may pass, under the policy Backfill.
 local BACKFILL_SCAN = 128
 
 -- True if no more waiters of a namespace can go. `passed` has for each the `count` of those that were too large for its
@@ -95,7 +99,8 @@ local function next_contender(object, rank, passed)
   return nil
 end
 
--- True if a waiter goes before a new request of a holder.
+-- True if a waiter goes before a new request of a holder. Under a cap, also true if the call has no steps left to find
+-- out, so that the request does not jump the queue.
 local function has_contender(object, holder)
   if not object.cap or not head_of(object) then
     return head_of(object)

@@ -1,4 +1,5 @@
--- Waiters that must ask again after a change of their object's spec.
+-- Removes waiters from a queue after a change of their object's spec, and tells them to ask again. A request for 5
+-- permits would otherwise block the queue once the object has only 3. This file keeps no Redis key of its own.
 
 --@import journal: record, set, wake
 --@import names: guest_of
@@ -8,9 +9,10 @@
 
 local BATCH = 500
 
--- Lets a queued request ask again if it exceeds a lowered limit: it gets the reason. So does one for several objects,
--- of which a new one was missing: it returns to its place in all of their queues. And so does one that
--- `onConflict` has not judged yet. True if the request left.
+-- Lets a queued request ask again in three cases. Returns true if the holder has left the queue.
+-- - It exceeds a lowered limit. Its next call gets the reason.
+-- - It names several objects, of which this one was missing. It returns to its place in all of their queues.
+-- - `onConflict` has not judged it yet.
 local function eject(object, holder)
   local request = request_of(object, holder)
   if guest_of(holder) then

@@ -1,4 +1,9 @@
--- Queues a request: its hash, its places in the queues, and other waiters of the same holder.
+-- Queues a request, and decides between several requests of one holder. One that asks for the same permits as the
+-- queued request, its *leader*, follows that. Any other probes the queued request, and replaces it if that is dead.
+--
+-- Creates the hash `<namespace>:request:<id>`, and keeps the counter `<namespace>:seq`, which numbers the requests of
+-- all queues. A request's place in the order (`seq`, `since`, `aged`) is written with its hash, and no heartbeat
+-- changes it. A new request that replaces or follows another gets the place of that one.
 
 --@import guests: pod_fields
 --@import journal: note_awaited, record, wake
@@ -12,6 +17,7 @@
 --@export await_creation, challenge, drop_outdated, follow, join_queues, keep_request, leader_of, leave_queues
 --@export conflict_fields, pass_place, use_reservation
 
+-- Removes a request from the queues of all its objects. Its hash stays.
 local function leave_queues(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
@@ -46,7 +52,8 @@ local function asks_the_same(request, other)
   return #request.items == #other.items
 end
 
--- Forgets what a request has asked for before, if its hold has got a part of that since. It keeps its place.
+-- Forgets the stored items of a request if they differ from the present ones, because its hold has got some of them
+-- since. The request keeps its place.
 local function drop_outdated(request)
   local known = request.is_known and read_request(request.id)
   if known and not asks_the_same(request, known) then
@@ -95,8 +102,9 @@ local function use_reservation(request)
   end
 end
 
--- Probes another waiting request of the same holder. If it does not answer in time, this request takes its place. A pod
--- takes the place that was kept for it at once. A request that is parked for another pod cannot answer, and goes first.
+-- Probes `rival`, the id of another waiting request of the same holder. If that does not answer in time, this request
+-- takes its place. A pod takes the place that was kept for it at once. A request that is parked for another pod cannot
+-- answer, and goes first. Returns PROBING or DUPLICATE, or nil once the place is taken, and the ms until the next try.
 local function challenge(request, object, rival)
   if rival == 'pod/' .. request.uid then
     take_place(request, object, rival)
@@ -137,7 +145,8 @@ local function optional_fields(request)
   return fields
 end
 
--- Creates or refreshes the request's hash. This call also answers a probe.
+-- Creates or refreshes the request's hash, and returns the request with its place in the order. This call also answers
+-- a probe.
 local function keep_request(request)
   local key = request_key(request.id)
   local known = read_request(request.id)

@@ -1,4 +1,9 @@
--- The end of every function of permits: grant to the heads of the queues, then tell waiters when to look again.
+-- The end of a call on objects with permits: grant to the heads of the queues, then tell waiters when to *look*, which
+-- is to ask again. No code runs when a lease expires, so a waiter has to call at that moment. The first few behind the
+-- head, the *watchers*, look a little later, in case that the head is dead.
+--
+-- Keeps the field `watched` of the object's hash, when the watchers look, and the fields `look` and `told` of a
+-- request's hash: when its waiter will look, and when that was noted.
 
 --@import claims: call_guard, test_next
 --@import journal: announce, set, wake
@@ -11,8 +16,8 @@
 
 local WATCHERS = 6
 
--- When the object changes by itself: at the next expiry or `maxHold`, at the end of a pause or, with free permits,
--- when the next waiter ages.
+-- Returns when the object changes by itself: at the next expiry or `maxHold`, at the end of a pause or, with free
+-- permits, when the next waiter ages.
 local function next_moment(object)
   if STEPS < 0 then
     return NOW -- the next call continues
@@ -33,9 +38,9 @@ local function next_moment(object)
   return moment
 end
 
--- Returns when the waiter of a rank (0 is the head) should look again. The head looks at the next change. The others
--- follow, in case that those ahead are dead: the next few every 25 ms, those behind them ever later. While grants are
--- made and released, all look sooner, so that a new head needs no message.
+-- Returns in how many ms the waiter of a rank (0 is the head) should look again, or -1. The head looks at the next
+-- change. The others follow, in case that those ahead are dead: the next few every 25 ms, those behind them ever later.
+-- While grants are made and released, all look sooner, so that a new head needs no message.
 local function look_again(object, rank)
   local moment = object.moment or next_moment(object)
   local is_watched = rank > 0 and terms_of(object).watched > NOW
@@ -107,7 +112,7 @@ local function arm(object, is_guarded)
   end
 end
 
--- Ends every function of permits: grants, tells waiters when to look, saves, and sends the messages last.
+-- Ends a call, for all objects that it has opened: grants, tells waiters when to look, saves, and announces last.
 local function finish()
   serve()
   for _, object in ipairs(OBJECTS) do

@@ -1,6 +1,12 @@
--- The grace period: after Redis was out of reach, pods renew their leases before others get the permits.
--- Controllers note every few seconds that they reach Redis: the pulse. A lease's hash expires in any case, so each
--- renewal by a pod leaves a spare copy.
+-- The grace period: after Redis was out of reach, pods renew their leases before others get the permits. Otherwise an
+-- outage longer than the TTL would take the lock from a pod that still works. Keeps:
+-- - `<namespace>:pulse`, a string with three moments: when a controller last reached Redis, which controllers note
+--   every few seconds, and the two that `read_pulse` returns.
+-- - `<object>:spare:<holder>`, a copy of a lease's hash, with the lease's expiry as `ends`. The lease's own hash
+--   expires in any case, so each renewal by a pod leaves this copy.
+--
+-- A spare copy only prolongs a lease that is still in `<object>:leases`, with `ends` as its score. So it never brings
+-- back a lease that was released, or whose permits were freed for others.
 
 --@import member_lists: read_whole
 --@import names: lease_key, pulse_key, spare_key
@@ -31,7 +37,7 @@ local function copy_lease(from, to)
   call('HSET', to, unpack(fields))
 end
 
--- Notes that a lease ends at `moment` now, and is otherwise unchanged.
+-- Notes in the spare copy that a lease now ends at `moment`, and may have another grace period.
 local function prolong_spare(object, holder, moment)
   if moment ~= math.huge then
     call('HSET', spare_key(object, holder), 'ends', text(moment), 'prolonged', '0')
@@ -39,7 +45,7 @@ local function prolong_spare(object, holder, moment)
   end
 end
 
--- Copies the hash of a lease that ends at `moment`.
+-- Makes the spare copy of a lease that ends at `moment`. A lease without an end needs none.
 local function keep_spare(object, holder, moment)
   if moment ~= math.huge then
     copy_lease(lease_key(object, holder), spare_key(object, holder))

@@ -1,4 +1,8 @@
 -- Guests: pods of other namespaces, which hold as '@<namespace>/<name>'.
+--
+-- The hash of a guest's lease or request names its pod in the fields `guestpod` and `guestuid`, never in `pod` and
+-- `uid`. This file only reads the string `<namespace>:guests`, in which the controller lists the invited namespaces.
+-- While that string is missing, no guest counts as uninvited.
 
 --@import names: guest_of, guests_key
 --@export copy_pod, is_uninvited, pod_fields
@@ -15,7 +19,8 @@ local function pod_fields(holder)
   return 'pod', 'uid'
 end
 
--- Gives a guest's lease the pod of its request. Functions of earlier releases grant without it.
+-- Gives a guest's lease the pod of its request. Both arguments are Redis keys. Functions of earlier releases grant
+-- without the pod.
 local function copy_pod(request, lease)
   local t = call('HMGET', request, 'guestpod', 'guestuid')
   if t[1] and t[2] and t[2] ~= '' then

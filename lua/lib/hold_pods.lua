@@ -1,4 +1,11 @@
--- The pods and the steps in the record of a hold, each on a line. models/holds.py describes them.
+-- The pods and the steps of a hold, which is a lease that outlasts its pods: see lib/holds. A *step* is one piece of
+-- the hold's work, such as a Job, under a name that all attempts at it share.
+--
+-- Keeps no Redis key. It changes these fields of a hold's record, which lib/hold_records stores:
+-- - `steps` has a line '<job> <step>' for each of the first STEPS_LISTED steps, in the order in which they joined.
+-- - `pods` has one line '<uid> <name> <state> <index> <step>' for each pod. The state is `joined`, `left`, or
+--   `replacing` while the pod waits for an earlier attempt to end.
+-- - `unlisted` is set if the hold has had pods that `pods` lacks.
 
 --@import member_lists: MEMBERS_LIMIT
 --@import membership: membership
@@ -61,7 +68,8 @@ function hold_pods.update(hold)
   write(hold, pods)
 end
 
--- Lists the pod of a request, in the place that it has. Returns true if that is a change.
+-- Lists the pod of a request with a state. A pod that is listed already keeps its line. Returns true if that is a
+-- change.
 function hold_pods.put(hold, request, state)
   local before, pods, at = hold.pods, read(hold), 1
   while pods[at] and pods[at].uid ~= request.uid do
@@ -75,7 +83,7 @@ function hold_pods.put(hold, request, state)
   return hold.pods ~= before
 end
 
--- Takes a pod off the list. Returns true if it was the last that had joined.
+-- Takes a pod off the list. Returns true if it was listed, and the hold has had no other pod that joined.
 function hold_pods.strike(hold, uid)
   local before, pods = hold.pods, read(hold, uid)
   write(hold, pods)
@@ -87,7 +95,8 @@ function hold_pods.strike(hold, uid)
   return hold.pods ~= before and not hold.unlisted
 end
 
--- Returns the name of a pod that does the work of a request, if as many do as may at once.
+-- Returns the name of a pod that a request must wait for, or nil. That is a joined pod with the same step and index, if
+-- `request.parallelism` of them have joined already.
 function hold_pods.predecessor(hold, request)
   local names = {}
   for _, pod in ipairs(request.step ~= '' and read(hold) or {}) do
@@ -120,6 +129,7 @@ function hold_pods.place_of(hold, step)
   return nil
 end
 
+-- Appends a step, unless it is listed or the list is full.
 function hold_pods.add_step(hold, job, step)
   if not hold_pods.place_of(hold, step) and #lines_of(hold.steps) < STEPS_LISTED then
     hold.steps = (hold.steps and hold.steps .. '\n' or '') .. job .. ' ' .. step

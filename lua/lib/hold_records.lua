@@ -1,8 +1,14 @@
--- The record of a hold at one object: models/holds.py has its fields. It outlives the lease, the epoch and the object.
--- A lease can end, and another begin, in functions that know nothing of holds. So `load` brings a record up to date.
+-- Stores the records of holds, which are leases that outlast their pods: see lib/holds. Keeps:
+-- - `<object>:hold:<holder>`, the hash with the record of a hold at one object. models/holds.py has its fields. It
+--   outlives the lease, the epoch and the object, and has a TTL.
+-- - `<object>:holds`, the *index*: a zset of up to KEPT records of an object and its keys, in the order of `rank_of`.
+-- - `<namespace>:holds`, a zset with each hold from its grant until its Job or barrier has ended. The controller renews
+--   and ends those holds, and 0.2.0 knows only this list. A score says when the lease was last known to be held, and is
+--   negative for a superseded hold.
 --
--- The namespace also lists each hold from its grant until its Job or barrier has ended. The controller tends those, and
--- 0.2.0 knows only that list. A score there says when the lease was last known to be held.
+-- A record grants nothing, and may be outdated: a lease can end, and another begin, in functions that know nothing of
+-- holds. `load` brings it up to date. After that, a hold is `active` exactly if its holder has a live lease with
+-- `hold`.
 
 --@import hold_pods: hold_pods
 --@import journal: HISTORY_LENGTH
@@ -28,6 +34,7 @@ end
 
 local hold_records = {}
 
+-- Returns the member under which both sorted sets list a hold. `hold.lock` is the id of its object.
 local function entry(hold)
   return hold.lock .. '\n' .. hold.holder
 end
@@ -40,6 +47,7 @@ local function index_of(lock)
   return meta_of(split_id(lock) or lock) .. ':holds'
 end
 
+-- True if a hold has ended with an outcome that leaves no run to continue.
 function hold_records.is_complete(hold)
   return COMPLETE[hold.outcome or '']
 end
@@ -55,6 +63,7 @@ function hold_records.tend(hold, score)
   end
 end
 
+-- Returns a record as it is stored. `stored` has a second copy, so that `write` can tell what has changed.
 local function read(lock, holder)
   local hold = {stored = records.load(key_of(lock, holder), STORED)}
   for name, value in pairs(hold.stored) do
@@ -143,7 +152,8 @@ local function grants_of(object)
   return object.past_grants
 end
 
--- Returns the first holder since the end of a hold that could not have had its grant beside the hold's lease.
+-- Returns the first holder since the end of a hold that could not have had its grant beside the hold's lease, or nil.
+-- If the hold has a lease again, but none of its former slots, it returns a phrase that says so.
 local function overtaker_of(hold)
   local token, ended, room = tonumber(hold.token) or 0, tonumber(hold.ended) or 0, tonumber(hold.room) or 0
   for _, grant in ipairs(grants_of(hold.object)) do
@@ -159,6 +169,7 @@ local function overtaker_of(hold)
   return nil
 end
 
+-- True if a hold has lost or ended its lease in the middle of a run, and no overtaker is known yet.
 local function may_be_overtaken(hold)
   return hold.ended and hold.steps and not hold.overtakenby and not hold_records.is_complete(hold)
 end

@@ -1,4 +1,8 @@
--- Requests of a holder that already has a lease: they keep the lease and its token, and join it as members.
+-- Handles the requests of a holder that already has a lease, as after a retry or a container's restart. They keep the
+-- lease and its token, and join it as members. A lease grows only if the further permits fit and no waiter goes first.
+--
+-- Keeps no Redis key of its own, but changes `<object>:lease:<holder>`. Once a second request has joined a lease, the
+-- field `request` there is empty, so that cancelling the first one does not end the lease.
 
 --@import acquires: acquires
 --@import contenders: has_contender
@@ -79,7 +83,8 @@ local function predecessors_of(request)
   return names[1] and table.concat(names, '\n')
 end
 
--- True if a request may make its lease smaller. A client decides that for its own acquires, but not by a block.
+-- True if a request may make its lease smaller. A client decides that for its own acquires, but not with the option
+-- `block`.
 local function may_shrink(request, lease)
   return is_successor(request, lease) or lease.only_client == client_of(request.member) and not request.block
 end
@@ -159,7 +164,8 @@ local function keep_one(request, item)
   membership.set(lease, 'ttl', text(lease.ttl))
 end
 
--- Continues all leases or none: each is checked before the first is changed.
+-- Continues all leases or none: each is checked before the first is changed. Returns the code of the reply and, for a
+-- refusal, the object that has caused it.
 local function keep_all(request)
   request.predecessors = predecessors_of(request)
   if request.predecessors then

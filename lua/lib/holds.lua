@@ -1,5 +1,9 @@
--- Holds: leases that outlast their pods, until a Job has ended or a barrier has opened. The controller renews and ends
--- them. This file has the changes of their states, and the table in docs/holds.md of what a new pod does in each.
+-- Holds: leases that outlast their pods, until a Job has ended or a barrier has opened. So a pipeline keeps its lock
+-- between two Jobs. The controller renews and ends them. This file has the changes of their states, and implements the
+-- table in docs/holds.md of what a new pod does in each.
+--
+-- Keeps the field `hold` of `<object>:lease:<holder>`, and changes the records of lib/hold_records. Nothing here ends a
+-- lease that has a living member: the end of a hold only removes `hold`, and the lease then ends with its last member.
 
 --@import hold_pods: hold_pods
 --@import hold_records: hold_records
@@ -42,6 +46,7 @@ function holds.finish(hold, outcome, ttl)
   hold_records.save(hold, ttl)
 end
 
+-- Ends a hold that has lost to other work at a mutex with `onConflict`.
 function holds.supersede(object, holder, run)
   local hold = hold_records.load(object, holder)
   holds.let_go(hold, 'its hold was superseded')
@@ -51,7 +56,8 @@ function holds.supersede(object, holder, run)
   hold_records.save(hold)
 end
 
--- Lets a hold that is not active wait for its lock again. If it begins `anew`, it does not matter who has had that.
+-- Lets a hold that is not active wait for its lock again. If it begins `anew`, it forgets its pods, and who has had the
+-- lock in between.
 function holds.wait_again(hold, anew)
   if hold_records.is_complete(hold) then
     hold.since, hold.steps, anew = nil, nil, true

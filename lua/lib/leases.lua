@@ -1,4 +1,13 @@
--- A single lease: its end, its permits, its token, and the hash that people read.
+-- Creates a lease, and changes its end and its permits. Nothing here checks that the permits are free: callers do.
+--
+-- Writes `<object>:leases` and `<object>:weights`, which lib/permits describes, and keeps `<object>:lease:<holder>`,
+-- the hash with a lease's token, permits and pod.
+-- - Each grant gets a fencing token that is greater than the object's field `token`, and becomes that field. It is also
+--   at least the server's time in microseconds, so tokens still grow after a loss of data, unless the clock goes back.
+-- - A lease keeps its token through renewals, changes of size, and new members.
+-- - The hash expires at the lease's end, so an expired holder in `leases` lacks its hash. Only the deletion or reset of
+--   the object gives the hash another TTL.
+-- - The hash has `claim` while the waiter that it was granted to has not confirmed the grant: see lib/claims.
 
 --@import guests: pod_fields
 --@import journal: record, set
@@ -46,6 +55,8 @@ local function set_expiry(object, holder, moment)
   object.changed = true
 end
 
+-- Changes the permits of a lease that had `before`, in `weights` and in the sums. The lease's hash is left to the
+-- caller.
 local function set_permits(object, holder, permits, before)
   if permits == 1 then
     call('HDEL', object.weights, holder)
@@ -60,7 +71,7 @@ local function set_permits(object, holder, permits, before)
   set(object, 'extra', text(object.extra))
 end
 
--- Adds a lease to the count; false if the holder has one already.
+-- Adds a holder to `leases`, with one permit; false if it has a lease already. `describe_lease` completes a grant.
 local function add_lease(object, holder, moment)
   if call('ZADD', object.leases, 'NX', end_of(moment), holder) == 0 then
     return false
@@ -78,7 +89,8 @@ local function add_lease(object, holder, moment)
   return true
 end
 
--- Adds the pod and the client that hold the lease, where known, and whether the grant still needs to be confirmed.
+-- Returns fields for the hash of a lease: the pod and the client that hold it, where known, and `claim` if the grant is
+-- `claimed`, which means that it still needs to be confirmed.
 local function owner_fields(request, claimed)
   local fields = claimed and {'claim', '1'} or {}
   local pod, uid = pod_fields(request.holder)
@@ -120,7 +132,7 @@ local function grant_fields(request)
   return fields
 end
 
--- Gives a counted lease its token, its slots and its hash. Returns the token.
+-- Gives a lease that `add_lease` has added its token, its permits, its slots and its hash. Returns the token.
 local function describe_lease(object, request, permits, moment, claimed)
   object.token = math.max(object.token + 1, NOW_US)
   object.grants = object.grants + 1
@@ -148,6 +160,7 @@ local function describe_lease(object, request, permits, moment, claimed)
   return token
 end
 
+-- Grants a lease that ends at `moment` to a holder that has none. Returns the token.
 local function grant(object, request, permits, moment, claimed)
   add_lease(object, entry_of(object, request), moment)
   return describe_lease(object, request, permits, moment, claimed)

@@ -1,10 +1,13 @@
--- The number of permits of an object. Functions of earlier releases know neither slots nor pauses, and must grant
+-- Hides an object's permits from functions of earlier releases, which know neither slots nor pauses, and must grant
 -- nothing of an object that has them. So its field `permits` is 0, and `limit` has the number. If `permits` is not 0
 -- beside a `limit`, an earlier release has defined the object since: that number counts, and the slots are gone. A
 -- pause stays, but earlier releases have ignored it until now, and its reason says so.
 --
 -- One earlier release knows slots, but not their pauses. So `slots` and `limit` leave paused slots out, and `allslots`
 -- and `alllimit` have the spec. `narrowed` repeats the former two: if they differ, that release has written a new spec.
+--
+-- Keeps these fields of the object's hash, and no Redis key of its own. Once an object is opened, `object.permits` is
+-- the real number, whichever field has it.
 
 --@import journal: set
 --@import keys: keys
@@ -79,6 +82,8 @@ local function hide(object)
   end
 end
 
+-- Stores pauses and slots at the end of a call, and hides or shows the permits to match. Removes a pause that has
+-- ended.
 function limits.save(object)
   if not object.own_pause then
     pauses.remove(object)

@@ -1,4 +1,10 @@
 -- Brings back leases that were granted before: from an object's last status, and from the pods that they are bound to.
+--
+-- Keeps no Redis key of its own, but writes leases as lib/leases does. Here, `lease` is a record from the arguments.
+-- - A restored lease has its old token, and the object's token becomes at least that, so later grants get greater ones.
+-- - It is restored even if it does not fit, because its holder may still be at work.
+-- - It is not restored if a *tombstone*, `<object>:did:released/<holder>`, shows that it was released in the last
+--   minute.
 
 --@import guests: pod_fields
 --@import hold_records: hold_records
@@ -35,7 +41,7 @@ local function was_released(object, lease, member)
     or membership.left_at(object, lease.holder, client_of(member)) >= since
 end
 
--- True if a lease is still in use. A shared one gets the list of its members that are `left`.
+-- True unless a lease was released. A shared one gets `left`, the list of its members that remain.
 function lost_leases.is_in_use(object, lease)
   if was_released(object, lease) then
     return false
@@ -61,6 +67,7 @@ local function call_off_wait(object, lease)
   end
 end
 
+-- Restores a lease for one more TTL. The caller stores `object.token`.
 function lost_leases.bring_back(object, lease)
   local moment, twin = moment_after(tonumber(lease.ttl)), lease_key(object, lease.holder)
   local span = object.span

@@ -1,5 +1,9 @@
--- `maxHold`: a lease that has lasted so long since its grant becomes overdue, which asks its holder to stop. Nothing
--- here ends a lease that has a member. The object's field `oldest` is a time before which no other lease was granted.
+-- `maxHold`: a lease that has lasted so long since its grant becomes *overdue*, which asks its holder to stop. Nothing
+-- here ends a lease that has a member.
+--
+-- Keeps the field `overdue` of a lease's hash, the moment at which it was marked, and the field `oldest` of the
+-- object's hash. `review_leases` sets that to the earliest grant among the leases that are not overdue, and reads them
+-- again only `maxHold` after that moment.
 
 --@import hold_records: hold_records
 --@import holds: holds
@@ -24,7 +28,7 @@ local function mark(object, holder)
   end
 end
 
--- Returns when a lease has become overdue, or will. Marks it if that is now.
+-- Returns when a lease has become overdue, or will; math.huge without a lease or a limit. Marks it if that is now.
 function max_hold.check(object, holder)
   local limit = tonumber(object.features.maxhold)
   local times = limit and call('HMGET', lease_key(object, holder), 'since', 'overdue', 'hold') or {}
@@ -40,6 +44,7 @@ function max_hold.check(object, holder)
   return NOW
 end
 
+-- True if a lease has been overdue for STOP_TIME. permit_renew then refuses it, unless it ends with its pod.
 function max_hold.is_out_of_time(object, holder)
   return max_hold.check(object, holder) + STOP_TIME <= NOW
 end

@@ -1,5 +1,6 @@
--- Lists of members: those that share a lease, and those that wait behind one request. They are fields of that lease's
--- or request's hash, so that they end with it, whichever release ends it.
+-- Lists of members: the pods and clients that share a lease, and the requests that wait behind one request of their
+-- holder. This file keeps no Redis key of its own. Each member is a field `member <name>` of that lease's or request's
+-- hash, so that it ends with the hash, whichever release of Konductor ends that.
 
 --@export MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members, read_whole
 
@@ -8,7 +9,8 @@ local MEMBERS_LIMIT = 1000
 local OTHER_FIELDS = 50
 local FIELDS_PER_STEP = 20
 
--- Returns the name of a member. Outside pods, `pod` may be a slash and an outer holder, which is no part of it.
+-- Returns the name of a member: '<uid> <node> <client> <pod>', where any part may be empty. Outside pods, `pod` may be
+-- a slash (byte 47) and an outer holder, which is no part of the name.
 local function member_name(pod, uid, node, client)
   pod = pod and string.byte(pod) ~= 47 and pod or ''
   return (uid or '') .. ' ' .. (node or '') .. ' ' .. (client or '') .. ' ' .. pod
@@ -41,7 +43,8 @@ local function read_members(key)
   return list
 end
 
--- True if a hash has no room for a member. `remove_if_ended` is called for each member of a full one.
+-- True if a hash has no room for a member. `remove_if_ended` is called for each member of a full hash, and returns
+-- whether it has removed that member.
 local function is_crowded(key, name, remove_if_ended)
   if call('HLEN', key) < MEMBERS_LIMIT or call('HGET', key, MEMBER .. name) then
     return false

@@ -5,6 +5,10 @@
 -- last end of each client, where a pod counts as a client, and lib/acquires has the members once they are `listed`.
 -- The hash of a lease with one client only names that client and its pod. Once it is `shared`, it names no pod, because
 -- controllers of earlier releases would end the lease with that pod.
+--
+-- Keeps the fields `shared`, `listed` and `member <client>` of `<object>:lease:<holder>`. Members have no permits or
+-- tokens of their own: however many there are, the lease counts once. Also keeps `<object>:did:released/<holder>`,
+-- followed by a line break and a member, for a minute after that member has left.
 
 --@import acquires: acquires
 --@import grace: keep_spare, prolong_spare, read_pulse
@@ -21,8 +25,12 @@ local SHOWN_OF_A_CLIENT = 20
 
 local membership = {}
 
--- Returns a holder's lease, or nil if it has no hash. Unless it is shared, `only_client` is the name of its client.
--- `only_member` is that of its member, unless members are listed.
+-- Returns a holder's lease as a table, or nil if it has no hash. Most entries are the hash's fields of the same names.
+--   key           the Redis key of the hash
+--   claimed       set while the grant is not confirmed
+--   is_hold       true if the lease outlasts its members: see lib/holds
+--   only_client   the name of its one client, or false if the lease is shared
+--   only_member   the name of its one member, or false if the lease is shared or its members are listed
 function membership.read(object, holder)
   local key = lease_key(object, holder)
   local t = weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
@@ -60,7 +68,8 @@ local function end_of_client(lease, client)
   return score_of(call('HGET', lease.key, MEMBER .. client) or '')
 end
 
--- Returns until when a member or client counts. A pod that could not renew in an outage has the grace period.
+-- Returns until when a member or client counts, or 0 without `ends`. A pod that could not renew in an outage has the
+-- grace period. Outside pods the uid is empty, so the name begins with a space (byte 32).
 local function with_grace(name, ends)
   local is_in_pod = string.byte(name) ~= 32
   return ends and (ends <= NOW and is_in_pod and math.max(read_pulse()) or ends) or 0
@@ -123,7 +132,7 @@ local function list_acquires(lease)
   end
 end
 
--- Lists the only client of a lease like any other.
+-- Makes a lease `shared`: its only client becomes a `member` field, and the hash names no pod any more.
 function membership.share(lease)
   if lease.only_client then
     list_acquires(lease)
@@ -136,8 +145,9 @@ function membership.share(lease)
 end
 
 -- Returns the client of a shared lease that ends last, or nil if none counts. Only the hash is certain, because the
--- lists lack the clients of earlier releases. To save reading a large hash, the last listed client is returned, and
--- true, if it or `floor` is so close to the lease's end that the lease need not become shorter.
+-- lists lack the clients of earlier releases. But a large hash is not read if the last listed client, or the moment
+-- `floor`, is within SLACK of the lease's end. That client is returned then, and true: the lease need not become
+-- shorter.
 local function last_client(lease, floor)
   local last = call('HLEN', lease.key) > FEW_FIELDS and acquires.at(lease, -1)
   if last then
@@ -180,7 +190,8 @@ function membership.settle(lease)
   return true
 end
 
--- Gives a client the end of its last acquire, where it had `before`. Returns false if that ends the lease.
+-- Gives a client the end of its last acquire, and adjusts the lease's end. `before` is the client's former end, or nil.
+-- Returns false if that ends the lease.
 local function update_client(lease, client, before)
   local ends = last_acquire_end(lease, client)
   acquires.keep(lease)
@@ -203,7 +214,7 @@ local function update_client(lease, client, before)
   return true
 end
 
--- Removes the first member if it has ended. Each new member does that, so that the lists stay as long as they must.
+-- Removes the first member if it has ended. Each new member does that, so that ended members do not pile up.
 local function forget_ended(lease)
   local first = acquires.at(lease, 0)
   if first and with_grace(first.name, first.ends) <= NOW then

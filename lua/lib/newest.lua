@@ -1,6 +1,9 @@
--- The newest request of a mutex with `onConflict`. The mutex remembers it after its end, in the field `latest`:
--- '<time> <work> <token> <holder>'. The token is that of the lease which it has asked to stop, if any. Until then,
--- see `legacy.deferred_stop`. With Skip, the request is the one that was granted last.
+-- The newest request of a mutex with `onConflict`. The mutex remembers that request after its end, so that older work
+-- which asks late still loses.
+--
+-- Keeps the field `latest` of the object's hash: '<time> <work> <token> <holder>'. The token is that of the lease which
+-- the request has asked to stop, if any; `legacy.deferred_stop` marks one that is still to be asked. Only a request
+-- with a later time replaces the newest one. With Skip, however, it is the request that was granted last.
 
 --@import journal: set
 --@import legacy: legacy
@@ -9,6 +12,8 @@
 local newest = {}
 
 do
+  -- Returns the `time`, `work` and `holder` of the newest request, and its token as `stops`. Without one, the time is
+  -- 0.
   function newest.of(object)
     if not object.newest then
       local note = weigh({call('HGET', object.meta, 'latest')})[1]
@@ -35,6 +40,7 @@ do
       and newest.is_before(time, newest.of(object).time)
   end
 
+  -- True if Replace has asked the lease with this token to stop.
   function newest.stops(object, token)
     return object.conflict == 'Replace' and newest.of(object).stops == token
   end

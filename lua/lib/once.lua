@@ -1,4 +1,5 @@
--- Checks that a runner may end its run: it must still have the lease under which it began.
+-- Checks that the *runner* of a Once, the holder of its one permit, may end its run: it must still have the lease under
+-- which it began. A runner whose lease has expired may have been replaced. This file keeps no Redis key of its own.
 
 --@import names: lease_key
 --@import permits: return_lease

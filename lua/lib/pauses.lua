@@ -1,5 +1,8 @@
--- A paused object grants nothing. Its field `paused` is '<end> <since> <who paused it>', a line break and the reason.
--- A key is paused by its own pause and by that of its parent.
+-- A paused object grants nothing, but its leases go on and its waiters keep their places. A key is paused by its own
+-- pause and by that of its parent.
+--
+-- Keeps the field `paused` of the object's hash: '<end> <since> <who paused it>', a line break and the reason. The
+-- field may outlast the end, so its presence alone does not mean that a pause is in force.
 
 --@import journal: record
 --@export pauses
@@ -14,7 +17,7 @@ function pauses.parse(stored)
   return ends and ends > NOW and {ends = ends, stored = stored} or nil
 end
 
--- Takes over an object's own pause as it is stored.
+-- Sets `paused`, `own_pause` and `pause` of an opened object, given its own pause as it is stored.
 function pauses.load(object, stored)
   local own, inherited = pauses.parse(stored), object.inherited and pauses.parse(object.inherited.paused)
   object.paused, object.own_pause = stored, own

@@ -1,4 +1,12 @@
--- Starts and ends the epochs of objects that grant permits, and gives them their specs.
+-- Starts and ends the epochs of objects that grant permits, and gives them their specs. An *epoch* is one life of an
+-- object, from its creation or reset. A *successor* is a custom resource that replaces one of the same name.
+--
+-- Keeps the spec and the fields `epoch`, `created` and `former` of the object's hash.
+-- - `begin_epoch` raises the epoch, and never lowers the token. For a minute after a deletion, it finds both in
+--   `<object>:did:last-epoch` and `<object>:did:last-token`. After that it relies on the clock.
+-- - A new epoch begins without leases, unless it is a successor's. `former` is then the first epoch whose leases still
+--   count.
+-- - A hash with `former` but no `epoch` is what a deleted custom resource leaves for a minute. It grants nothing.
 
 --@import competitors: competitors
 --@import journal: record, save, wake
@@ -57,7 +65,8 @@ do
     return true
   end
 
-  -- Lets the leases without an end pass or stay. Returns false if there are more than a successor takes over.
+  -- Runs `command`, PEXPIRE or PERSIST, on the Redis keys of each lease without an end. Does nothing, and returns
+  -- false, if there are more such leases than a successor takes over.
   local function for_endless(object, command, ...)
     local holders = members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)
     for _, holder in ipairs(#holders < ENDLESS_KEPT and holders or {}) do
@@ -156,7 +165,7 @@ do
     pauses.load(object, false)
   end
 
-  -- Ends the TTLs that the parts of a new object have if requests waited for it.
+  -- Removes the TTLs that the queue and the history of a new object have if requests waited for it.
   function lifecycle.end_ttls(object)
     for _, part in ipairs({object.queue, object.ageing, object.waiting, object.events}) do
       call('PERSIST', part)

@@ -1,4 +1,16 @@
--- Objects that grant permits: the permits in use, the next expiry, the head of the queue.
+-- Opens and saves the objects that grant permits: Semaphore, Lease, Mutex, RWMutex and Once. A *lease* is the permits
+-- that one holder has of one object. This file counts the permits in use, and ends leases. It keeps:
+-- - `<object>`, the hash with the spec and the counters. The object exists while this hash has an `epoch`.
+-- - `<object>:leases`, a zset of holder -> the end of its lease. This set alone decides who has a lease, so a holder
+--   has at most one. lib/leases adds to it.
+-- - `<object>:weights`, a hash of holder -> its permits, for the leases that have more than one.
+--
+-- What keeps a lock exclusive:
+-- - The permits in use are the size of `leases` plus the field `extra`, the permits beyond one per lease. `set_permits`
+--   and `drop_lease` change `weights` and `extra` together, and `conclude` stores `extra`.
+-- - No lease is granted or grows unless it `fits`; lib/shortcuts makes the same test. More than `permits` are in use
+--   only after a new spec has lowered that number, or after leases were restored.
+-- - An expired lease counts as in use until a call has removed it from `leases`.
 
 --@import grace: prolong_for_grace
 --@import journal: check_types, record, save, set
@@ -16,6 +28,7 @@
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000
 local OBJECTS_LIMIT = 100
+-- Added to the count of a key that never expires, which puts it first among the parent's busy keys.
 local WEIGHT_OF_ENDLESS = 2 ^ 40
 
 local TYPES = {
@@ -29,16 +42,18 @@ local lifecycle = {}
 local STARTED = -2
 
 -- Returns the name under which an object lists a request in its queue and its leases: the holder. An object with a
--- window counts every request, so there each has a name of its own.
+-- window (a rate limit) counts every request as a *start*, so there each has a name of its own.
 local function entry_of(object, request)
   return object.window and request.holder .. '#' .. (request.reserved or request.id) or request.holder
 end
 
+-- Returns the number of permits in use.
 local function in_use(object)
   object.count = object.count or call('ZCARD', object.leases)
   return object.count + object.extra
 end
 
+-- True if the object can give a holder so many more permits now. It does not ask whether a waiter goes first.
 local function fits(object, holder, permits)
   return object.epoch and not object.done and not object.pause and object.permits - in_use(object) >= permits
     and (not object.cap or shares.allow(object, holder, permits))
@@ -50,7 +65,7 @@ local function is_too_large(object, permits)
   return object.permits > 0 and permits > math.min(object.permits, object.cap or permits)
 end
 
--- Records that a lease ends at `moment`. The object is calm until then at the latest.
+-- Records that a lease ends at `moment`. The object is calm until then at the latest: see `look`.
 local function expect_end(object, moment)
   if moment < object.calm then
     object.calm = moment
@@ -68,8 +83,8 @@ local function next_expiry(object)
   return object.ends
 end
 
--- Returns the head of the queue, or false; read once until the queue changes. Grants to be confirmed are marked in
--- `waiting` too, so an empty queue may still have marks.
+-- Returns the holder at the head of the queue, or false; read once until the queue changes. `waiters` also counts the
+-- grants to be confirmed, so the queue is empty if the `offers` of this call account for all of them.
 local function head_of(object)
   if object.waiters <= object.offers then
     return false
@@ -79,7 +94,7 @@ local function head_of(object)
   return object.head
 end
 
--- Removes a lease from every key that has it; false if there is none.
+-- Removes a lease from every Redis key that has it, and so frees its permits; false if there is none.
 local function drop_lease(object, holder)
   if call('ZREM', object.leases, holder) == 0 then
     return false
@@ -103,7 +118,8 @@ local function drop_lease(object, holder)
   return true
 end
 
--- Ends a lease before its expiry; false if there is none. An earlier one that expired must not be reported any more.
+-- Ends a lease before its expiry; false if there is none. It also forgets that an earlier lease of the holder has
+-- expired, or a later release would answer `expired`.
 local function return_lease(object, holder)
   if not drop_lease(object, holder) then
     return false
@@ -132,7 +148,8 @@ local function end_lease(object, holder, expiry)
   end
 end
 
--- Frees expired leases, at most 5,000 per call. The rest counts as in use until the next call.
+-- Frees expired leases, unless the grace period prolongs them. It handles at most 5,000 per call, and the rest counts
+-- as in use until the next call.
 local function expire(object)
   for _ = 1, EXPIRY_BATCHES do
     local due = members_between(object.leases, '-inf', text(NOW), PAGE, 'WITHSCORES')
@@ -210,7 +227,8 @@ local function has_parent(object)
   return object.used ~= nil or call('HGET', object.parent, 'epoch')
 end
 
--- Saves what the call changed.
+-- Saves what the call has changed of one object. It grants and announces nothing: `finish` in lib/finish does all
+-- three.
 local function conclude(object)
   if (object.limit or object.paused or object.pause or object.slots) and object.epoch then
     limits.save(object)
@@ -415,12 +433,12 @@ local function object_for(use)
   return open(id_of(KEY), KEY, use)
 end
 
--- Returns that object for a call that is never refused.
+-- Returns the object that the call is routed by, for a call that only MENTIONS it and so is never refused.
 local function object_of_key()
   return object_for(MENTIONS)
 end
 
--- Returns an object that a request names.
+-- Returns the object with an id, and opens it if this call has not done so yet.
 local function object_named(id, use)
   return OBJECTS[id] or open(id, meta_of(id), use or MENTIONS)
 end

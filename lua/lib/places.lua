@@ -1,6 +1,10 @@
--- The queues in which a request for several objects stands. It waits at the first object that it cannot have, and
+-- Decides in which queues a request for several objects stands. It waits at the first object that it cannot have, and
 -- leaves the others to whoever can use them. One that has moved as often as it names objects also keeps its turn at
--- those before that object, so that it cannot be passed for ever. All queues have one order, so none waits in a circle.
+-- those before that object, so that it cannot be passed for ever. A place in a queue takes no permits.
+--
+-- Adds requests to `<object>:queue`, `<object>:ageing` and `<object>:waiting`, which lib/requests describes, and counts
+-- the `moves` in a request's hash. A request's score comes from its own priority, age and number, whatever the object.
+-- So all queues have one order, and no requests wait for each other in a circle.
 
 --@import contenders: next_contender
 --@import journal: record, set, wake
@@ -32,6 +36,7 @@ local function stands_in(object, request)
   return object.waiters > 0 and call('HGET', object.waiting, entry_of(object, request)) == request.id
 end
 
+-- True if a request stands in the queue of any of its objects, or has a grant to confirm.
 local function is_placed(request)
   for _, item in ipairs(request.items) do
     if stands_in(object_named(item.id), request) then
@@ -41,6 +46,7 @@ local function is_placed(request)
   return false
 end
 
+-- Notes a request in `waiting`. The object is then no longer calm, so the next call looks at its queue.
 local function mark_waiter(object, request)
   object.waiters = object.waiters + call('HSET', object.waiting, entry_of(object, request), request.id)
   if object.epoch then
@@ -181,8 +187,8 @@ local function move(request, places, cause)
   return has_left or has_entered
 end
 
--- Looks at a request that has its turn at an object. Returns whether it can be granted and, if not, whether it has
--- moved to other queues.
+-- Looks at a request that has its turn at the object `at`. Returns whether it can be granted and, if not, whether it
+-- has moved to other queues.
 local function settle(request, at)
   if #request.items == 1 then
     return fits(at, request.holder, request.items[1].permits), false

@@ -1,6 +1,7 @@
--- The test that every fast path makes: the shortcuts, `grant_at_once`, and the grant that a waiter confirms by a
--- renewal. All lists here and there name what is allowed. So a new field of a model, or a new option of a request,
--- takes the general path until somebody lists it.
+-- Tells whether an object is *plain*: it has no *feature*, such as a pause or slots, that a fast path would overlook.
+-- The fast paths are lib/shortcuts, `grant_at_once`, and the grant that a waiter confirms by a renewal. All lists here
+-- and there name what is allowed. So a new field of a model, or a new option of a request, takes the general path until
+-- somebody lists it. This file keeps no Redis key.
 
 --@import records: FIELDS
 --@export plain

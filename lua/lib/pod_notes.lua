@@ -1,4 +1,5 @@
 -- Notes which installation's webhook has marked a pod. A controller ends leases only for the pods of its own cluster.
+-- Keeps the string `<namespace>:pod:<uid>`, which has the installation's ID, and expires a day after it was written.
 
 --@export note_pod
 

@@ -1,6 +1,14 @@
--- Requests that wait for permits, and their order. Members of a queue are holders. Their requests are hashes with a
--- TTL, so a waiter without a heartbeat is forgotten by itself. Further requests of a holder follow the queued one:
--- its hash lists them, and they ask again when it is granted.
+-- Reads the requests that wait for permits, orders them, and drops those whose waiter is dead. lib/enqueue and
+-- lib/places add them. These files keep:
+-- - `<namespace>:request:<id>`, the hash of one request. It has a TTL, so a waiter without a heartbeat is forgotten.
+-- - `<object>:queue`, a zset of holder -> `order_of` its request. The lowest score is served first.
+-- - `<object>:ageing`, a zset of queued holder -> when it has waited for maxBypass. `promote` then moves it ahead.
+-- - `<object>:waiting`, a hash of holder -> the id of its request. This *mark* stays after a grant, until the waiter
+--   has confirmed that.
+--
+-- A holder has at most one place in a queue (but see `entry_of` for a window). Its further requests for the same
+-- permits *follow* the queued one: the hash of that lists them, and they ask again when it is granted. A place can
+-- outlast its request, so `request_of` checks it before any grant.
 
 --@import guests: copy_pod, is_uninvited
 --@import journal: record, wake
@@ -16,7 +24,7 @@ local CHARACTERS_PER_STEP = 500
 local ID_LENGTH = 32
 local PROMOTED_AT_ONCE = 1000
 
--- Returns the queue order as one score: aged waiters first, then priority, then the namespace's sequence.
+-- Returns the queue order as one score, as text: aged waiters first, then priority, then the namespace's sequence.
 local function order_of(request)
   local band = request.aged <= NOW and 0 or 1001 - request.priority
   return text(band * BAND + request.seq)
@@ -91,7 +99,8 @@ local function leave_queue(object, holder, keep_mark)
   end
 end
 
--- Confirms a grant that was made to a waiter; `request` is the one that waited.
+-- Confirms a grant that was made to a waiter, and forgets the request with the id `request` that has waited. The caller
+-- sets the lease's new end.
 local function confirm(object, holder, request)
   call('HDEL', lease_key(object, holder), 'claim')
   forget_waiter(object, holder)
@@ -104,7 +113,8 @@ local function confirm(object, holder, request)
   end
 end
 
--- True unless a listener's subscription is known to be gone. Tenants may not call PUBSUB, but PUBLISH also counts.
+-- True unless the subscription of a listener (see permit_listen) is known to be gone. The Redis users of namespaces may
+-- not call PUBSUB, but PUBLISH also counts the subscribers.
 local function is_listening(listener)
   LISTENING = LISTENING or {}
   if LISTENING[listener] == nil then
@@ -123,9 +133,10 @@ local function may_read_late(id)
   return slow
 end
 
+-- Returns the moment from which an unread message proves that its waiter is gone: math.huge if it never will, and nil
+-- if no message of an earlier call is unread. `told` is when the waiter got the message before.
 -- Redis serves a blocked client as soon as the function that woke it has ended. So a message that a later function
--- still finds shows that its waiter's connection is gone, unless the waiter is just about to block. Returns the moment
--- from which that is certain, or nil if all messages were taken. `told` is when it got the message before.
+-- still finds shows that the waiter's connection is gone, unless the waiter is just about to block.
 local function gone_from(id, told)
   local left = call('PTTL', wake_key(id))
   if id == CALLER or WOKEN and WOKEN[id] or left < 0 or left >= WAITER_TTL then -- the clock may tick during a call
@@ -133,6 +144,7 @@ local function gone_from(id, told)
   elseif may_read_late(id) then
     return math.huge
   end
+  -- Each call of the waiter renews the TTL of its request, so the TTL tells when it last called.
   local called = NOW + call('PTTL', request_key(id)) - WAITER_TTL
   return math.max(called, told) + BLOCKED_AFTER
 end
@@ -171,15 +183,16 @@ local function is_too_old(object, request)
   return object.slots and not request.format and not is_parked(request.id)
 end
 
+-- Drops a holder from one queue: as `ejected` with a reason `why`, or else as `abandoned`.
 local function skip(object, holder, why)
   leave_queue(object, holder)
   record(object, why and 'ejected' or 'abandoned', holder, '', '', why)
   object.skipped = object.skipped + 1
 end
 
--- Returns the living request of a queued holder. A dead one is skipped, in all of its queues: no other call would do
--- so for an object of which no grant has lapsed. So is that of a guest that is not invited any more. One that is too
--- old is cancelled.
+-- Returns the living request of a queued holder. Otherwise it drops the holder from the queue, and returns nil. A dead
+-- request is dropped from all of its queues: no other call would do so for an object of which no grant has lapsed. So
+-- is the request of a guest that is not invited any more. One whose client `is_too_old` is also cancelled.
 local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)

@@ -1,6 +1,12 @@
--- The permits that each namespace uses of an object with a `cap`, its maxPerNamespace. The object's hash has the sums
--- in `shares`, and the namespaces that may have waiters in `queued`, each behind a stamp. Functions of earlier releases
--- change leases and queue, but not these fields. The stamp shows that, and leases or queue are read again.
+-- Counts the permits that each namespace uses of an object with a `cap`, its maxPerNamespace.
+--
+-- Keeps two fields of the object's hash. Both are only caches of the leases and the queue, and begin with a *stamp*:
+-- - `shares` is '<token>/<extra>/<total> team-a=2 team-b=1'. The sums are used only while the object still has that
+--   token, that `extra`, and that total of permits in use.
+-- - `queued` is '<waiters> team-a team-b', the namespaces that may have waiters. It is used only while the object has
+--   that number of waiters.
+-- Functions of earlier releases change leases and queue, but not these fields. The stamp shows that, and leases or
+-- queue are read again.
 
 --@import journal: set
 --@import names: namespace_of
@@ -25,7 +31,7 @@ function shares.load(object, stored, token)
   }
 end
 
--- Returns the sum of a namespace, and where its word begins and the next one.
+-- Returns the sum of a namespace, and the positions in `sums` at which its entry and the next entry begin.
 local function find(sums, namespace)
   if #sums >= CHARACTERS_PER_STEP then
     STEPS = STEPS - math.floor(#sums / CHARACTERS_PER_STEP)
@@ -46,7 +52,9 @@ function shares.load_queued(object)
   STEPS = STEPS - math.floor(#(words or '') / CHARACTERS_PER_STEP)
 end
 
--- Counts the members of a sorted set by namespace, with the permits that `weights` has for them. Also returns the sum.
+-- Returns the permits of each namespace among the holders in a sorted set, and their total. Without the Redis key
+-- `weights`, each holder counts as one. Only the first holders are counted: up to `limit`, and as far as steps are
+-- left.
 function shares.count(zset, weights, limit)
   local holders = members(zset, 0, math.min(limit or LONGEST_LIST, math.max(0, STEPS) * NAMES_PER_STEP))
   local sums, total = {}, 0

@@ -1,7 +1,11 @@
--- Straight-line code for the commonest acquire and release: one permit of a calm, plain object without a key, and a
--- lease with one member.
--- A shortcut does exactly what its operation would, or returns nil before its first write. A test compares the two.
--- It runs before `begin_call`. Its first read is of a key that does not exist, and so fails while a slot moves.
+-- Straight-line code for the commonest acquire and release: one permit of an object without a key, and a lease with one
+-- member. The object must be plain (see lib/plain) and *calm*: nobody waits, and no lease has expired.
+--
+-- Keeps no Redis key of its own. A shortcut writes exactly what its operation would, or returns nil before its first
+-- write. tests/lua/test_shortcuts.py compares the two. `args` is the ARGV of permit_acquire or permit_release.
+--
+-- A shortcut runs before `begin_call`, so it lacks that check for a cluster that moves the hash slot. Instead it reads
+-- a Redis key that does not exist before its first write: the request's hash, or the stored reply.
 
 --@import journal: HISTORY_LENGTH, announce_at
 --@import member_lists: member_name
@@ -46,9 +50,11 @@ local function record_grant(meta, holder, token, ends, ...)
     'token', token, 'permits', '1', 'detail', ends, 'name', '', ...)
 end
 
+-- Returns the reply of permit_acquire, or nil if the general path must decide.
 local function acquire_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
   local id, holder, asked, client, installation = args[1], args[2], args[5], client_in(args)
+  -- Only one permit (args[9]) at priority 0 (args[4]). A Lease also counts the changes of its holder.
   if not prefix or kind == 'lease' or not client or args[9] ~= '1' or args[4] ~= '0'
     or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
     return nil
@@ -67,6 +73,7 @@ local function acquire_shortcut(meta, args)
   end
   local leases, now, ends = meta .. ':leases', text(NOW), text(NOW + ttl)
   local used = call('ZCARD', leases) + extra + 1
+  -- The ZADD is the first write. With NX it changes nothing for a holder that has a lease.
   if used > permits or call('ZADD', leases, 'NX', ends, holder) == 0 then
     return nil
   end
@@ -91,6 +98,7 @@ local function acquire_shortcut(meta, args)
   return {GRANTED, -1, token, ttl}
 end
 
+-- Returns the reply of permit_release, or nil if the general path must decide.
 local function release_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
   if not prefix or #args < 5 or #args > 7 or args[7] == 'retry' then -- further arguments are a result
@@ -98,6 +106,7 @@ local function release_shortcut(meta, args)
   end
   local m = read_for_release(meta)
   local calm = m and tonumber(m[1])
+  -- With an `extra` of 0, every lease has one permit, so `weights` needs no change.
   if not calm or calm == 0 or m[2] ~= '0' or not m[4] then
     return nil
   end
@@ -108,6 +117,8 @@ local function release_shortcut(meta, args)
   NOW, NOW_US = read_clock()
   local twin = meta .. ':lease:' .. holder
   local t = call('HMGET', twin, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client', 'listed')
+  -- The lease must be confirmed, have one member, and match the token and the member that the caller names. The ZREM is
+  -- the first write.
   if calm <= NOW or not t[1] or t[2] or t[3] or t[8] or (token ~= t[1] and token ~= '')
     or args[6] and args[6] ~= member_name(t[4], t[5], t[6], t[7])
     or call('ZREM', meta .. ':leases', holder) == 0 then

@@ -1,5 +1,7 @@
--- A paused slot is not granted. The object's field `slotpauses` has a line for each: the slot, a space, and its pause
--- as in lib/pauses, with a tab for the line break. In `object.slots`, `paused` has the pauses in force by slot.
+-- Pauses of single slots, which are named permits. A paused slot is not granted, but a lease that has it keeps it.
+--
+-- Keeps the field `slotpauses` of the object's hash, with one line for each paused slot: the slot, a space, and its
+-- pause as in lib/pauses, with a tab for the line break. In `object.slots`, `paused` has the pauses in force by slot.
 
 --@import journal: record
 --@import pauses: pauses

@@ -1,6 +1,8 @@
--- Named permits. The hash of a lease lists its slots, and nothing else says that a slot is taken. So a slot is free as
--- soon as any release's function has ended its lease, and stays taken whatever becomes of the spec. The object's field
--- `idle` only keeps the order in which the free slots became free.
+-- Slots: permits with names, such as those of test databases. A new lease gets only slots that no other lease has.
+--
+-- Keeps no Redis key of its own. The field `slots` of a lease's hash lists its slots, and nothing else says that a slot
+-- is taken. So a slot is free as soon as any release's function has ended its lease, and stays taken whatever becomes
+-- of the spec. The object's field `idle` only keeps the order in which the free slots became free.
 
 --@import journal: set
 --@import names: hold_key, lease_key
@@ -23,7 +25,13 @@ local function names_in(list)
   return names
 end
 
--- Gives an object its list of slots, or none. `idle` is the stored order.
+-- Sets `object.slots`, or nil without a `list`. `idle` is the stored order. The table has:
+--   list, names, has   the slots of the spec: as text, as a list and as a set
+--   stored, order      the field `idle`: as it was read, and as it must be written
+--   idle               the list that `slots.idle` returns, or nil if the leases must be read for it
+--   has_freed          a flag: slots may have become free, so `slots.save` must renew the order
+--   usable             the slots without a pause, once `slots.save` has run
+-- lib/slot_pauses adds `paused`, `ended` and `lines`.
 function slots.load(object, list, idle)
   object.slots = list and {list = list, stored = idle, order = idle, names = names_in(list), has = {}} or nil
   if list then
@@ -70,7 +78,7 @@ function slots.idle(object)
   return state.idle
 end
 
--- True if a text with the names of slots has one of another such text.
+-- True if two texts with the names of slots have a name in common.
 function slots.overlap(list, other)
   for _, name in ipairs(names_in(list)) do
     if string.find(' ' .. (other or '') .. ' ', ' ' .. name .. ' ', 1, true) then
@@ -80,7 +88,8 @@ function slots.overlap(list, other)
   return false
 end
 
--- Takes free slots for a new lease, and returns their names. A hold that goes on gets those that it had.
+-- Takes free slots for a new lease, and returns their names as text. The caller has checked that enough are free. A
+-- hold that goes on gets the slots that it had, if they are free.
 function slots.take(object, count, holder)
   local idle, state = slots.idle(object), object.slots
   local former = weigh({call('HGET', hold_key(object, holder), 'slots')})[1]
@@ -107,6 +116,7 @@ function slots.note_end(object)
   object.slots.idle, object.slots.has_freed = nil, true
 end
 
+-- Stores the pauses of the slots, and the order of the free ones.
 function slots.save(object)
   local state = object.slots
   state.usable = slot_pauses.save(object)

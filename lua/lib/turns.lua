@@ -1,4 +1,8 @@
--- Grants permits to every waiter whose turn it is, as far as they fit.
+-- Grants permits to every waiter whose turn it is, as far as they fit. Only `admit` grants from a queue. It does so
+-- after `settle` has found that all objects of the request have room, and grants all of them in the same call.
+--
+-- Keeps no Redis key of its own, but the fields `waited` and `longest` of the object's hash: the sum of all waits, and
+-- the longest one.
 
 --@import claims: check_grants, note_offer
 --@import conflicts: conflicts
@@ -15,9 +19,9 @@
 --@import shares: shares
 --@export serve
 
--- The features with which a waiter may begin on a message. Not so where a start counts from the call that confirms it,
--- where a holder may be replaced before, and where only a reply names the slots. A pause has ended at a grant, and a
--- once that was done has been reset.
+-- The features with which a waiter may begin on the message `granted`. With any other it must ask again: where a start
+-- counts from the call that confirms it, where a holder may be replaced before, and where only a reply names the slots.
+-- A pause has ended at a grant, and a once that was done has been reset.
 local MESSAGE_HANDLES = {
   cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
 }
@@ -84,8 +88,9 @@ local function open_others(object, rank)
   end
 end
 
--- Grants to the waiters of one object whose turn it is, and sends on those that wait for another object. Returns true
--- if it has done either.
+-- Grants to the waiters of one object whose turn it is, and moves those that wait for another object to its queue.
+-- Returns true if it has done either. The first contender that does not fit stops the queue. Under the policy Backfill,
+-- later ones may pass it until it has aged.
 local function serve_queue(object)
   local rank, passed, bypassed, progress = 0, {}, 0, false
   while not object.pause and in_use(object) < object.permits and bypassed < BACKFILL_SCAN do
