@@ -33,18 +33,18 @@ local function read_arguments()
 end
 
 -- Stores the failure of a participant, unless it is known; or removes a former one.
-local function note_failure(object, each, rank)
-  local known = coming.failure(object, each.id)
-  if not each.at then
-    notes.drop(object, 'failure', each.id)
+local function note_failure(object, who, rank)
+  local known = coming.failure(object, who.id)
+  if not who.at then
+    notes.drop(object, 'failure', who.id)
     object.changed = object.changed or known ~= nil
-  elseif not known or known.sentence .. '\n' .. known.json ~= each.rest then
-    local is_same = known and math.abs(known.at - each.at) < 1000 -- Kubernetes has the time in seconds
-    local at = is_same and known.at or math.min(NOW, each.at + 999)
-    notes.put(object, 'failure', each.id, text(at) .. ' ' .. each.lost .. ' ' .. each.rest)
+  elseif not known or known.sentence .. '\n' .. known.json ~= who.rest then
+    local is_same = known and math.abs(known.at - who.at) < 1000 -- Kubernetes has the time in seconds
+    local at = is_same and known.at or math.min(NOW, who.at + 999)
+    notes.put(object, 'failure', who.id, text(at) .. ' ' .. who.lost .. ' ' .. who.rest)
     object.changed = true
     if not is_same and rank <= RECORDED then
-      record(object, 'participant-failed', each.id, '', '', each.sentence, each.name)
+      record(object, 'participant-failed', who.id, '', '', who.sentence, who.name)
     end
   end
 end
@@ -53,25 +53,25 @@ end
 -- left out.
 local function replace(object, counted, list)
   local before, given = table.concat(members(object.coming, 0, LONGEST_ARGS), '\n'), {}
-  for _, each in ipairs(list) do
-    given[each.id] = true
-    if each.at and each.at < math.max(number(object, 'opened'), number(object, 'done')) then -- in an earlier cycle
-      each.at, each.gone = nil, true
+  for _, who in ipairs(list) do
+    given[who.id] = true
+    if who.at and who.at < math.max(number(object, 'opened'), number(object, 'done')) then -- in an earlier cycle
+      who.at, who.gone = nil, true
     end
   end
-  for _, each in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
-    list[#list + 1] = each.failure and not given[each.id] and each or nil
+  for _, who in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
+    list[#list + 1] = who.failure and not given[who.id] and who or nil
   end
   call('UNLINK', object.coming)
-  for rank, each in ipairs(list) do
-    local owed = given[each.id] and tonumber(each.lost or '') or 0
-    local is_paid = owed > 0 and notes.count(object, 'pool', each.id) >= owed
-    if not is_paid and not participants.has(object, counted, each.id) then
-      if given[each.id] then
-        note_failure(object, each, rank)
+  for rank, who in ipairs(list) do
+    local owed = given[who.id] and tonumber(who.lost or '') or 0
+    local is_paid = owed > 0 and notes.count(object, 'pool', who.id) >= owed
+    if not is_paid and not participants.has(object, counted, who.id) then
+      if given[who.id] then
+        note_failure(object, who, rank)
       end
-      if not each.gone then
-        call('ZADD', object.coming, (each.at or each.failure) and rank - #list or 1, each.id .. '\n' .. each.name)
+      if not who.gone then
+        call('ZADD', object.coming, (who.at or who.failure) and rank - #list or 1, who.id .. '\n' .. who.name)
       end
     end
   end
@@ -82,8 +82,8 @@ end
 -- of these arrivals need action. `dropped` ones are missing because of superseded work, with or without a Job.
 local function tally(object, kind, unlisted)
   local sum = {living = unlisted, lost = 0, urgent = 0, dropped = 0}
-  for _, each in ipairs(coming.list(object, object[kind.counted], LONGEST_ARGS)) do
-    local failure = each.failure
+  for _, who in ipairs(coming.list(object, object[kind.counted], LONGEST_ARGS)) do
+    local failure = who.failure
     if not failure then
       sum.living = sum.living + 1
     elseif failure.needs_action then

@@ -229,17 +229,17 @@ end
 
 -- Returns the object that a queued request for several waits for. At others it may only keep its turn.
 local function awaited_by(request)
-  local found
+  local last_place
   for _, item in ipairs(request.items) do
     local object = item.object
     if stands_in(object, request) then
       if not fits(object, request.holder, item.permits) or head_of(object) ~= entry_of(object, request) then
         return object
       end
-      found = object
+      last_place = object
     end
   end
-  return found
+  return last_place
 end
 
 -- Queues a request, or lets it follow or probe another request of its holder. Returns what `decide` does.

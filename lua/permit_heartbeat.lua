@@ -26,8 +26,8 @@ end
 local function look_of(object, holder)
   if not object.ranks then
     object.ranks = {}
-    for i, each in ipairs(call('ZRANGE', object.queue, 0, WATCHERS)) do
-      object.ranks[each] = i - 1
+    for i, waiter in ipairs(call('ZRANGE', object.queue, 0, WATCHERS)) do
+      object.ranks[waiter] = i - 1
     end
   end
   return object.ranks[holder] and look_again(object, object.ranks[holder]) or -1

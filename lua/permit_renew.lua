@@ -84,8 +84,8 @@ local function renew(object, holder, token, asked, member, ends_with_pod, by_nam
     call('HINCRBY', object.meta, 'renewals', 1)
   end
   -- A replaced custom resource keeps an unconfirmed grant without its waiter, so the object may be calm.
-  local is_plain = lease.claimed and object.expiry_before and moment >= object.expiry_before
-  return {RENEWED, -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil}, is_plain
+  local only_confirms = lease.claimed and object.expiry_before and moment >= object.expiry_before
+  return {RENEWED, -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil}, only_confirms
 end
 
 operation('permit_renew', FREES, function()
@@ -94,9 +94,9 @@ operation('permit_renew', FREES, function()
     return {RENEWED, -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
   local ends_with_pod = ARGV[5] ~= '' and ARGV[5]
-  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ends_with_pod, ARGV[6])
+  local reply, only_confirms = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ends_with_pod, ARGV[6])
   -- After a confirmation, nothing has become free, and no end is earlier.
-  if is_plain and object.expiry_before > NOW and not object.has_new_spec and not object.features.maxhold then
+  if only_confirms and object.expiry_before > NOW and not object.has_new_spec and not object.features.maxhold then
     conclude(object)
     announce(object)
     return reply

@@ -1,5 +1,5 @@
-#!lua name=konductor_0c5a35834c
-local LIBRARY = 'konductor_0c5a35834c'
+#!lua name=konductor_ebc2d931e2
+local LIBRARY = 'konductor_ebc2d931e2'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -467,9 +467,9 @@ local function save(object)
   end
 end
 local function check_type(key, wanted)
-  local found = call('TYPE', key).ok
-  if found ~= wanted and found ~= 'none' then
-    error('WRONGTYPE ' .. key .. ' is a ' .. found .. ' and must be a ' .. wanted)
+  local actual = call('TYPE', key).ok
+  if actual ~= wanted and actual ~= 'none' then
+    error('WRONGTYPE ' .. key .. ' is a ' .. actual .. ' and must be a ' .. wanted)
   end
 end
 local function check_types(object, types)
@@ -1399,10 +1399,10 @@ local function prolong_for_grace(object, holder, expiry)
   if moment <= NOW then
     return false
   end
-  local twin, ends = lease_key(object, holder), text(moment)
-  copy_lease(spare, twin)
-  call('HDEL', twin, 'ends', 'prolonged')
-  call('PEXPIREAT', twin, ends)
+  local lease_hash, ends = lease_key(object, holder), text(moment)
+  copy_lease(spare, lease_hash)
+  call('HDEL', lease_hash, 'ends', 'prolonged')
+  call('PEXPIREAT', lease_hash, ends)
   call('ZADD', object.leases, ends, holder)
   call('HSET', spare, 'ends', ends, 'prolonged', '1')
   object.ends, object.changed = false, true
@@ -1854,8 +1854,8 @@ local function used_until(object)
   return math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted,
     object.own_pause and object.own_pause.ends or 0)
 end
-local function renew_ttls(object, ends, spare)
-  object.kept = math.max(NOW + object.keyttl, ends) + spare
+local function renew_ttls(object, ends, margin)
+  object.kept = math.max(NOW + object.keyttl, ends) + margin
   set(object, 'kept', end_of(object.kept))
   key_lists.keep_until(object, object.kept, {
     object.meta, object.leases, object.weights, object.queue, object.ageing, object.waiting, object.events,
@@ -1866,10 +1866,10 @@ end
 local function keep(object)
   local holders = in_use(object) - object.extra
   local ttl, ends = object.keyttl, used_until(object)
-  local spare = ttl / 4
-  local is_kept = object.kept >= math.max(NOW + ttl, ends) and object.kept <= NOW + ttl + spare
+  local margin = ttl / 4
+  local is_kept = object.kept >= math.max(NOW + ttl, ends) and object.kept <= NOW + ttl + margin
   if not is_kept or object.has_new_parts or object.waiters > 0 or (object.span or 0) > object.ttl then
-    renew_ttls(object, ends, spare)
+    renew_ttls(object, ends, margin)
   elseif holders == 1 then
     call('PEXPIREAT', object.leases, text(object.kept)) -- this may be the first lease since a while
   end
@@ -1994,12 +1994,12 @@ local function note_span(object, moment)
   end
 end
 local function set_expiry(object, holder, moment)
-  local twin = lease_key(object, holder)
+  local lease_hash = lease_key(object, holder)
   if moment == math.huge then
-    call('PERSIST', twin)
+    call('PERSIST', lease_hash)
     call('ZADD', object.leases, '+inf', holder)
   else
-    call('PEXPIREAT', twin, text(moment))
+    call('PEXPIREAT', lease_hash, text(moment))
     call('ZADD', object.leases, text(moment), holder)
     expect_end(object, moment)
   end
@@ -2083,15 +2083,15 @@ local function describe_lease(object, request, permits, moment, claimed)
   if permits ~= 1 then
     set_permits(object, holder, permits, 1)
   end
-  local twin = lease_key(object, holder)
-  call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(request, object)),
-    'request', request.id, unpack(owner_fields(request, claimed)))
+  local lease_hash = lease_key(object, holder)
+  call('HSET', lease_hash, 'token', token, 'permits', count, 'since', text(NOW),
+    'ttl', text(ttl_for(request, object)), 'request', request.id, unpack(owner_fields(request, claimed)))
   local named = object.slots and slots.take(object, permits, holder)
   if named then
-    call('HSET', twin, 'slots', named)
+    call('HSET', lease_hash, 'slots', named)
   end
   if moment ~= math.huge then
-    call('PEXPIREAT', twin, ends)
+    call('PEXPIREAT', lease_hash, ends)
   end
   set(object, 'token', token)
   set(object, 'grants', text(object.grants))
@@ -4592,14 +4592,14 @@ local function client_in(args)
   end
   return client, installation
 end
-local function note_member(twin, pod, uid, node, client)
+local function note_member(lease_hash, pod, uid, node, client)
   local fields = {}
   for field, value in pairs({pod = pod, uid = uid, node = node, client = client}) do
     if value ~= '' then
       fields[#fields + 1], fields[#fields + 2] = field, value
     end
   end
-  call('HSET', twin, unpack(fields))
+  call('HSET', lease_hash, unpack(fields))
 end
 local function record_grant(meta, holder, token, ends, ...)
   call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
@@ -4629,13 +4629,13 @@ local function acquire_shortcut(meta, args)
   if used > permits or call('ZADD', leases, 'NX', ends, holder) == 0 then
     return nil
   end
-  local twin, token = meta .. ':lease:' .. holder, text(last < NOW_US and NOW_US or last + 1)
-  call('HSET', twin, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
+  local lease_hash, token = meta .. ':lease:' .. holder, text(last < NOW_US and NOW_US or last + 1)
+  call('HSET', lease_hash, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
   if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' or client ~= '' then
-    note_member(twin, args[6], args[7], args[8], client)
+    note_member(lease_hash, args[6], args[7], args[8], client)
     note_pod(prefix, args[7], installation)
   end
-  call('PEXPIREAT', twin, ends)
+  call('PEXPIREAT', lease_hash, ends)
   if args[6] == '' or args[6] == holder then
     record_grant(meta, holder, token, ends)
   else
@@ -4664,14 +4664,14 @@ local function release_shortcut(meta, args)
     return nil
   end
   NOW, NOW_US = read_clock()
-  local twin = meta .. ':lease:' .. holder
-  local t = call('HMGET', twin, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client', 'listed')
+  local lease_hash = meta .. ':lease:' .. holder
+  local t = call('HMGET', lease_hash, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client', 'listed')
   if calm <= NOW or not t[1] or t[2] or t[3] or t[8] or (token ~= t[1] and token ~= '')
     or args[6] and args[6] ~= member_name(t[4], t[5], t[6], t[7])
     or call('ZREM', meta .. ':leases', holder) == 0 then
     return nil
   end
-  call('UNLINK', twin, meta .. ':spare:' .. holder)
+  call('UNLINK', lease_hash, meta .. ':spare:' .. holder)
   if m[3] ~= '0' then
     call('UNLINK', meta .. ':did:expired/' .. holder)
   end
@@ -4844,8 +4844,8 @@ local function renew(object, holder, token, asked, member, ends_with_pod, by_nam
   if not lease.claimed then
     call('HINCRBY', object.meta, 'renewals', 1)
   end
-  local is_plain = lease.claimed and object.expiry_before and moment >= object.expiry_before
-  return {'renewed', -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil}, is_plain
+  local only_confirms = lease.claimed and object.expiry_before and moment >= object.expiry_before
+  return {'renewed', -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil}, only_confirms
 end
 operation('permit_renew', FREES, function()
   local ttl, object = whole(3, 'ttl', -1), object_for(USES)
@@ -4853,8 +4853,8 @@ operation('permit_renew', FREES, function()
     return {'renewed', -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
   local ends_with_pod = ARGV[5] ~= '' and ARGV[5]
-  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ends_with_pod, ARGV[6])
-  if is_plain and object.expiry_before > NOW and not object.has_new_spec and not object.features.maxhold then
+  local reply, only_confirms = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ends_with_pod, ARGV[6])
+  if only_confirms and object.expiry_before > NOW and not object.has_new_spec and not object.features.maxhold then
     conclude(object)
     announce(object)
     return reply
@@ -5485,17 +5485,17 @@ local function grant_now(request)
   return 'granted'
 end
 local function awaited_by(request)
-  local found
+  local last_place
   for _, item in ipairs(request.items) do
     local object = item.object
     if stands_in(object, request) then
       if not fits(object, request.holder, item.permits) or head_of(object) ~= entry_of(object, request) then
         return object
       end
-      found = object
+      last_place = object
     end
   end
-  return found
+  return last_place
 end
 local function wait_in_line(request)
   local leader, at = leader_of(request)
@@ -5856,8 +5856,8 @@ end
 local function look_of(object, holder)
   if not object.ranks then
     object.ranks = {}
-    for i, each in ipairs(call('ZRANGE', object.queue, 0, WATCHERS)) do
-      object.ranks[each] = i - 1
+    for i, waiter in ipairs(call('ZRANGE', object.queue, 0, WATCHERS)) do
+      object.ranks[waiter] = i - 1
     end
   end
   return object.ranks[holder] and look_again(object, object.ranks[holder]) or -1
@@ -6036,7 +6036,7 @@ local function call_off_wait(object, lease)
   end
 end
 function lost_leases.bring_back(object, lease)
-  local moment, twin = moment_after(tonumber(lease.ttl)), lease_key(object, lease.holder)
+  local moment, lease_hash = moment_after(tonumber(lease.ttl)), lease_key(object, lease.holder)
   local span = object.span
   call_off_wait(object, lease)
   add_lease(object, lease.holder, moment)
@@ -6050,16 +6050,16 @@ function lost_leases.bring_back(object, lease)
   local pod, uid = pod_fields(lease.holder)
   fields.holder, fields.pod, fields.uid = nil, nil, nil
   fields[pod], fields[uid], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
-  call('UNLINK', twin)
-  records.write(twin, fields)
+  call('UNLINK', lease_hash)
+  records.write(lease_hash, fields)
   for _, member in ipairs(lease.left or {}) do
-    call('HSET', twin, MEMBER .. member, end_of(moment))
+    call('HSET', lease_hash, MEMBER .. member, end_of(moment))
   end
   if lease.hold then
     hold_records.tend({lock = object.id, holder = lease.holder}, NOW)
   end
   if moment ~= math.huge then
-    call('PEXPIREAT', twin, text(moment))
+    call('PEXPIREAT', lease_hash, text(moment))
   end
   if lease.grace then
     object.span = span -- as in permit_bind
@@ -6853,8 +6853,8 @@ do
     return ' ' .. topic .. ' ' .. id
   end
   function notes.last(object, topic, id)
-    local found = weigh({call('HGET', object.called, field(topic, id))})[1]
-    local cycle, value = string.match(found or '', '^(%d+) (.*)$')
+    local stored = weigh({call('HGET', object.called, field(topic, id))})[1]
+    local cycle, value = string.match(stored or '', '^(%d+) (.*)$')
     return value, cycle
   end
   function notes.get(object, topic, id)
@@ -7221,42 +7221,42 @@ local function read_arguments()
   end
   return list, has_failure
 end
-local function note_failure(object, each, rank)
-  local known = coming.failure(object, each.id)
-  if not each.at then
-    notes.drop(object, 'failure', each.id)
+local function note_failure(object, who, rank)
+  local known = coming.failure(object, who.id)
+  if not who.at then
+    notes.drop(object, 'failure', who.id)
     object.changed = object.changed or known ~= nil
-  elseif not known or known.sentence .. '\n' .. known.json ~= each.rest then
-    local is_same = known and math.abs(known.at - each.at) < 1000 -- Kubernetes has the time in seconds
-    local at = is_same and known.at or math.min(NOW, each.at + 999)
-    notes.put(object, 'failure', each.id, text(at) .. ' ' .. each.lost .. ' ' .. each.rest)
+  elseif not known or known.sentence .. '\n' .. known.json ~= who.rest then
+    local is_same = known and math.abs(known.at - who.at) < 1000 -- Kubernetes has the time in seconds
+    local at = is_same and known.at or math.min(NOW, who.at + 999)
+    notes.put(object, 'failure', who.id, text(at) .. ' ' .. who.lost .. ' ' .. who.rest)
     object.changed = true
     if not is_same and rank <= RECORDED then
-      record(object, 'participant-failed', each.id, '', '', each.sentence, each.name)
+      record(object, 'participant-failed', who.id, '', '', who.sentence, who.name)
     end
   end
 end
 local function replace(object, counted, list)
   local before, given = table.concat(members(object.coming, 0, LONGEST_ARGS), '\n'), {}
-  for _, each in ipairs(list) do
-    given[each.id] = true
-    if each.at and each.at < math.max(number(object, 'opened'), number(object, 'done')) then -- in an earlier cycle
-      each.at, each.gone = nil, true
+  for _, who in ipairs(list) do
+    given[who.id] = true
+    if who.at and who.at < math.max(number(object, 'opened'), number(object, 'done')) then -- in an earlier cycle
+      who.at, who.gone = nil, true
     end
   end
-  for _, each in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
-    list[#list + 1] = each.failure and not given[each.id] and each or nil
+  for _, who in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
+    list[#list + 1] = who.failure and not given[who.id] and who or nil
   end
   call('UNLINK', object.coming)
-  for rank, each in ipairs(list) do
-    local owed = given[each.id] and tonumber(each.lost or '') or 0
-    local is_paid = owed > 0 and notes.count(object, 'pool', each.id) >= owed
-    if not is_paid and not participants.has(object, counted, each.id) then
-      if given[each.id] then
-        note_failure(object, each, rank)
+  for rank, who in ipairs(list) do
+    local owed = given[who.id] and tonumber(who.lost or '') or 0
+    local is_paid = owed > 0 and notes.count(object, 'pool', who.id) >= owed
+    if not is_paid and not participants.has(object, counted, who.id) then
+      if given[who.id] then
+        note_failure(object, who, rank)
       end
-      if not each.gone then
-        call('ZADD', object.coming, (each.at or each.failure) and rank - #list or 1, each.id .. '\n' .. each.name)
+      if not who.gone then
+        call('ZADD', object.coming, (who.at or who.failure) and rank - #list or 1, who.id .. '\n' .. who.name)
       end
     end
   end
@@ -7264,8 +7264,8 @@ local function replace(object, counted, list)
 end
 local function tally(object, kind, unlisted)
   local sum = {living = unlisted, lost = 0, urgent = 0, dropped = 0}
-  for _, each in ipairs(coming.list(object, object[kind.counted], LONGEST_ARGS)) do
-    local failure = each.failure
+  for _, who in ipairs(coming.list(object, object[kind.counted], LONGEST_ARGS)) do
+    local failure = who.failure
     if not failure then
       sum.living = sum.living + 1
     elseif failure.needs_action then
@@ -7547,8 +7547,8 @@ local function missing_names(object)
   if left < 1 or left > NAMED_MOST then
     return nil
   end
-  for i, each in ipairs(coming.list(object, object.arrivals)) do
-    names[i] = each.name
+  for i, participant in ipairs(coming.list(object, object.arrivals)) do
+    names[i] = participant.name
   end
   return #names == left and table.concat(names, ', ') or nil
 end

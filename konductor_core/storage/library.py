@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_0c5a35834c"
+NAME: Final = "konductor_ebc2d931e2"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -144,8 +144,8 @@ local function missing_names(object)
   if left < 1 or left > NAMED_MOST then
     return nil
   end
-  for i, each in ipairs(coming.list(object, object.arrivals)) do
-    names[i] = each.name
+  for i, participant in ipairs(coming.list(object, object.arrivals)) do
+    names[i] = participant.name
   end
   return #names == left and table.concat(names, ', ') or nil
 end

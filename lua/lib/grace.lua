@@ -66,10 +66,10 @@ local function prolong_for_grace(object, holder, expiry)
   if moment <= NOW then
     return false
   end
-  local twin, ends = lease_key(object, holder), text(moment)
-  copy_lease(spare, twin)
-  call('HDEL', twin, 'ends', 'prolonged')
-  call('PEXPIREAT', twin, ends)
+  local lease_hash, ends = lease_key(object, holder), text(moment)
+  copy_lease(spare, lease_hash)
+  call('HDEL', lease_hash, 'ends', 'prolonged')
+  call('PEXPIREAT', lease_hash, ends)
   call('ZADD', object.leases, ends, holder)
   call('HSET', spare, 'ends', ends, 'prolonged', '1')
   object.ends, object.changed = false, true

@@ -52,9 +52,9 @@ local function save(object)
 end
 
 local function check_type(key, wanted)
-  local found = call('TYPE', key).ok
-  if found ~= wanted and found ~= 'none' then
-    error('WRONGTYPE ' .. key .. ' is a ' .. found .. ' and must be a ' .. wanted)
+  local actual = call('TYPE', key).ok
+  if actual ~= wanted and actual ~= 'none' then
+    error('WRONGTYPE ' .. key .. ' is a ' .. actual .. ' and must be a ' .. wanted)
   end
 end
 

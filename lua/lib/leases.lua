@@ -41,12 +41,12 @@ end
 
 -- Sets a lease's end in both places. The hash comes first: PEXPIREAT is allowed at maxmemory, and ZADD after it.
 local function set_expiry(object, holder, moment)
-  local twin = lease_key(object, holder)
+  local lease_hash = lease_key(object, holder)
   if moment == math.huge then
-    call('PERSIST', twin)
+    call('PERSIST', lease_hash)
     call('ZADD', object.leases, '+inf', holder)
   else
-    call('PEXPIREAT', twin, text(moment))
+    call('PEXPIREAT', lease_hash, text(moment))
     call('ZADD', object.leases, text(moment), holder)
     expect_end(object, moment)
   end
@@ -144,15 +144,15 @@ local function describe_lease(object, request, permits, moment, claimed)
   if permits ~= 1 then
     set_permits(object, holder, permits, 1)
   end
-  local twin = lease_key(object, holder)
-  call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(request, object)),
-    'request', request.id, unpack(owner_fields(request, claimed)))
+  local lease_hash = lease_key(object, holder)
+  call('HSET', lease_hash, 'token', token, 'permits', count, 'since', text(NOW),
+    'ttl', text(ttl_for(request, object)), 'request', request.id, unpack(owner_fields(request, claimed)))
   local named = object.slots and slots.take(object, permits, holder)
   if named then
-    call('HSET', twin, 'slots', named)
+    call('HSET', lease_hash, 'slots', named)
   end
   if moment ~= math.huge then
-    call('PEXPIREAT', twin, ends)
+    call('PEXPIREAT', lease_hash, ends)
   end
   set(object, 'token', token)
   set(object, 'grants', text(object.grants))

@@ -69,7 +69,7 @@ end
 
 -- Restores a lease for one more TTL. The caller stores `object.token`.
 function lost_leases.bring_back(object, lease)
-  local moment, twin = moment_after(tonumber(lease.ttl)), lease_key(object, lease.holder)
+  local moment, lease_hash = moment_after(tonumber(lease.ttl)), lease_key(object, lease.holder)
   local span = object.span
   call_off_wait(object, lease)
   add_lease(object, lease.holder, moment)
@@ -83,16 +83,16 @@ function lost_leases.bring_back(object, lease)
   local pod, uid = pod_fields(lease.holder)
   fields.holder, fields.pod, fields.uid = nil, nil, nil
   fields[pod], fields[uid], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
-  call('UNLINK', twin)
-  records.write(twin, fields)
+  call('UNLINK', lease_hash)
+  records.write(lease_hash, fields)
   for _, member in ipairs(lease.left or {}) do
-    call('HSET', twin, MEMBER .. member, end_of(moment))
+    call('HSET', lease_hash, MEMBER .. member, end_of(moment))
   end
   if lease.hold then
     hold_records.tend({lock = object.id, holder = lease.holder}, NOW)
   end
   if moment ~= math.huge then
-    call('PEXPIREAT', twin, text(moment))
+    call('PEXPIREAT', lease_hash, text(moment))
   end
   if lease.grace then
     object.span = span -- as in permit_bind

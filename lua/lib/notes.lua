@@ -24,8 +24,8 @@ do
 
   -- Returns the value of a note of any cycle, and that cycle.
   function notes.last(object, topic, id)
-    local found = weigh({call('HGET', object.called, field(topic, id))})[1]
-    local cycle, value = string.match(found or '', '^(%d+) (.*)$')
+    local stored = weigh({call('HGET', object.called, field(topic, id))})[1]
+    local cycle, value = string.match(stored or '', '^(%d+) (.*)$')
     return value, cycle
   end
 

@@ -195,9 +195,9 @@ local function used_until(object)
 end
 
 -- Lets the parts of a key end by themselves when it is unused, but not before `ends`. They are kept longer than that by
--- `spare`, so that most calls need not renew them.
-local function renew_ttls(object, ends, spare)
-  object.kept = math.max(NOW + object.keyttl, ends) + spare
+-- `margin`, so that most calls need not renew them.
+local function renew_ttls(object, ends, margin)
+  object.kept = math.max(NOW + object.keyttl, ends) + margin
   set(object, 'kept', end_of(object.kept))
   key_lists.keep_until(object, object.kept, {
     object.meta, object.leases, object.weights, object.queue, object.ageing, object.waiting, object.events,
@@ -210,10 +210,10 @@ end
 local function keep(object)
   local holders = in_use(object) - object.extra
   local ttl, ends = object.keyttl, used_until(object)
-  local spare = ttl / 4
-  local is_kept = object.kept >= math.max(NOW + ttl, ends) and object.kept <= NOW + ttl + spare
+  local margin = ttl / 4
+  local is_kept = object.kept >= math.max(NOW + ttl, ends) and object.kept <= NOW + ttl + margin
   if not is_kept or object.has_new_parts or object.waiters > 0 or (object.span or 0) > object.ttl then
-    renew_ttls(object, ends, spare)
+    renew_ttls(object, ends, margin)
   elseif holders == 1 then
     call('PEXPIREAT', object.leases, text(object.kept)) -- this may be the first lease since a while
   end

@@ -35,14 +35,14 @@ local function client_in(args)
 end
 
 -- Adds the pod and the client to the hash of a lease, as far as the request names them.
-local function note_member(twin, pod, uid, node, client)
+local function note_member(lease_hash, pod, uid, node, client)
   local fields = {}
   for field, value in pairs({pod = pod, uid = uid, node = node, client = client}) do
     if value ~= '' then
       fields[#fields + 1], fields[#fields + 2] = field, value
     end
   end
-  call('HSET', twin, unpack(fields))
+  call('HSET', lease_hash, unpack(fields))
 end
 
 local function record_grant(meta, holder, token, ends, ...)
@@ -77,13 +77,13 @@ local function acquire_shortcut(meta, args)
   if used > permits or call('ZADD', leases, 'NX', ends, holder) == 0 then
     return nil
   end
-  local twin, token = meta .. ':lease:' .. holder, text(last < NOW_US and NOW_US or last + 1)
-  call('HSET', twin, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
+  local lease_hash, token = meta .. ':lease:' .. holder, text(last < NOW_US and NOW_US or last + 1)
+  call('HSET', lease_hash, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
   if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' or client ~= '' then
-    note_member(twin, args[6], args[7], args[8], client)
+    note_member(lease_hash, args[6], args[7], args[8], client)
     note_pod(prefix, args[7], installation)
   end
-  call('PEXPIREAT', twin, ends)
+  call('PEXPIREAT', lease_hash, ends)
   if args[6] == '' or args[6] == holder then
     record_grant(meta, holder, token, ends)
   else
@@ -115,8 +115,8 @@ local function release_shortcut(meta, args)
     return nil
   end
   NOW, NOW_US = read_clock()
-  local twin = meta .. ':lease:' .. holder
-  local t = call('HMGET', twin, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client', 'listed')
+  local lease_hash = meta .. ':lease:' .. holder
+  local t = call('HMGET', lease_hash, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client', 'listed')
   -- The lease must be confirmed, have one member, and match the token and the member that the caller names. The ZREM is
   -- the first write.
   if calm <= NOW or not t[1] or t[2] or t[3] or t[8] or (token ~= t[1] and token ~= '')
@@ -124,7 +124,7 @@ local function release_shortcut(meta, args)
     or call('ZREM', meta .. ':leases', holder) == 0 then
     return nil
   end
-  call('UNLINK', twin, meta .. ':spare:' .. holder)
+  call('UNLINK', lease_hash, meta .. ':spare:' .. holder)
   if m[3] ~= '0' then
     call('UNLINK', meta .. ':did:expired/' .. holder)
   end
