@@ -4,7 +4,8 @@ A pod with annotations gets
 
 - the scheduling gate and the init containers of its `Plan`;
 - if it acquires without a sidecar: a volume with the tokens and slots of its leases;
-- in all its containers: variables for its identity, and the volume of the keeper, which is Konductor's sidecar;
+- in all its containers: variables for its identity;
+- with a keeper, which is Konductor's sidecar: the shared volume in the app, and in init containers under the leases;
 - in its own containers, or those that `uses_redis` chooses: variables for the connection to Redis.
 
 Any other pod gets the variables only. Each changed pod gets a label, by which the controller finds it. The webhook's
@@ -171,6 +172,8 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         user=user_of(requested, spec, defaults.run_as_user, plan.covered),
         host_network=bool(spec.get("hostNetwork")),
         token=token_mounts(spec),
+        # `hold-until` and init containers under the leases have no fallback for an older image. An image that
+        # supports either of them also has the options that depend on `is_current`.
         is_current=bool(hold or plan.covered) or _has_current_image(spec, requested, defaults),
         restarts_always=spec.get("restartPolicy") == "Always",
         hold=hold,

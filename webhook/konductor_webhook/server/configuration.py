@@ -140,7 +140,7 @@ def _templates(namespace: str, name: str, path: str, resources: list[tuple[str, 
 def _bare_pods(namespace: str) -> Json:
     """Return the webhook for pods without an owner whose annotations are misspelt, or among the labels.
 
-    A user creates such a pod, and sees its warnings. Names with the correct prefix are skipped, because they were
+    A user creates such a pod, and sees its warnings. Annotations with the correct prefix are skipped, because they were
     checked when the pod was mutated. So are the annotation and the label that the webhook itself has added.
     """
     metadata = "object.metadata"
