@@ -227,7 +227,8 @@ def _join_hold(
         with ExitStack() as undo:
             leases = ask(hold.member, hold.holder)
             undo.callback(_release, leases)
-            # The barrier may have opened while the pod was queued. The leases are then released again.
+            # The barrier may have opened while the pod was queued. The leases are then released again, unless the
+            # keeper renews a grant from an earlier start.
             if hold.goes_on(_seconds_left(leases)) or kept_holder:
                 undo.pop_all()
                 return leases

@@ -392,8 +392,8 @@ class PodLeases:
         lost_entries = [
             entry for entry in self.entries if (entry.grant.object, entry.grant.token) == (grant.object, grant.token)
         ]
-        # Keep this order. A signal can stop the keeper between any two lines, and the lease must then be in `entries`
-        # or in `_unreported`. Otherwise it might not be released.
+        # Keep this order. A signal can stop the keeper between any two lines, and the lease must then be in `held`
+        # or in `_unreported`. Otherwise `release_all` skips it, because the volume has it as lost.
         self._keep(grant._replace(lost=False), renewed.expires_in)
         self._unreported.remove((grant, reason))
         self.entries = [entry for entry in self.entries if entry not in lost_entries]

@@ -115,7 +115,7 @@ class Routes:
             raise self._unknown(path)
         _check_method(request, path, "POST" if verb else "GET")
         kind, handler = route
-        if "/" not in target:  # a client may have encoded the slash between name and key
+        if "/" not in target:  # the OpenAPI document has name and key in one parameter, as `table%2Fcustomers`
             target = re.sub("%2F", "/", target, count=1, flags=re.IGNORECASE)
         name, key = split_key(target)
         log_typo(target)
