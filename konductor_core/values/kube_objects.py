@@ -1,4 +1,4 @@
-"""Readers for the JSON of Kubernetes' objects. They know what a field means in Kubernetes, and nothing of Konductor.
+"""Readers for the JSON of Kubernetes' objects. They know what a field means, whatever Konductor does with it.
 
 A reader wraps an answer of the API, a manifest or a template, and copies nothing. An absent part reads as empty.
 """

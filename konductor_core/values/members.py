@@ -77,7 +77,7 @@ class JobStamp(NamedTuple):
         return f"{self.uid} {self.time_ms} {self.rerun_ms}"
 
     def for_annotations(self, pod_uid: str, *, is_final: bool = True) -> JobStamp:
-        """Return the stamp with which a pod's annotations acquire. A pod without a Job competes under its own uid."""
+        """Return the stamp with which a pod's annotations acquire. With an empty stamp, it competes under its uid."""
         return self._replace(uid=self.uid or pod_uid, is_final=is_final)
 
     @classmethod
