@@ -1,6 +1,9 @@
-"""The protocol of every operation, as generators that yield steps; `protocol/steps.py` explains them.
+"""The protocol of every operation with Redis, as generators that yield steps. `protocol/steps.py` explains them.
 
-Modules are imported when they are first used, as in `flows.barriers.arrive`: a program needs few of them.
+`acquisition/` has the flows of the kinds that grant permits, and `opening/` those of the kinds that open. `reading/`
+reads statuses, and `maintenance/` has the flows that only the controller and local runs need.
+
+Modules are imported when they are first used, as in `flows.barriers.arrive`, because a program needs few of them.
 """
 
 from __future__ import annotations

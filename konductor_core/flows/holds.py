@@ -1,7 +1,8 @@
-"""Holds: leases that outlast their pods. A controller renews them between pods, and ends them.
+"""The flows with which a controller keeps and ends holds.
 
-It first renews a hold, then looks at its Job or barrier, and then concludes. Redis ignores the conclusion if a pod has
-joined in between.
+A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened. Between two pods, nobody but
+the controller renews it. The controller first renews a hold, then looks at its Job or barrier, and then concludes.
+Redis ignores the conclusion if a pod has joined the hold in between.
 """
 
 from __future__ import annotations
@@ -54,42 +55,45 @@ RECORD: Final = FUNCTIONS["permit_hold_record"]
 HOLDS_READ: Final = 20_000
 """The most leases of holds that are renewed in one namespace."""
 LONGEST_PAUSE: Final = 15.0
-"""Seconds between two looks at a hold, at most."""
+"""The most seconds between two checks of a hold."""
 
 MEMORY_MS: Final = 168 * HOUR
 """How long the record of a hold outlives its Job, or a barrier without keys."""
 EVENTS_READ: Final = 100
 
 Verdict: TypeAlias = Literal["keep", "give-up"] | HoldOutcome
-"""A hold that is given up counts as lost for later pods. An outcome ends it."""
+"""What becomes of a hold. One that is given up counts as lost for later pods. An outcome ends it."""
 
 _BY_PHASE: Final[dict[str, Verdict]] = {"Waiting": "keep", "Open": "Opened", "Failed": "Failed"}
 
 
 @dataclass(slots=True)
 class TendedHold:
-    """A hold. `seen` has its objects, each with the time at which Redis last knew of its lease, or 0.
-
-    `pause` is the time in seconds until its next renewal. `granted_ms` is the start of its first lease, and
-    `barrier_epoch` that of its barrier at the last look.
-    """
+    """What a controller knows of one hold."""
 
     namespace: str
     holder: str
     seen: dict[ObjectKeys, int] = field(default_factory=dict)
+    """The hold's objects, each with the time at which Redis last knew of its lease, or 0."""
     is_held: bool = False
+    """True if the last renewal has found a lease of the hold."""
     pause: float = LONGEST_PAUSE
+    """Seconds until the next renewal."""
     granted_ms: float = math.inf
+    """The start of the hold's first lease."""
     barrier_epoch: str = ""
+    """The epoch of the hold's barrier at the last check."""
     memory_ms: int = MEMORY_MS
+    """How long Redis keeps the hold's record after its end."""
 
     def call(self, keys: ObjectKeys, action: Verdict) -> Call:
-        """Return the call that renews or ends one of its leases."""
+        """Return the call that renews or ends the hold's lease of one object."""
         return Call(HOLD, keys.meta, (self.holder, action, self.seen[keys], self.memory_ms))
 
 
 @reads
 def _on_record(keys: ObjectKeys, holder: str, action: str, uid: str = "") -> Flow[Hold | None]:
+    """Carry out an action of `lua/permit_hold_record.lua`, and return the hold's record, if it has one."""
     answer = yield Call(RECORD, keys.meta, (holder, action, uid))
     return next(map(decoder(Hold), rows_of(to_record(answer.reply, 2), "holds")), None)
 
@@ -100,7 +104,7 @@ def read_hold(keys: ObjectKeys, holder: str) -> Flow[Hold | None]:
 
 
 def start_again(keys: ObjectKeys, holder: str, *, anew: bool) -> Flow[Hold | None]:
-    """Let the next pod of a hold that has ended queue again. If `anew`, it does not matter who has had the lock."""
+    """Let the next pod of a hold that has ended queue again. With `anew`, it does not matter who had the lock since."""
     return _on_record(keys, holder, "restart" if anew else "resume")
 
 
@@ -114,14 +118,14 @@ def note_unstarted(locks: Iterable[ObjectRef], holder: str, uid: str) -> Flow[No
 
 
 def list_holds(namespace: str, known: dict[str, TendedHold]) -> Flow[set[str]]:
-    """Add the holds of a namespace to the known ones; return the holders that are new or have new objects."""
+    """Add the holds of a namespace to `known`, by holder. Return the holders that are new or have new objects."""
     changed = set()
     for entry in (yield Command(("ZRANGE", layout.holds(namespace), 0, HOLDS_READ - 1))):
         name, _, holder = entry.partition("\n")
         with suppress(InvalidInput):  # users may write anything in their namespace
             keys = ObjectKeys(namespace, *leased_object(name))
             seen = known.setdefault(holder, TendedHold(namespace, holder)).seen
-            if all(each.id != keys.id for each in seen):
+            if all(known_keys.id != keys.id for known_keys in seen):
                 seen[keys] = 0
                 changed.add(holder)
     return changed
@@ -145,7 +149,10 @@ def renew(hold: TendedHold) -> Flow[None]:
 
 
 def conclude(hold: TendedHold, verdict: Verdict) -> Flow[None]:
-    """End a hold or give it up, if that is the verdict. Its leases last until their members have left."""
+    """End a hold or give it up, if that is the verdict. Its leases last until their members have left.
+
+    If Redis does not release a lease, the hold is checked again at once.
+    """
     for keys in tuple(hold.seen) if verdict != "keep" else ():
         if (yield hold.call(keys, verdict)).reply[0] != Code.RELEASED:
             hold.pause = 0.0
@@ -168,7 +175,10 @@ def barrier_of(ref: ObjectRef) -> Flow[BarrierStatus]:
 
 
 def judge_barrier(hold: TendedHold, ref: ObjectRef) -> Flow[Verdict]:
-    """Return what a barrier means for its hold. Its key is created at the grant, so that its timeout begins."""
+    """Return what the state of the barrier `ref` means for the hold that it ends.
+
+    If the barrier's key does not exist although the hold has its lease, create the key, so that its timeout begins.
+    """
     try:
         status = yield from barrier_of(ref)
     except NotFound:
@@ -186,7 +196,7 @@ def judge_barrier(hold: TendedHold, ref: ObjectRef) -> Flow[Verdict]:
     if exists:
         hold.barrier_epoch = status.epoch
         return _BY_PHASE[status.phase]
-    if hold.is_held:
+    if hold.is_held:  # a wait creates the key
         request = new_request_id()
         yield from count_waiter(keys, hold.holder, request)
         yield from drop_waiter(keys, request)

@@ -1,4 +1,7 @@
-"""Bound leases: no timer ends them, so nothing has to renew them. The controller releases them when their pod ends."""
+"""The flows of *bound* leases, which belong to a pod without a sidecar.
+
+No timer ends such a lease, so nothing has to renew it. The controller releases it when its pod ends.
+"""
 
 from __future__ import annotations
 
@@ -29,9 +32,10 @@ SHORTEST_GRACE: Final = 15_000
 def bind(
     objects: Sequence[ObjectKeys], holder: str, pod: Owner, grace_ms: int, request: str = ""
 ) -> Flow[list[BoundLease]]:
-    """Bind the leases of a pod with this grace period, and return them. Return none unless the pod has them all.
+    """Bind a pod's leases of these objects to the pod, and return them. Return none unless the pod has them all.
 
-    Repeating it does no harm. Raises `Unavailable`, also if too few replicas have acknowledged the call.
+    `grace_ms` is the pod's termination grace period. Repeating the flow does no harm. Raises `Unavailable`, also if too
+    few replicas have acknowledged the call.
     """
     terms = (holder, member_name(pod, ""), request, max(grace_ms, SHORTEST_GRACE), pod.installation)
     answer = yield Call(FUNCTIONS["permit_bind"], objects[0].meta, (*terms, *(keys.id for keys in objects)), CONFIGURED)
@@ -42,7 +46,7 @@ def bind(
 
 
 def bind_patiently(keys: ObjectKeys, holder: str, pod: Owner, grace_ms: int) -> Flow[list[BoundLease]]:
-    """Bind one lease of a terminating pod. Raises `Unavailable` only when the pod's grace period has passed."""
+    """Bind one lease of a terminating pod, with retries. Raises `Unavailable` after the pod's grace period."""
     end = (yield Clock()) + grace_ms / 1000
     while True:
         try:
@@ -54,7 +58,7 @@ def bind_patiently(keys: ObjectKeys, holder: str, pod: Owner, grace_ms: int) -> 
 
 
 def release_when_ready(keys: ObjectKeys, holder: str, token: int, pod: Owner) -> Flow[bool]:
-    """Release the lease with this token for a pod that runs on. Return False if the lease has ended already.
+    """Release the lease with this token for a pod that has become ready. Return False if the lease has ended already.
 
     A program of the pod that has joined the lease keeps it.
     """

@@ -14,15 +14,17 @@ if TYPE_CHECKING:
 __all__ = ["Newest", "await_winner"]
 
 LOOK: Final = 1.0
-"""Seconds between two looks at a mutex with `Replace`. Any other is looked at rarely: its spec may change."""
+"""Seconds between two reads of a mutex with `Replace`. Any other mutex is read rarely, in case its spec changes."""
 
 
 class Newest(NamedTuple):
-    """The newest request of a mutex, as `lua/lib/newest.lua` stores it. It `stops` the lease with that token."""
+    """The newest request of a mutex, as `lua/lib/newest.lua` stores it."""
 
     time_ms: int = 0
     work: str = ""
+    """What competes: the request's hold, Job, task or pod."""
     stops: str = ""
+    """The token of the lease that the request has asked to stop."""
     holder: str = ""
 
     def __str__(self) -> str:
@@ -36,7 +38,10 @@ class Newest(NamedTuple):
 
 
 def await_winner(lease: LeaseState) -> Flow[str]:
-    """Return the holder that has asked a lease to stop. Return an empty text when told to stop, or after its end."""
+    """Wait until a newer request asks a lease to stop, and return that request's holder.
+
+    Return "" when the flow is told to stop, or once the lease has ended.
+    """
     pause = 0.0
     while not (yield Sleep(pause)) and not lease.reason and not lease.has_expired((yield Clock())):
         try:

@@ -1,4 +1,4 @@
-"""Keep a lease renewed, and report its loss."""
+"""Keeps a lease renewed, decides when it is lost, and reports its loss."""
 
 from __future__ import annotations
 
@@ -39,19 +39,22 @@ ENDED: Final = "Redis says that it has ended or was given to another"
 RETRY: Final = 0.5
 """Seconds between tries to renew while Redis does not answer."""
 SHORTEST_TRY: Final = 1.0
+"""The least timeout of one renewal, in seconds: a network may be slow."""
 LONGEST_TRY: Final = 5.0
-"""Limits of the timeout of one renewal, in seconds. A network may be slow, or a connection may be dead."""
+"""The greatest timeout of one renewal, in seconds: a connection may be dead."""
 MARGIN: Final = 0.05
-"""Seconds before its deadline at which a renewed lease counts as lost, or a fiftieth of its TTL: timers run late."""
+"""Timers run late, so a renewed lease counts as lost so many seconds before its deadline; at most 2 % of its TTL."""
 STALL: Final = 0.1
+"""Seconds by which a watchdog must be late to conclude that its process was stalled."""
 GRACE: Final = 0.25
-"""A watchdog that is `STALL` seconds late gives an unanswered renewal `GRACE` seconds. Its reply may only be unread."""
+"""Seconds that an unanswered renewal gets after a stall. Its reply may have arrived, and only be unread."""
 
 
 def prolong(lease: LeaseState, ttl_ms: int | None = None) -> Flow[None]:
-    """Renew a lease in place. A TTL replaces its own. Raises what `renew` raises.
+    """Renew a lease, and update its state. A `ttl_ms` replaces the lease's own TTL. Raises what `renew` raises.
 
-    A call that times out may still reach Redis. So the earlier of the two deadlines counts until the reply is here.
+    A call that times out may still reach Redis, and shorten the lease. So the earlier of the two deadlines counts until
+    the reply has come.
     """
     now = yield Clock()
     if ttl_ms is not None:
@@ -66,6 +69,7 @@ def prolong(lease: LeaseState, ttl_ms: int | None = None) -> Flow[None]:
 
 
 def _renewal(lease: LeaseState, now: float, seconds: float, sent: object = None) -> Flow[LeaseState]:
+    """Renew a lease once, and note meanwhile the deadline that the renewal may give it. Return the renewed state."""
     if not sent and now < lease.deadline:
         lease.pending_until = reliable_until(now, lease.ttl_ms)
     renewed = yield from renew(
@@ -92,14 +96,14 @@ def first_renewal(lease: LeaseState) -> float:
     """Return when the first renewal of a lease is due, by the boot clock."""
     if lease.confirmation:
         return lease.deadline - CLAIM_WINDOW / 1000 + SHORTEST_TRY  # to read its reply
-    return lease.deadline - lease.ttl_ms / 1500
+    return lease.deadline - lease.ttl_ms / 1500  # two thirds of the TTL, in seconds
 
 
 def keep_renewed(lease: LeaseState, *, at_once: bool = False, once: bool = False) -> Flow[str]:
-    """Renew at a third of the TTL. Return an empty text when told to stop, or the reason why the lease was lost.
+    """Renew a lease after each third of its TTL. Return why it was lost, or "" when the flow is told to stop.
 
-    With `at_once` the first renewal is now, for a lease that another process acquired. With `once` it only confirms a
-    claim. While Redis is unavailable, or has lost the object, renewals are repeated; a `Watchdog` ends that.
+    With `at_once` the first renewal is now, for a lease that another process has acquired. With `once` the flow only
+    confirms a claim. While Redis is unavailable, or has lost the object, renewals are repeated; a `Watchdog` ends that.
     """
     sent = lease.take_confirmation()
     if once and not sent:
@@ -128,11 +132,12 @@ def keep_renewed(lease: LeaseState, *, at_once: bool = False, once: bool = False
 
 
 def _until_renewal(lease: LeaseState, now: float) -> float:
+    """Return the seconds until only two thirds of a lease's TTL are left."""
     return max(0.0, lease.deadline - now - lease.ttl_ms / 1500)
 
 
 def expiry_reason(lease: LeaseState, early: float = 0.0) -> str:
-    """Return why a lease counts as lost at its deadline, or `early` before that."""
+    """Return why a lease counts as lost at its deadline. `early` is that of its `Watchdog`."""
     reason = "it could not be renewed in time" if early else "its TTL passed before it could be renewed"
     reason = "it could not be confirmed in time" if lease.is_claim else reason
     return f"{reason}: {lease.failure}" if lease.failure else reason
@@ -173,7 +178,7 @@ def lost_detail(reason: str, pod_uid: str) -> str:
 
 
 def pod_of_loss(detail: str) -> str:
-    """Return the UID of the pod in the detail of a reported loss; empty if there is none."""
+    """Return the uid of the pod in the detail of a reported loss, or "" if there is none."""
     return detail.rpartition(_POD_UID)[2] if _POD_UID in detail else ""
 
 

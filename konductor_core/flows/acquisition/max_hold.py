@@ -16,11 +16,14 @@ __all__ = ["await_overdue"]
 
 TIME_LEFT: Final = FUNCTIONS["permit_time_left"]
 RETRY: Final = 1.0
-"""Seconds between two looks while Redis is away."""
+"""Seconds between two checks while Redis is down."""
 
 
 def await_overdue(lease: LeaseState) -> Flow[int]:
-    """Return the limit in ms once a lease has exceeded it. Return 0 when told to stop, or after the lease's end."""
+    """Wait until a lease has exceeded its `maxHold`, and return that limit in ms.
+
+    Return 0 when the flow is told to stop, or once the lease has ended.
+    """
     pause = 0.0
     while not (yield Sleep(pause)) and not lease.reason and not lease.has_expired((yield Clock())):
         try:
@@ -32,6 +35,6 @@ def await_overdue(lease: LeaseState) -> Flow[int]:
             continue
         if left_ms == 0:
             return int(limit_ms)
-        # The spec may get a limit, or a lower one.
+        # Check at least once per heartbeat, because the spec may get a limit, or a lower one.
         pause = (HEARTBEAT if left_ms < 0 else min(left_ms, HEARTBEAT)) / SECOND
     return 0

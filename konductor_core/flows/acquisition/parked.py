@@ -1,8 +1,8 @@
-"""Requests that the controller makes in the names of unscheduled pods.
+"""The flows of *parked* requests, which the controller makes for unscheduled pods.
 
-They stand in the queues of all others, under the holder of the pod, but no connection waits for them: they are parked.
-The controller sends their heartbeats, many in one call. A grant lasts for its TTL, and each heartbeat renews it until
-the pod's own acquire container has continued the lease.
+They stand in the same queues as all other requests, under the pod's holder name, but no connection waits for them. The
+controller sends their heartbeats, many in one call. A grant lasts for its TTL, and each heartbeat renews it until the
+pod's own acquire container has taken the lease over.
 """
 
 from __future__ import annotations
@@ -22,26 +22,32 @@ if TYPE_CHECKING:
 __all__ = ["ParkedState", "ask", "cancel", "heartbeat", "pod_of", "request_for"]
 
 PREFIX: Final = "pod/"
-"""The beginning of the IDs of these requests. The UID of the pod follows, so that each controller finds them."""
+"""The ID of a parked request is this prefix and the pod's uid, so that every replica of the controller finds it."""
 
 PATIENT: Final = frozenset({Code.QUEUED, Code.ABSENT, Code.PROBING, Code.DUPLICATE, Code.REFUSED})
 """Replies after which the request waits, or is sent again later: another pod with the same holder may be first."""
 
 
 class ParkedState(NamedTuple):
-    """The state of a parked request, and for how many ms it has had it.
-
-    `state` is `queued`, `granted`, `lost` if it must be asked again to return to its place, or `absent` if Redis does
-    not know it, or the pod has continued its lease. The next heartbeat is due in `look_ms`, if that is not negative.
-    """
+    """The state of a parked request in Redis."""
 
     state: str
+    """`queued`, `granted`, `lost` or `absent`.
+
+    A `lost` request must be sent again to return to its place. An `absent` one is unknown to Redis, or its pod has
+    taken the lease over.
+    """
     age_ms: int
+    """For how long the request has had that state."""
     look_ms: int
+    """The time until the next heartbeat is due. Negative if only the regular one is."""
 
 
 def request_for(*asked: Any, pod: str, uid: str, installation: str = "", **terms: Any) -> AcquireRequest:  # noqa: ANN401
-    """Return the request of a pod, the same as its acquire container will make. Takes what `AcquireRequest` does."""
+    """Return the request of a pod, the same that its acquire container will make.
+
+    `asked` are the objects, their permits and the holder, and `terms` further arguments of `AcquireRequest`.
+    """
     owner = Owner(pod=pod, uid=uid, installation=installation)
     objects, permits, holder = asked
     return AcquireRequest(objects, permits, holder, owner, endless=True, request=PREFIX + uid, **terms)
@@ -53,10 +59,10 @@ def pod_of(request: str) -> str:
 
 
 def ask(request: AcquireRequest) -> Flow[str]:
-    """Send a request, and return the code of the reply. Repeating it does no harm.
+    """Send a request, and return the code of the reply. Repeating that does no harm.
 
-    It is `granted` only if the holder has everything already. Otherwise the next heartbeat tells. Raises the error for
-    a refusal, and `Unavailable`.
+    The code is `granted` only if the holder has everything already. Otherwise the next heartbeat tells of the grant.
+    Raises the error for a refusal, and `Unavailable`.
     """
     answer = yield request.call("wait")
     code = str(answer.reply[0])
@@ -66,12 +72,12 @@ def ask(request: AcquireRequest) -> Flow[str]:
 
 
 def cancel(request: AcquireRequest, reason: str) -> Flow[None]:
-    """Give back the place of a request, or its grant if the pod has not continued it. Raises `Unavailable`."""
+    """Give up the place of a request, or its grant if the pod has not taken that over. Raises `Unavailable`."""
     yield request.cancel(reason)
 
 
 def heartbeat(namespace: str, requests: Sequence[str]) -> Flow[list[ParkedState]]:
-    """Keep the places and grants of requests, and return the standing of each. Raises `Unavailable`."""
+    """Keep the places and grants of these requests, and return the state of each. Raises `Unavailable`."""
     answer = yield Call(FUNCTIONS["permit_heartbeat"], layout.dirty(namespace), tuple(requests))
     rows = answer.reply[2:]
     return [ParkedState(str(rows[i]), int(rows[i + 1]), int(rows[i + 2])) for i in range(0, len(rows), 3)]

@@ -22,7 +22,7 @@ __all__ = ["Paused", "pause", "resume"]
 PAUSE: Final = FUNCTIONS["permit_pause"]
 RESUME: Final = FUNCTIONS["permit_resume"]
 SLOT_REASON_MAX: Final = 200
-"""Characters that are kept of the reason for a slot: each call reads those of all slots."""
+"""The most characters that are kept of the reason for a slot's pause, because each call reads those of all slots."""
 
 
 class Paused(NamedTuple):
@@ -46,7 +46,7 @@ class Paused(NamedTuple):
 def pause(keys: ObjectKeys, duration_ms: int | None, by: str, reason: str, slots: tuple[str, ...] = ()) -> Flow[Paused]:
     """Pause an object or some of its slots for a time, or with None until a resume. Raises `NotFound`."""
     if slots:
-        reason = reason[:SLOT_REASON_MAX].replace("\t", " ")
+        reason = reason[:SLOT_REASON_MAX].replace("\t", " ")  # in a slot's stored pause, a tab stands for a line break
     arguments = (new_request_id(), duration_ms or 0, by, reason, " ".join(slots))
     return _change(keys, Call(PAUSE, keys.meta, arguments, CONFIGURED), slots)
 
@@ -58,14 +58,15 @@ def resume(keys: ObjectKeys, by: str, slots: tuple[str, ...] = ()) -> Flow[Pause
 
 @reads
 def _change(keys: ObjectKeys, call: Call, slots: tuple[str, ...]) -> Flow[Paused]:
-    code, _, now_ms, own, parents, of_slots = (yield call).reply
+    """Make the call that pauses or resumes, and return the pause that is in force afterwards."""
+    code, _, now_ms, own_pause, parent_pause, slot_pauses = (yield call).reply
     if code == Code.ABSENT:
         raise absent(keys.parent)
     if code == Code.IMPOSSIBLE:
         raise _unknown_slot(keys, slots)
-    named = [pause for pause in SlotPause.parse_lines(of_slots) if pause.slot in slots]
-    named.sort(key=lambda pause: pause.until_ms or float("inf"))
-    in_force = [*named, *Pause.in_force(own, parents, keys.key)]
+    named_pauses = [pause for pause in SlotPause.parse_lines(slot_pauses) if pause.slot in slots]
+    named_pauses.sort(key=lambda pause: pause.until_ms or float("inf"))
+    in_force = [*named_pauses, *Pause.in_force(own_pause, parent_pause, keys.key)]
     return Paused(str(code), in_force[0] if in_force else None, int(now_ms))
 
 

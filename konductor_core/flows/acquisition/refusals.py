@@ -39,9 +39,9 @@ def refusal(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
     if reply.code == Code.IMPOSSIBLE:
         return _impossible(request, reply)
     if reply.code in {Code.DUPLICATE, Code.CROWDED, Code.LOST}:
-        return _of_members(request, reply)
+        return _cannot_join(request, reply)
     if reply.code == Code.FIXED:
-        return _fixed(request, name)
+        return _unchangeable_lease(request, name)
     if reply.code == Code.ENDLESS:
         return InvalidInput(
             f"{name} has leases with ttl 0, and no pod is known whose end releases them",
@@ -52,7 +52,7 @@ def refusal(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
 
 def _denial(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
     """Return the error for a valid request that gets no permits now."""
-    name, held = reply.object, f"{reply.usage}, {reply.waiting} waiting"
+    name, usage = reply.object, f"{reply.usage}, {reply.waiting} waiting"
     if reply.code == Code.UNINVITED:
         host = request.objects[0].namespace
         return not_shared(host, guest_of(request.holder, host))
@@ -61,9 +61,9 @@ def _denial(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
     if reply.code == Code.CANCELLED:
         return Denied(f"the request for {name} was cancelled")
     if reply.paused:
-        held = f"{reply.paused}, {reply.waiting} waiting"
-    error = WouldBlock(f"{name} would block: {held}")
-    is_behind_itself = reply.predecessor or reply.overdue or reply.own_hold  # a further slot would not help
+        usage = f"{reply.paused}, {reply.waiting} waiting"
+    error = WouldBlock(f"{name} would block: {usage}")
+    is_behind_itself = reply.predecessor or reply.overdue or reply.own_hold  # a resumed slot would not help
     if reply.retry_after_ms >= 0:
         error.retry_after = reply.retry_after_ms / 1000
         error.retry_hint = f"try again in {durations.about(reply.retry_after_ms)}"
@@ -74,7 +74,7 @@ def _denial(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
 
 
 def _resume_command(request: AcquireRequest, reply: AcquireReply) -> str:
-    """Return the command that ends the pause in a reply: that of the object or key, of all keys, or of a slot."""
+    """Return the command that ends the pause in a reply: of the object or key, of all keys, or of a slot."""
     import shlex
 
     paused = request.named(reply.object)
@@ -84,7 +84,7 @@ def _resume_command(request: AcquireRequest, reply: AcquireReply) -> str:
     return shlex.join(["koncli", paused.kind.key, "resume", paused.id.partition("/")[2], *slot, "-n", paused.namespace])
 
 
-def _fixed(request: AcquireRequest, name: str) -> Denied:
+def _unchangeable_lease(request: AcquireRequest, name: str) -> Denied:
     """Return the error for a holder that already has a lease of another size, which its kind cannot change."""
     if len(request.objects) == 1 and request.objects[0].kind is Kind.RWMUTEX:
         before, after = ("reads", "write") if request.permits[0] > 1 else ("writes", "read")
@@ -100,9 +100,13 @@ def _fixed(request: AcquireRequest, name: str) -> Denied:
 
 def _impossible(request: AcquireRequest, reply: AcquireReply) -> Impossible:
     """Return the error for a request that exceeds the permits of an object, or those of each namespace."""
-    asked = max(n for o, n in zip(request.objects, request.permits, strict=True) if o.id == reply.object)
-    most, each = (reply.cap, " for each namespace") if 0 < reply.cap < reply.permits else (reply.permits, "")
-    return Impossible(f"{reply.object} has {most} permit{'s' if most > 1 else ''}{each}: {asked} can never be granted")
+    asked = max(
+        permits for keys, permits in zip(request.objects, request.permits, strict=True) if keys.id == reply.object
+    )
+    limit, scope = (reply.cap, " for each namespace") if 0 < reply.cap < reply.permits else (reply.permits, "")
+    return Impossible(
+        f"{reply.object} has {limit} permit{'s' if limit > 1 else ''}{scope}: {asked} can never be granted"
+    )
 
 
 def superseded(what: str, holder: str, winner: str) -> Superseded:
@@ -128,7 +132,7 @@ def _lost_conflict(request: AcquireRequest, reply: AcquireReply) -> Superseded:
     return error
 
 
-def _of_members(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
+def _cannot_join(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
     """Return the error for a request that cannot join the other members of its holder."""
     name, holder = reply.object, request.holder
     if reply.code == Code.DUPLICATE:

@@ -50,7 +50,8 @@ class ReleaseRetry:
         self._answer: Answer | None = None
         self.refusal = ""
         """Why Redis has refused the retry; empty if it has not."""
-        # To mark an acquire as lost erases its deadline, but Redis may still have it. None outlasts one more TTL.
+        # Retries end when Redis has let all these acquires expire. Marking an acquire as lost has erased its deadline,
+        # although Redis may still have the acquire. But none can outlast one more TTL from now.
         lost = [lease, *others] if lease.deadline == -math.inf else others
         lost_ends = [now + acquire.ttl_ms / 1000 if acquire.ttl_ms else math.inf for acquire in lost]
         self._expiry = max(lease.deadline, lease.pending_until, *lost_ends)

@@ -26,18 +26,24 @@ ACQUIRE: Final = FUNCTIONS["permit_acquire"]
 CANCEL: Final = FUNCTIONS["permit_cancel"]
 
 OWN_TTL: Final = -1
-"""As a TTL argument: the object's own, which must not be endless."""
+"""In place of a TTL: use the object's own, which must not be endless."""
 
 OWN_TTL_OR_ENDLESS: Final = -2
-"""As a TTL argument: the object's own, which may be endless, because the lease ends with the holder's pod."""
+"""In place of a TTL: use the object's own, which may be endless, because the lease ends with the holder's pod."""
 
 
 class AcquireRequest:
     """One request for permits of one or more objects of a namespace, all or nothing.
 
-    `claims` says that the caller may begin with a claim, because a thread or task next to it will confirm it. With a
-    `client`, it is a member of its own; without one it acts for its pod or host. `sharing` says which other clients of
-    its holder give way to it. With `is_hold`, the leases outlast their members, and the pod has a `role`.
+    It builds the arguments of `lua/permit_acquire.lua` once, because a waiter sends them many times.
+
+    - `permits` has the number for each of the `objects`.
+    - With `endless`, the object's own TTL may be endless.
+    - `request` is the request's ID, by default a new one. `began` is the start of its wait, by the boot clock.
+    - With a `client`, the request is a member of the lease by itself. Without one, it acts for its pod or host.
+    - `sharing` says which other clients of the same holder give way to it.
+    - `job` is the age by which `onConflict` compares it.
+    - With `is_hold`, the leases outlast their members, and the pod has a `role` in that hold.
     """
 
     __slots__ = (
@@ -78,24 +84,27 @@ class AcquireRequest:
         self.objects = objects
         self.permits = permits
         self.holder, self.job = holder, job
+        # The caller sets `claims` if it may begin with an unconfirmed grant, because a thread or task will confirm it.
+        # `is_waiting` becomes true once Redis has queued the request.
         self.claims = self.is_waiting = False
         self.member = member_name(owner, client)
         self.request = request or new_request_id()
         self.began, self.client, self.sharing = began, client, sharing
         self.key = objects[0].meta
         self.head = (self.request, holder)
-        own = OWN_TTL_OR_ENDLESS if endless else OWN_TTL
-        ttl = own if ttl_ms is None else ttl_ms
+        own_ttl = OWN_TTL_OR_ENDLESS if endless else OWN_TTL
+        ttl = own_ttl if ttl_ms is None else ttl_ms
         self._others: tuple[str, ...] = ()
+        # The arguments after the mode: the fixed ones, the further objects with their permits, and named options.
         self._tail: tuple[str | int, ...] = (priority, ttl, owner.place, owner.uid, owner.node, permits[0])
         if len(objects) > 1:
-            self._others = tuple([each.id for each in objects[1:]])
+            self._others = tuple([other.id for other in objects[1:]])
             self._tail += tuple([part for pair in zip(self._others, permits[1:], strict=True) for part in pair])
         if owner.installation:
             self._tail += ("installation", owner.installation)
         if client:
             self._tail += ("client", client)
-        if job.uid and any(each.kind is Kind.MUTEX for each in objects):
+        if job.uid and any(target.kind is Kind.MUTEX for target in objects):
             self._tail += ("work", job.uid) if job.time_ms is None else ("work", job.uid, "time", job.time_ms)
             if job.is_final:
                 self._tail += ("final", 1)
@@ -105,24 +114,24 @@ class AcquireRequest:
     @property
     def lists(self) -> tuple[str, ...]:
         """The lists on which the waiter blocks: its own, and those that any waiter of an object may pop."""
-        return (keys.wake(self.objects[0].namespace, self.request), *[each.guard for each in self.objects])
+        return (keys.wake(self.objects[0].namespace, self.request), *[target.guard for target in self.objects])
 
     @property
     def what(self) -> str:
         """The objects' names for messages: `semaphore/x`, or several with commas."""
-        return ", ".join(each.id for each in self.objects)
+        return ", ".join(target.id for target in self.objects)
 
     def named(self, name: str) -> ObjectKeys:
         """Return the keys of the object that a reply names."""
-        return next(each for each in self.objects if each.id == name)
+        return next(target for target in self.objects if target.id == name)
 
     def keep_permits(self) -> None:
-        """Let the request make no lease smaller that its client holds: other blocks rely on those permits."""
+        """Keep the request from shrinking a lease that its client holds: other blocks rely on those permits."""
         if self.client:
             self._tail += ("block", 1)
 
     def succeed(self, clients: str) -> None:
-        """Note which of the clients that hold under the same name, one on each line, give way to this request."""
+        """Name in the request the holder's other `clients`, one on each line, that give way to it."""
         ended = [client for client in clients.split("\n") if self.sharing and self.sharing.gives_way(client)]
         self._tail += ("ended", "\n".join(ended))
 
@@ -145,7 +154,7 @@ class AcquireRequest:
 
 
 class AcquireReply(NamedTuple):
-    """The reply to an acquire, without the leases of a grant. The function sends each field under its name here."""
+    """The reply to an acquire, without the leases of a grant. The Redis Function sends each field under this name."""
 
     code: str
     next_change_ms: int
@@ -160,8 +169,9 @@ class AcquireReply(NamedTuple):
     retry_after_ms: int = -1
     """Of a refused try: the time until its windows have room and its pauses have ended; -1 if that is not known."""
     share: int = 0
+    """The permits that the holder's namespace uses."""
     cap: int = 0
-    """The permits that the holder's namespace uses, and the object's `maxPerNamespace`; 0 if it has none."""
+    """The object's `maxPerNamespace`, or 0 if it has none."""
     winner: str = ""
     """The holder that has superseded the request."""
     pause: str = ""
@@ -171,7 +181,7 @@ class AcquireReply(NamedTuple):
     paused_slots: str = ""
     """The pauses of its slots, as they are stored."""
     must_ask: int = 0
-    """1 if the request is not plain: after a grant it is sent again, and a renewal does not confirm it."""
+    """1 if a renewal cannot confirm a grant of this request, so that the request must be sent again."""
     clients: str = ""
     """Of the code `held`: the other clients that hold under this name, one on each line."""
     overtaken_by: str = ""
@@ -203,7 +213,7 @@ class AcquireReply(NamedTuple):
 
     @property
     def paused(self) -> str:
-        """The words for an object that grants nothing at present; empty for any other."""
+        """The description of the object's pause, such as `paused for another 12s`. Empty if it is not paused."""
         if self.pause:
             from konductor_core.models.pauses import Pause  # slow to import
 

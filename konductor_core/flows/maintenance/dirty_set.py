@@ -1,4 +1,7 @@
-"""Finds the objects of a namespace that have changed since the controller last reconciled them."""
+"""Finds the objects of a namespace that have changed since the controller last reconciled them.
+
+Every Redis Function that changes an object adds it to the namespace's *dirty set*, with the time of the change.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +32,15 @@ def changed(namespace: str) -> Flow[list[str]]:
 
 
 def listed(namespace: str) -> Flow[int]:
-    """Return the number of objects that a namespace lists. Users may list millions."""
+    """Return the number of objects in a namespace's index, without reading it: users may have made millions."""
     return int((yield Command(("SCARD", layout.index(namespace)))))
 
 
 def clean(namespace: str, snapshots: Mapping[str, int]) -> Flow[None]:
-    """Record that objects were reconciled, each with the server's time of its snapshot in ms."""
+    """Remove reconciled objects from the dirty set.
+
+    `snapshots` has the server's time in ms at which each was read. An object that has changed since then stays.
+    """
     pairs = list(snapshots.items())
     for at in range(0, len(pairs), CLEANED_AT_ONCE):
         args = tuple(part for pair in pairs[at : at + CLEANED_AT_ONCE] for part in pair)
@@ -42,6 +48,6 @@ def clean(namespace: str, snapshots: Mapping[str, int]) -> Flow[None]:
 
 
 def now_ms(namespace: str) -> Flow[int]:
-    """Return the time in ms of the server that has a namespace."""
+    """Return the time in ms of the server that stores a namespace. A `dirty_clean` of no objects reports it."""
     answer = yield Call(CLEAN, layout.dirty(namespace), ())
     return int(answer.reply[2])

@@ -21,9 +21,9 @@ def read_rights(namespace: str) -> tuple[str, str]:
 
 
 def read_vacancy(now_ms: int) -> Flow[str]:
-    """Return the namespace of the controllers if none of them leads.
+    """Return the namespace of the controllers if none of them leads, and otherwise an empty text.
 
-    Return nothing if no controller has announced itself, as without a cluster, or if the user may not ask.
+    The text is also empty if no controller has announced itself, as without a cluster, or if the user may not ask.
     """
     try:
         namespace = yield Command(("GET", layout.ELECTION))
@@ -33,7 +33,7 @@ def read_vacancy(now_ms: int) -> Flow[str]:
         pass
     except Unavailable as error:
         if error.is_transient or not error.answered:
-            raise
+            raise  # an outage; anything else is a refusal, since this user lacks the right
     return ""
 
 

@@ -18,19 +18,23 @@ __all__ = ["Latch", "count_waiter", "drop_waiter", "latch"]
 
 
 class Latch(NamedTuple):
-    """The state of a latch: its phase, the last cycle that opened (0 for none), when in ms, and why it failed.
-
-    A finished wait group and a Once that is done are also `Open`.
-    """
+    """The state of a barrier, wait group, gate or Once."""
 
     phase: str
+    """A finished wait group and a Once that is done are also `Open`."""
     last_cycle: int
+    """The last cycle that opened, or 0."""
     opened_ms: int
+    """When that cycle opened."""
     reason: str
+    """Why the latch has failed."""
     cyclic: bool
 
     def is_open(self, since_ms: int, cycle_then: int) -> bool:
-        """Return whether it is open for a waiter since `since_ms`, when `cycle_then` was the last open cycle."""
+        """Return whether a pod may pass that has waited since `since_ms`, when `cycle_then` was the last open cycle.
+
+        A cyclic latch may have opened and begun its next cycle since the controller last looked. That also counts.
+        """
         if self.phase == "Open" or not self.cyclic:
             return self.phase == "Open"
         return self.last_cycle > cycle_then or 0 < since_ms <= self.opened_ms
@@ -58,6 +62,7 @@ def count_waiter(keys: ObjectKeys, pod: str, uid: str) -> Flow[None]:
 
     As with any wait, this creates a missing key, so that its deadline counts and its conditions are evaluated.
     """
+    # A barrier's function also takes a holder, a cycle and an epoch; a wait group's, a round and `allow_idle`.
     arguments: dict[Kind, tuple[str | int, ...]] = {Kind.BARRIER: ("", 0, ""), Kind.WAITGROUP: (0, 0)}
     more = (*arguments.get(keys.kind, ()), waiter_name(pod, pod))
     yield Call(FUNCTIONS[f"{keys.kind.key}_wait"], keys.meta, (f"pod/{uid}", *more))

@@ -1,4 +1,8 @@
-"""The controller's notes on shared namespaces: the guests of a host for the functions, and the hosts of a guest."""
+"""Stores in Redis who may use a shared namespace.
+
+A *host* namespace shares its objects with *guest* namespaces. The controller notes the guests of each host, which the
+Redis Functions enforce, and the hosts of each guest.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +24,7 @@ NOTE_TTL: Final = 2 * MINUTE
 PATIENCE: Final = 30 * SECOND
 """Time in ms for which a pod waits for its access: the webhook may admit it before a controller has granted that."""
 RETRY: Final = 0.5
+"""Seconds between two looks at the access."""
 
 
 def note_guests(host: str, guests: Collection[str]) -> Flow[None]:
@@ -28,14 +33,14 @@ def note_guests(host: str, guests: Collection[str]) -> Flow[None]:
 
 
 def is_shared(host: str) -> Flow[bool]:
-    """Tell if a controller has noted guests of a namespace in the last two minutes."""
+    """Return whether a controller has noted guests of a namespace in the last two minutes."""
     return int((yield Command(("PTTL", layout.guests(host))))) > 0
 
 
-def note_hosts(guest: str, found: Collection[str]) -> Flow[None]:
+def note_hosts(guest: str, host_names: Collection[str]) -> Flow[None]:
     """Note the namespaces that a guest has access to, for the next two minutes."""
     key = layout.hosts(guest)
-    yield Command(("SET", key, " ".join(sorted(found)), "PX", NOTE_TTL) if found else ("UNLINK", key))
+    yield Command(("SET", key, " ".join(sorted(host_names)), "PX", NOTE_TTL) if host_names else ("UNLINK", key))
 
 
 def hosts(guest: str) -> Flow[list[str]]:
@@ -44,7 +49,10 @@ def hosts(guest: str) -> Flow[list[str]]:
 
 
 def await_access(guest: str, host: str) -> Flow[None]:
-    """Wait for a while until a guest is invited. If it is not by then, or Redis is away, the next call says so."""
+    """Wait up to `PATIENCE` until `host` lists `guest` among its guests.
+
+    This raises nothing if the access stays missing or Redis is away: the caller's next call reports that.
+    """
     now = yield Clock()
     deadline = WaitDeadline(f"namespace {host}", PATIENCE, now)
     while deadline.left(now):

@@ -1,4 +1,7 @@
-"""The installation that Redis belongs to, and what a takeover changes in a namespace."""
+"""Reads and writes the marker that says which installation of Konductor a Redis belongs to.
+
+Another installation may take the Redis over, as after a move to a new cluster. It then inherits the objects.
+"""
 
 from __future__ import annotations
 
@@ -16,19 +19,19 @@ __all__ = ["claim", "inherit_objects", "read_mark", "write_mark"]
 
 
 def read_mark() -> Flow[InstallationMarker | None]:
-    """Return the mark of Redis; None if it is new, has lost its data, or has only met earlier releases."""
+    """Return the marker, or None if Redis is new, has lost its data, or has only met earlier releases."""
     text = yield Command(("GET", layout.INSTALLATION))
     return InstallationMarker.parse(text) if text else None
 
 
 def claim(installation: str) -> Flow[InstallationMarker | None]:
-    """Mark a Redis without a mark. Return the mark that it has then: another installation may have been faster."""
+    """Write the marker unless Redis has one. Return the marker then: another installation may have been faster."""
     yield Command(("SET", layout.INSTALLATION, installation, "NX"))
     return (yield from read_mark())
 
 
 def write_mark(mark: InstallationMarker | None) -> Flow[None]:
-    """Replace the mark, or remove it."""
+    """Replace the marker, or remove it."""
     yield Command(("SET", layout.INSTALLATION, str(mark)) if mark else ("UNLINK", layout.INSTALLATION))
 
 

@@ -38,8 +38,8 @@ def is_marked(namespace: str) -> Flow[bool]:
 
 def are_marked(namespaces: Collection[str]) -> Flow[bool]:
     """Return `is_marked` for all of these namespaces, which one server must have."""
-    found = yield Command(("EXISTS", *map(layout.marker, namespaces)))
-    return int(found) == len(namespaces)
+    existing = yield Command(("EXISTS", *map(layout.marker, namespaces)))
+    return int(existing) == len(namespaces)
 
 
 def has_awaited(namespaces: Collection[str]) -> Flow[bool]:
@@ -48,7 +48,10 @@ def has_awaited(namespaces: Collection[str]) -> Flow[bool]:
 
 
 def mark(system: str, namespace: str) -> Flow[None]:
-    """Set a namespace's marker. If it is missing later, Redis has lost data. `system` lists all marked namespaces."""
+    """Set a namespace's marker. If it is missing later, Redis has lost data.
+
+    `system` is the controller's own namespace, which keeps the list of all marked namespaces.
+    """
     yield from list_namespace(system, namespace)
     yield Command(("SET", layout.marker(namespace), "1"))
 

@@ -30,12 +30,14 @@ def note_mirror(keys: ObjectKeys, uid: str) -> Flow[None]:
 
 
 class Epoch(NamedTuple):
-    """An epoch of an object, the time in ms at which it began, the object's owner, and the TTL of its keys."""
+    """One life of an object, from its creation or reset to the next."""
 
     id: str
     created_ms: int
     owner: str
+    """Who has defined the object: `cr/<uid>` for a custom resource."""
     key_ttl_ms: int = 0
+    """How long an unused key of a keyed object lasts."""
 
 
 @reads
@@ -46,5 +48,5 @@ def epoch_of(keys: ObjectKeys) -> Flow[Epoch | None]:
 
 
 def keep_key(keys: ObjectKeys) -> Flow[None]:
-    """Let a key of a kind that opens last for another keyTTL, if the key exists."""
+    """Let a key of a keyed latch last for another keyTTL, if the key exists."""
     yield Call(FUNCTIONS["permit_keep" if keys.kind is Kind.ONCE else "latch_keep"], keys.meta, ())

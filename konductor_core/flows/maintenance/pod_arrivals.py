@@ -40,7 +40,7 @@ __all__ = [
 EXPECT: Final = FUNCTIONS["latch_expect"]
 REPEAT: Final = FUNCTIONS["latch_repeat"]
 EXPECTED: Final = 1_000
-"""The number of participants that are noted at one object."""
+"""The most participants that are noted at one object."""
 
 
 def has_arrived(keys: ObjectKeys, arrival: str) -> Flow[bool]:
@@ -50,15 +50,14 @@ def has_arrived(keys: ObjectKeys, arrival: str) -> Flow[bool]:
 
 
 class AttemptRecord(NamedTuple):
-    """What an object has noted of an attempt.
-
-    It `has_counted` as one participant, or as a number of `pods` of a non-indexed Job. Its work `is_withdrawn` if an
-    earlier arrival no longer counts.
-    """
+    """What a barrier or wait group has stored about one attempt, such as one Job, at some work."""
 
     has_counted: bool
+    """True if the attempt has counted as one participant."""
     pods: int
+    """The number of its pods that have counted, for a non-indexed Job."""
     is_withdrawn: bool
+    """True if an earlier arrival of the same work no longer counts."""
 
 
 @reads
@@ -85,18 +84,19 @@ def withdraw_repeated(keys: ObjectKeys, repeats: Sequence[Repeat]) -> Flow[None]
 
 
 class Expected(NamedTuple):
-    """A participant that is at work, or has a `failure` and `pending_arrivals`. Unless it `is_listed`, it is removed.
-
-    Only a failure that `is_final` triggers `onFailure: Fail`. `fatal_waits` are the waits that may have caused it.
-    """
+    """A participant that has not arrived: it is at work, or it has failed."""
 
     id: str
     name: str = ""
     failure: Failure | None = None
     pending_arrivals: int = 0
+    """The arrivals that the failed participant still owes."""
     is_final: bool = True
+    """Only a final failure triggers `onFailure: Fail`."""
     is_listed: bool = True
+    """False removes a participant without a failure from the object's list."""
     fatal_waits: tuple[str, ...] = ()
+    """The waits that may have caused the failure."""
 
     @property
     def is_at_work(self) -> bool:
@@ -124,12 +124,15 @@ def report(
     is_gang_queued: bool = False,
     began_ms: int = 0,
 ) -> Flow[int | None]:
-    """Note who is at work and who has failed; `unlisted` more are at work. A failure creates a missing key.
+    """Note who is at work and who has failed. A failure creates a missing key.
 
-    Return the arrivals without which the object cannot open, or None if it does not exist or has another `epoch`.
-    Those that are missing because of superseded work do not count.
+    `unlisted` is the number of further participants at work that `expected` does not name.
+
+    Return the number of arrivals that the object still needs to open, apart from those of superseded work. Return None
+    if the object does not exist or has another `epoch`.
     """
-    rows = sorted(expected, key=lambda each: (each.failure is None, not each.is_listed))
+    # Only `EXPECTED` rows are sent, so the failures come first, and then those at work.
+    rows = sorted(expected, key=lambda participant: (participant.failure is None, not participant.is_listed))
     unlisted += sum(row.is_at_work for row in rows[EXPECTED:])
     participants = [row.record(keys.namespace) for row in rows[:EXPECTED]]
     answer = yield Call(
@@ -145,7 +148,7 @@ def note_hold(barrier: ObjectKeys, holder: str, *, is_superseded: bool) -> Flow[
 
 def expect(keys: ObjectKeys, pods: Mapping[str, str]) -> Flow[bool]:
     """Note the pods that are known to arrive, as ID and name. Return False if the object does not exist."""
-    return (yield from report(keys, [Expected(*each) for each in pods.items()])) is not None
+    return (yield from report(keys, [Expected(*id_and_name) for id_and_name in pods.items()])) is not None
 
 
 @reads

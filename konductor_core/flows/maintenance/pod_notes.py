@@ -1,4 +1,9 @@
-"""Notes of the installation of a pod. A request writes the webhook's mark, and a controller what it has seen."""
+"""Records which installation of Konductor each pod belongs to.
+
+After a takeover, pods of the former cluster may still hold leases. This cluster's API does not know them, which must
+not be taken for their end. A pod's request stores the installation that the webhook gave it, and a controller stores
+its own for the pods that it sees.
+"""
 
 from __future__ import annotations
 
@@ -30,17 +35,20 @@ def installation_of(namespace: str, uid: str) -> Flow[str]:
 
 
 def unknown_among(namespace: str, uids: Collection[str]) -> Flow[frozenset[str]]:
-    """Return those pods that the installation of Redis does not know; none without one, or without the right to ask."""
+    """Return the pods that are not noted as belonging to the installation that Redis belongs to.
+
+    The result is empty if Redis has no marker, or if this user may not read it.
+    """
     try:
-        mark = (yield from read_mark()) if uids else None
+        marker = (yield from read_mark()) if uids else None
     except Unavailable as error:
         if error.is_transient or not error.answered:
             raise
-        mark = None
-    if mark is None:
+        marker = None
+    if marker is None:
         return frozenset()
     unknown = set()
     for uid in uids:
-        if (yield from installation_of(namespace, uid)) != mark.installation:
+        if (yield from installation_of(namespace, uid)) != marker.installation:
             unknown.add(uid)
     return frozenset(unknown)

@@ -1,4 +1,8 @@
-"""Signs of life of keepers. A pod that the API no longer has may still work, as after `kubectl delete --force`."""
+"""Records whether a pod's *keeper*, the sidecar that renews its leases, still runs.
+
+After `kubectl delete --force` the API no longer has a pod, although its containers may still work. So the controller
+looks for this sign of life before it gives the pod's permits to another.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ def leave(namespace: str, uid: str) -> Flow[None]:
 
 
 def linger(namespace: str, uid: str) -> Flow[None]:
-    """Note that the keeper of a pod has stopped, perhaps before the app."""
+    """Note that the keeper of a pod has stopped, but let it count as alive for `LINGER`: the app may still run."""
     yield Command(("SET", layout.alive(namespace, uid), "1", "PX", LINGER))
 
 
@@ -38,7 +42,7 @@ def note_gone(namespace: str, uid: str) -> Flow[None]:
 
 
 def is_gone(namespace: str, uid: str) -> Flow[bool]:
-    """Return whether the controller notes that a pod has ended for the API."""
+    """Return whether `note_gone` was called for a pod, after giving the controller `NOTICE` to do so."""
     yield Sleep(NOTICE)
     return bool((yield Command(("GET", layout.gone(namespace, uid)))))
 

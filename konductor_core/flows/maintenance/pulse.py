@@ -1,4 +1,8 @@
-"""The controller's pulse in a namespace. The functions take its absence for an outage: see `lua/lib/grace.lua`."""
+"""Writes the controller's *pulse*, its regular sign that it can reach Redis.
+
+If the pulse stops, the Redis Functions assume an outage in which holders could not renew either, and give leases a
+grace period: see `lua/lib/grace.lua`.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,8 @@ __all__ = ["note", "stop"]
 def note(namespace: str, moving_ms: int = 0) -> Flow[int]:
     """Note that Redis can be reached, and return the ms that are left of a grace period.
 
-    For `moving_ms`, pods may still use a former address, and keep their leases without a renewal.
+    `moving_ms` is for a change of Redis's address: for that long, pods may still use the former one, and keep their
+    leases without a renewal.
     """
     answer = yield Call(FUNCTIONS["pulse_note"], layout.pulse(namespace), (moving_ms,))
     return int(answer.reply[2])

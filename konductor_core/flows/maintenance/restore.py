@@ -20,23 +20,24 @@ __all__ = ["RecoveredState", "restore"]
 
 
 class RecoveredState(NamedTuple):
-    """The last known state of an object: the `fields` of its hash, and `lists` such as its holders or arrivals.
-
-    For `delay_ms` no key and no slot is granted, because the leases of some are lost.
-    """
+    """The last known state of an object."""
 
     fields: Record
+    """The fields of the object's hash."""
     lists: dict[str, list[Record]]
+    """Its lists by name, such as its holders or arrivals."""
     delay_ms: int = 0
+    """The time for which no key and no slot is granted, because some of their leases are lost and may be in use."""
 
 
 def restore(
     keys: ObjectKeys, spec: Spec, labels: Mapping[str, str], owner: str, state: RecoveredState, *, within: str = ""
 ) -> Flow[bool]:
-    """Restore an object with this spec; return False if it exists or was deleted a moment ago.
+    """Restore an object with this spec. Return False if it exists, or was deleted a moment ago.
 
-    Each lease gets its full TTL from now. Leases that were released since are left out. Keys are restored before their
-    object, with its epoch as `within`.
+    Each lease gets its full TTL from now. Leases that were released since are left out.
+
+    The keys of a keyed object are restored before the object itself, with the object's epoch as `within`.
     """
     records = to_words(encode_spec(spec.of_key(keys.key)), state=[state.fields], **state.lists)
     answer = yield from call(keys, "import", owner, compact(dict(labels)), within, state.delay_ms, *records)

@@ -1,1 +1,1 @@
-"""Flows of the kinds that open: barriers, wait groups, gates and Once."""
+"""Flows of the *latches*, the kinds that open for all waiters at once: barriers, wait groups, gates and Once."""

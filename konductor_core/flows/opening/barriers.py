@@ -83,7 +83,7 @@ class Opened(NamedTuple):
 
 
 class _BarrierWait(LatchWait[Opened]):
-    """A wait at a barrier: for `cycle`, or the last one in which `holder` arrived."""
+    """A wait until a cycle of a barrier is open: `cycle`, or else the last one in which `holder` arrived."""
 
     function: ClassVar[str] = FUNCTIONS["barrier_wait"]
     failure = BarrierFailed
@@ -113,11 +113,14 @@ def arrive(
     pod: str = "",
     ended: Literal["", "keep", "rename"] = "",
 ) -> Flow[Arrived]:
-    """Count one arrival, which people know by its `name`; waits up to `exist_ms` for a barrier that does not exist yet.
+    """Count one arrival. If the barrier does not exist yet, wait up to `exist_ms` for it.
 
-    With the uid of a `pod`, `withdraw` takes it back. For a pod that has `ended`, a failed barrier keeps it.
-    Calls with the same `request` count once and get the same answer. Raises `NotFound` after that time,
-    `BarrierFailed`, `Unavailable` (also if too few replicas acknowledged it).
+    `name` is how messages show the participant. Calls with the same `request` count once and get the same answer.
+
+    `pod` is the UID of the pod that arrives, by which `withdraw` can take the arrival back. `ended` is set for a pod
+    that has ended and cannot arrive again: a failed barrier then keeps the arrival for its reopening.
+
+    Raises `NotFound` after `exist_ms`, `BarrierFailed`, and `Unavailable`, also if too few replicas acknowledged it.
     """
     participant = Participant.of(arrival, name)
     about = about_participant(participant, pod=pod, ended=ended)
@@ -148,10 +151,12 @@ def arrive_and_wait(
     who: str = "",
     on_leave: Callable[[Arrived], object] | None = None,
 ) -> Flow[Opened]:
-    """Arrive, then wait for the cycle in which that counts. Also raises `Replaced` if the epoch ends meanwhile.
+    """Arrive, then wait until the cycle of that arrival is open.
 
-    With `on_leave`, a wait that ends otherwise takes its arrival back, and passes it to that function: a retry may come
-    under another ID.
+    If `on_leave` is given, a wait that ends with an error withdraws its arrival, and passes it to `on_leave`. Otherwise
+    a retry under another ID would count a second time.
+
+    Raises the errors of `arrive` and `wait`, and `Replaced` if the barrier is reset or deleted meanwhile.
     """
     participant, request = Participant.of(arrival, name), new_request_id()
     arrived: Arrived | None = None
@@ -161,6 +166,7 @@ def arrive_and_wait(
             return None
         if on_leave and arrived:
             on_leave(arrived)
+        # Without a reply we cannot know whether the arrival counted, so Redis withdraws only what this request made.
         about = about_participant(participant, request=request if arrived is None else "")
         return Call(WITHDRAW, keys.meta, (participant.id, *about), seconds=CLEANUP_TIMEOUT)
 
@@ -176,7 +182,10 @@ def arrive_and_wait(
 
 
 def arrive_again(keys: ObjectKeys, participant: Participant, earlier: Arrived) -> Flow[int | None]:
-    """Repeat an arrival that was taken back, unless its cycle is over. Return that cycle, or None after a reset."""
+    """Repeat an arrival that was withdrawn, unless its cycle is over.
+
+    Return the cycle to wait for, or None if the barrier is not cyclic or was reset since.
+    """
     epoch, cycle, cyclic = yield Command(("HMGET", keys.meta, "epoch", "cycle", "cyclic"))
     if (epoch, cycle) == (earlier.epoch, str(earlier.cycle)):
         yield from arrive(keys, participant, 0)
@@ -184,7 +193,10 @@ def arrive_again(keys: ObjectKeys, participant: Participant, earlier: Arrived) -
 
 
 def withdraw(keys: ObjectKeys, participant: Participant, pod: str = "") -> Flow[bool]:
-    """Take back an arrival; return whether there was one. An open barrier keeps it, unless a gang's `pod` made it."""
+    """Take back an arrival, and return whether there was one.
+
+    An open barrier keeps its arrivals, except that of a gang's `pod`.
+    """
     answer = yield Call(WITHDRAW, keys.meta, (participant.id, *about_participant(participant, pod=pod)))
     return bool(answer.reply[0] == Code.LEFT)
 
@@ -198,9 +210,10 @@ def wait(
     must_exist: bool = False,
     who: str = "",
 ) -> Flow[Opened]:
-    """Wait until the barrier is open. At a cyclic one, wait for `cycle`, or the holder's last one, or the current one.
+    """Wait until the barrier is open. A timeout of None waits without end, and 0 asks once.
 
-    Waits without end for a timeout of None, asks once for 0. Raises `WaitTimeout`, `BarrierFailed`, `NotFound` (with
-    `must_exist`), `Unavailable`.
+    At a cyclic barrier, wait for `cycle`; without one, for the holder's last cycle, or else the current one.
+
+    Raises `WaitTimeout`, `BarrierFailed`, `NotFound` (with `must_exist`), `Unavailable`.
     """
     return (yield from _BarrierWait(keys, holder, cycle or 0, who=who).run(timeout_ms, must_exist=must_exist))

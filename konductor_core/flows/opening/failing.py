@@ -34,15 +34,20 @@ class Transition(NamedTuple):
 
 
 def fail(keys: ObjectKeys, reason: str) -> Flow[Transition]:
-    """End all waits with a reason, as one line. Raises `InvalidInput`, `NotFound`, and `Denied` if it is open."""
-    line = " ".join("".join(each if each.isprintable() else " " for each in check_text(reason, "reason")).split())
+    """Fail an object, which ends all its waits with the `reason`, joined into one line.
+
+    Raises `InvalidInput`, `NotFound`, and `Denied` if the object is open already.
+    """
+    line = " ".join(
+        "".join(character if character.isprintable() else " " for character in check_text(reason, "reason")).split()
+    )
     if not line:
         raise InvalidInput("reason is empty: say what has failed, for the logs of the waiters")
     return (yield from _change(keys, "fail", (line,)))
 
 
 def reopen(keys: ObjectKeys, timeout_ms: int | None, detail: str) -> Flow[Transition]:
-    """Let a failed object wait again, with all finished work. Raises `InvalidInput`, `NotFound`."""
+    """Let a failed object wait again, keeping the arrivals that it has. Raises `InvalidInput`, `NotFound`."""
     if timeout_ms == 0:
         raise InvalidInput("timeout 0s is too short: leave it out for that of the barrier")
     return (yield from _change(keys, "reopen", (timeout_ms or 0, detail)))

@@ -29,10 +29,10 @@ EVALUATE: Final = FUNCTIONS["gate_evaluate"]
 OVERRIDE: Final = FUNCTIONS["gate_override"]
 
 OLD_FAILURE: Final = 5 * SECOND
-"""The age from which the reason of a failure may no longer be the present state."""
-
+"""The age from which a message says when a gate failed: the objects that its reason names may have changed since."""
 
 OPENING: Final = frozenset(kind for kind in Kind if kind.opens)
+"""The kinds of latches."""
 
 
 class Overridden(NamedTuple):
@@ -99,9 +99,9 @@ class _GateWait(LatchWait[Passed]):
 def targets(spec: GateSpec, namespace: str) -> list[ObjectRef]:
     """Return the gates that the conditions of a gate in `namespace` name."""
     return [
-        ObjectRef(each.type, each.namespace or namespace, each.name)
-        for each in spec.conditions
-        if each.type == Kind.GATE
+        ObjectRef(condition.type, condition.namespace or namespace, condition.name)
+        for condition in spec.conditions
+        if condition.type == Kind.GATE
     ]
 
 
@@ -120,12 +120,12 @@ def define(keys: ObjectKeys, spec: GateSpec, labels: Mapping[str, str] | None, o
     return (yield from objects.define(keys, spec, labels, owner))
 
 
-def _targets_of(gate: ObjectRef, home: str) -> Flow[list[ObjectRef]]:
+def _targets_of(gate: ObjectRef, own_namespace: str) -> Flow[list[ObjectRef]]:
     """Return the gates that a gate refers to; none if it does not exist, or if another namespace may not be read."""
     try:
         status = yield from flows.snapshots.read_gate(ObjectKeys(gate.namespace, Kind.GATE, gate.name))
     except Unavailable as error:
-        if gate.namespace == home or error.is_transient:
+        if gate.namespace == own_namespace or error.is_transient:
             raise
         return []
     except KonductorError:
@@ -136,17 +136,17 @@ def _targets_of(gate: ObjectRef, home: str) -> Flow[list[ObjectRef]]:
 def in_run(status: GateStatus) -> Flow[GateSpec]:
     """Return the spec that applies to one key of a gate.
 
-    A condition without a key means the gate's own key of each keyed object that opens.
+    A condition that names a keyed latch without a key means that latch's key of the same name as the gate's.
     """
     from dataclasses import replace
 
     conditions = []
     for condition in status.spec.conditions:
-        found = None
+        target = None
         if status.key and condition.key is None and condition.type in OPENING:
             namespace, kind = condition.namespace or status.namespace, Kind(condition.type)
-            found = yield from objects.find(ObjectKeys(namespace, kind, condition.name, run=status.key))
-        conditions.append(replace(condition, key=found.key) if found and found.key else condition)
+            target = yield from objects.find(ObjectKeys(namespace, kind, condition.name, run=status.key))
+        conditions.append(replace(condition, key=target.key) if target and target.key else condition)
     return replace(status.spec, conditions=tuple(conditions))
 
 
@@ -164,14 +164,14 @@ def override(keys: ObjectKeys, to: Literal["Open", "Closed", ""]) -> Flow[Overri
 
 
 def evaluate(keys: ObjectKeys, epoch: str, spec: GateSpec, verdict: ConditionsVerdict) -> Flow[bool]:
-    """Store the verdict on the conditions of `spec`; return whether that changed the gate.
+    """Store the verdict on the conditions of `spec`, and return whether that changed the gate.
 
-    It does not if the gate has had a new epoch, new conditions or a verdict since.
+    Redis ignores a verdict that is out of date: if the gate has a new epoch or new conditions, or is decided already.
     """
     from konductor_core.models.storing import compact, encode_spec  # slow to import, and waiters need no models
 
     conditions = encode_spec(spec)["conditions"]
-    checks = compact([each.to_dict() for each in verdict.checks])
+    checks = compact([check.to_dict() for check in verdict.checks])
     indexes = " ".join(str(index) for index, check in enumerate(verdict.checks) if check.is_superseded)
     superseded = "1" if verdict.is_superseded else ""
     args = (epoch, conditions, verdict.phase, verdict.met, verdict.reason, checks, superseded, indexes)
@@ -185,7 +185,7 @@ def recheck(keys: ObjectKeys, status: GateStatus, checks: Sequence[Check]) -> Fl
 
     present = [check.to_dict() for check in checks]
     if present == [check.to_dict() for check in status.checks]:
-        present = []
+        present = []  # nothing has changed since the failure, so the gate needs no second list
     if present != [check.to_dict() for check in status.present_checks]:
         args = (status.epoch, encode_spec(status.spec)["conditions"], compact(present))
         yield Call(FUNCTIONS["gate_recheck"], keys.meta, args)

@@ -1,8 +1,11 @@
-"""Wait until a latch opens: the protocol of Barrier, WaitGroup, Gate and Once.
+"""Wait until a *latch* opens: a Barrier, WaitGroup, Gate or Once.
 
-A waiter asks, subscribes to the object's channel, asks again, and then listens. Each later change reaches it as a
-message with all it needs. It asks again when its connection was lost, when the object changes by itself, and every 25
-seconds.
+A waiter asks Redis for the state, subscribes to the object's channel, and asks again, because the latch may have opened
+before the subscription began. Then it listens: each later change reaches it as a message with all that it needs, so a
+thousand waiters do not all ask after every arrival.
+
+It asks again only when its connection was lost, when the object changes by itself (a deadline passes), and every 25
+seconds, as its heartbeat.
 """
 
 from __future__ import annotations
@@ -53,11 +56,15 @@ __all__ = [
 LEAVE: Final = FUNCTIONS["latch_leave"]
 
 PROGRESS_INTERVAL: Final = 1.05
-"""Seconds after which the waiter that a progress message names asks for the changes that were held back."""
+"""Seconds after a progress message at which the one waiter that it names asks again.
+
+Redis sends at most one progress message a second. That waiter's call makes it send the changes that it held back.
+"""
 
 Result = TypeVar("Result")
 
 NO_POD: Final = "-"
+"""Stands for the pod in the name of a waiter that runs in none."""
 
 
 def waiter_name(holder: str, place: str) -> str:
@@ -66,18 +73,21 @@ def waiter_name(holder: str, place: str) -> str:
 
 
 def about_participant(participant: Participant, **more: str) -> Words:
-    """Return the named arguments that follow the ID of a participant. Each takes time, so empty ones are left out."""
+    """Return the named arguments that follow a participant's ID in a call. Empty ones are left out, to save time."""
     return to_words({name: value for name, value in (participant._asdict() | more).items() if value and name != "id"})
 
 
 class LatchState(NamedTuple):
-    """The progress of a latch, `current` of `target`. `note` is a reason, a phase or a holder, by kind."""
+    """The progress of a latch, as a reply or a message reports it."""
 
     epoch: str
     cycle: int = 0
     current: int = 0
+    """A barrier's arrivals, a wait group's members that are not done, or a gate's conditions that are met."""
     target: int = 0
+    """The arrivals needed, the members added, or all conditions. For a Once, the number of failed runs."""
     note: str = ""
+    """Text for people: what is missing, why the latch has failed, or the holder that runs a Once."""
     details: tuple[Any, ...] = ()
     """Only in the reply for a gate: its phase, and 1 if its conditions are not evaluated."""
     open_ms: int = 0
@@ -96,6 +106,7 @@ class LatchReply(NamedTuple):
 
     code: str
     next_change_ms: int
+    """The time until the latch changes by itself, as by a deadline; negative if it will not."""
     state: LatchState
 
     @classmethod
@@ -109,11 +120,12 @@ class LatchReply(NamedTuple):
 
 
 class Message(NamedTuple):
-    """A message on a latch's channel. `progress` names the `waiter` that should ask again after a second."""
+    """A message on a latch's channel."""
 
     type: str
     state: LatchState
     waiter: str = ""
+    """In a `progress` message, the request ID of the waiter that should ask again: see `PROGRESS_INTERVAL`."""
 
     @classmethod
     def parse(cls, text: str) -> Message:
@@ -136,12 +148,14 @@ class Message(NamedTuple):
 class LatchWait(ABC, Generic[Result]):
     """One wait until a latch opens. Each kind of latch has a subclass.
 
-    It waits for `cycle` (0: the function chooses) of `epoch` (empty: of any). `who` is stored with the waiter: see
-    `waiter_name`.
+    With a `cycle` of 0, the Redis Function chooses the cycle to wait for. With an `epoch`, a reset or a deletion ends
+    the wait with `Replaced`; without one, the wait goes on for the new object. `who` is the result of `waiter_name`.
     """
 
     function: ClassVar[str]
+    """The Redis Function that returns the latch's state, and registers the waiter."""
     failure: ClassVar[type[Failed]] = Failed
+    """The error to raise if the latch has failed."""
 
     def __init__(self, keys: ObjectKeys, cycle: int = 0, epoch: str = "", *, who: str = "") -> None:
         self.keys = keys
@@ -149,7 +163,8 @@ class LatchWait(ABC, Generic[Result]):
         self.request = new_request_id()
         self._cycle = cycle
         self._who = who
-        self._awaited = 1  # the cycle that the function chose, as long as the epoch in which it did lasts
+        # The cycle that the function chose at the first call. It holds only within the epoch in which it was chosen.
+        self._awaited = 1
         self._awaited_epoch = ""
 
     @abstractmethod
@@ -191,10 +206,10 @@ class LatchWait(ABC, Generic[Result]):
                     state = yield from self._listen(next_change_ms, deadline)
                     if state is not None:
                         return self.result(state)
-                else:
+                else:  # then ask again: the latch may open before the subscription begins
                     yield Subscribe(self.keys.state, deadline.call_timeout(now))
                     subscribed = True
-            except KeyNeeded:  # the object was created during the wait
+            except KeyNeeded:  # the object was created during the wait, and is keyed: wait for the key of our run
                 if not self.keys.run:
                     raise
                 self.keys, subscribed = self.keys.of_run, False
@@ -204,7 +219,7 @@ class LatchWait(ABC, Generic[Result]):
             now = yield Clock()
 
     def _leave(self, error: BaseException) -> Call | None:
-        """Return the call that removes the waiter. A latch that has failed has none."""
+        """Return the call that removes this waiter. None is needed after a failure, which removes all waiters."""
         return None if isinstance(error, Failed) else Call(LEAVE, self.keys.meta, (self.request,), 0, CLEANUP_TIMEOUT)
 
     def _ask(self, seconds: float) -> Flow[LatchReply]:
@@ -225,6 +240,7 @@ class LatchWait(ABC, Generic[Result]):
         return reply
 
     def _report_missing(self, deadline: WaitDeadline, *, must_exist: bool) -> Flow[int]:
+        """Report that the object does not exist, or raise if that ends the wait. Return the ms to the next report."""
         if self.epoch:
             raise Replaced(f"{self.keys.id} was deleted while this arrival waited")
         if must_exist:
@@ -282,6 +298,7 @@ class LatchWait(ABC, Generic[Result]):
             raise Replaced(f"{self.keys.id} was reset or created again while this arrival waited")
 
     def _failed(self, state: LatchState) -> Flow[Failed]:
+        """Return the error for a latch that has failed, with a hint that may need a read of Redis."""
         hint = yield from failure_hint(self.keys)
         return self.failure(f"{self.keys.id} has failed: {state.note}", hint=hint)
 
@@ -338,7 +355,7 @@ def _repeat_until_created(keys: ObjectKeys, call: Call, exist_ms: int) -> Flow[A
 
 
 def check_replicas(answer: Answer, what: str, remedy: str) -> None:
-    """Raise `Unavailable` if too few replicas acknowledged `what`. The `remedy` counts nothing twice."""
+    """Raise `Unavailable` if too few replicas acknowledged `what`. The `remedy` must be safe to repeat."""
     if answer.acks < answer.replicas:
         raise Unavailable(
             f"{answer.acks} of {answer.replicas} replicas acknowledged {what}: a failover may lose it",

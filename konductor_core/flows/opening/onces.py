@@ -1,4 +1,4 @@
-"""Complete a Once, fail it, and wait until it is done. It begins with an acquire: see `permits`."""
+"""Complete a Once, fail it, and wait until it is done. To begin one is to acquire it: see `acquisition/permits.py`."""
 
 from __future__ import annotations
 
@@ -67,10 +67,10 @@ class _OnceWait(LatchWait[Done]):
 def complete(
     keys: ObjectKeys, holder: str, token: int | None, result: str, *, seconds: float = math.inf
 ) -> Flow[Completed]:
-    """Mark it as done, once in each epoch. Only the same runner may repeat that.
+    """Mark a Once as done. That happens once in each epoch; only the same holder may repeat the call.
 
-    Raises `AlreadyDone`, `LeaseLost` (the lease to run it has ended), `NotHolder`, `NotFound`, `Unavailable` (after
-    `seconds`, too).
+    Raises `AlreadyDone`, `LeaseLost` (the lease to run it has ended), `NotHolder`, `NotFound`, and `Unavailable`, also
+    if Redis does not answer within `seconds`.
     """
     args = (new_request_id(), holder, "" if token is None else token, result)
     answer = yield Call(COMPLETE, keys.meta, args, REPORTED, seconds)
@@ -101,7 +101,7 @@ def _refusal(keys: ObjectKeys, holder: str, code: Any, executor: str) -> Konduct
 
 
 def wait(keys: ObjectKeys, timeout_ms: int | None, *, must_exist: bool = False, who: str = "") -> Flow[Done]:
-    """Wait until it is done: without end for a timeout of None; 0 asks once. The waiter does not run it.
+    """Wait until a Once is done, without running it. A timeout of None waits without end, and 0 asks once.
 
     Raises `WaitTimeout`, `NotFound` (with `must_exist`), `Unavailable`.
     """

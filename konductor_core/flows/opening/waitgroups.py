@@ -82,8 +82,8 @@ class _WaitGroupWait(LatchWait[Finished]):
     def describe(self, state: LatchState) -> str:
         if not state.target:
             return "idle, waiting for the first member"
-        trouble = f"; {state.note}" if state.note else ""
-        return f"{max(0, state.target - state.current)}/{state.target} done, waiting for {state.current} more{trouble}"
+        note = f"; {state.note}" if state.note else ""
+        return f"{max(0, state.target - state.current)}/{state.target} done, waiting for {state.current} more{note}"
 
     def result(self, state: LatchState) -> Finished:
         return Finished(state.current, state.target, state.cycle, state.epoch, state.open_ms)
@@ -103,7 +103,7 @@ def add(
     name: str = "",
     request: str = "",
 ) -> Flow[Counted]:
-    """Add a member, or `count` without a name; waits up to `exist_ms` for a wait group that does not exist yet.
+    """Add one named member, or `count` anonymous ones. If the wait group does not exist yet, wait up to `exist_ms`.
 
     Calls with the same `request` count once and get the same answer. Raises `NotFound`, `Unavailable`.
     """
@@ -122,7 +122,7 @@ def done(
     name: str = "",
     request: str = "",
 ) -> Flow[Counted]:
-    """Mark a member as done, or `count` without a name. Raises `BelowZero`, and the errors of `add`."""
+    """Mark one named member as done, or `count` anonymous ones. Raises `BelowZero`, and the errors of `add`."""
     call = _call(DONE, keys, Participant.of(member, name), count, request)
     answer = yield from call_when_created(keys, call, exist_ms)
     reply = answer.reply

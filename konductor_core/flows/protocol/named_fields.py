@@ -1,4 +1,7 @@
-"""Named fields in the arguments and replies of functions. `lua/lib/records.lua` is the other side."""
+"""Encodes and decodes the named fields in the arguments and replies of the Redis Functions.
+
+A *record* is a set of names with their values. `lua/lib/records.lua` is the other side.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,10 @@ if TYPE_CHECKING:
 
 
 def to_words(record: Mapping[str, str | int], /, **lists: Iterable[Mapping[str, str | int]]) -> tuple[str | int, ...]:
-    """Return a record as arguments: names and values by turns. `+` and the name of a list begin each row of that."""
+    """Return a record and its lists as flat arguments: `name, value, name, value, …`.
+
+    Each row of a list follows as `+`, the name of the list, and the row's own names and values.
+    """
     words = [word for pair in record.items() for word in pair]
     for name, rows in lists.items():
         for row in rows:
@@ -24,10 +30,15 @@ def to_record(words: Sequence[Any], start: int = 0) -> dict[str, Any]:
 
 
 def rows_of(record: Mapping[str, Any], name: str) -> list[dict[str, Any]]:
-    """Return the rows of a table in a reply. The table has the names of its columns, and then all values."""
+    """Return the rows of the table `name` in a reply, or none if the reply lacks it.
+
+    A table is flat: one text with the names of its columns, and then the values of all rows.
+    """
     if name not in record:
         return []
     header, *values = record[name]
     columns = header.split()
+    # Cut the values into rows, and pair each row with the columns. This form runs no Python code per row, which
+    # matters for a barrier with thousands of arrivals.
     rows = zip(*[iter(values)] * len(columns), strict=True)
-    return list(map(dict, map(zip, repeat(columns), rows)))  # a barrier has thousands
+    return list(map(dict, map(zip, repeat(columns), rows)))

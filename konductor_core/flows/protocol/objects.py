@@ -46,8 +46,10 @@ _MECHANISM: Final = {
     Kind.WAITGROUP: "waitgroup",
     Kind.GATE: "gate",
 }
+"""Kind → the first word in the names of its Redis Functions."""
 
 _CREATE: Final = {"barrier": " --expected N", "semaphore": " --permits N", "gate": " --condition TYPE/NAME"}
+"""Kind → the options without which koncli cannot create it."""
 
 
 class Defined(NamedTuple):
@@ -76,9 +78,9 @@ def absent(keys: ObjectKeys) -> NotFound:
 
 
 def call(keys: ObjectKeys, verb: str, *args: str | int) -> Flow[Answer]:
-    """Call the function that does `verb` to objects of this kind.
+    """Call the Redis Function that does `verb` to objects of this kind, such as `permit_reset`.
 
-    The call is repeated until it has ended all leases and waits that it has to: each ends a few thousand.
+    One call ends at most a few thousand leases and waits, so it is repeated until it has ended all that it has to.
     """
     function = FUNCTIONS.get(f"{_MECHANISM[keys.kind]}_{verb}") or FUNCTIONS[f"latch_{verb}"]
     while True:
@@ -88,7 +90,10 @@ def call(keys: ObjectKeys, verb: str, *args: str | int) -> Flow[Answer]:
 
 
 def find(keys: ObjectKeys, seconds: float = inf) -> Flow[ObjectKeys | None]:
-    """Return the keys to use for an object that was named with a run; None if the object does not exist yet."""
+    """Return the Redis keys to use for an object that a caller with a run has named. None if it does not exist yet.
+
+    If the object is keyed, the run is its key. Otherwise the run is ignored.
+    """
     epoch, keyed = yield Command(("HMGET", keys.meta, "epoch", "keyed"), seconds)
     if not epoch:
         return None
@@ -96,11 +101,11 @@ def find(keys: ObjectKeys, seconds: float = inf) -> Flow[ObjectKeys | None]:
 
 
 def resolve(ref: ObjectRef, run: str) -> Flow[ObjectRef]:
-    """Return the object that a pod of a run means by a name: the run is the key of what is keyed and opens."""
+    """Return the object that a pod of a run means by `ref`: the run is the default key of a keyed latch."""
     if ref.key or not run or not Kind(ref.kind).opens:
         return ref
-    found = yield from find(ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, run=run))
-    return ref if found is None else ref._replace(key=found.key)
+    keys = yield from find(ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, run=run))
+    return ref if keys is None else ref._replace(key=keys.key)
 
 
 def define(
@@ -110,10 +115,11 @@ def define(
     owner: str,
     bound: Sequence[Mapping[str, str | int]] = (),
 ) -> Flow[Defined]:
-    """Create the object or update it to this spec. Raises `Owned` if that would change a custom resource's object.
+    """Create the object, or update it to this spec. A new object begins with the `bound` leases of running pods.
 
-    Raises `InvalidInput` for labels that Kubernetes would refuse, for a key, which has the spec of its object, and
-    where `keyed` or a `window` would come or go. A new object begins with the `bound` leases of running pods.
+    Raises `Owned` if that would change the object of a custom resource. Raises `InvalidInput` for labels that
+    Kubernetes would refuse, for a key, which has the spec of its object, and if `keyed` or a `window` would be added or
+    removed.
     """
     from konductor_core.models.storing import compact, encode_spec  # few programs define objects
     from konductor_core.values.labels import check_labels
@@ -122,7 +128,8 @@ def define(
         raise InvalidInput(f"{keys.id} is a key of {keys.parent.id}, and has its spec: define that")
     stored_labels, fields = compact(check_labels(labels)), encode_spec(spec)
     if keys.kind is Kind.GATE:
-        # The function compares only texts. It keeps the verdict if the gate still has the text that is named here.
+        # Other conditions void a gate's verdict, but the function can compare only texts. So tell it if the stored text
+        # is just another spelling of the new conditions.
         stored = yield Command(("HGET", keys.meta, "conditions"))
         if stored and stored != fields["conditions"] and _means_same(stored, cast("GateSpec", spec), keys.namespace):
             fields["respells"] = stored
@@ -139,7 +146,7 @@ def define(
 
 
 def _means_same(stored: str, spec: GateSpec, namespace: str) -> bool:
-    """Tell if the stored conditions of a gate mean the same as those of a spec. Unreadable ones do not."""
+    """Return whether the stored conditions of a gate mean the same as those of a spec. Unreadable ones do not."""
     from konductor_core.models.storing import decoder
 
     try:
@@ -151,6 +158,7 @@ def _means_same(stored: str, spec: GateSpec, namespace: str) -> bool:
 
 
 def _owned(keys: ObjectKeys, verb: str) -> Owned:
+    """Return the error for an attempt to change or delete the object of a custom resource."""
     command = "edit" if verb == "change" else verb
     return Owned(
         f"{keys.id} belongs to a custom resource of the cluster",
@@ -167,7 +175,7 @@ def delete(keys: ObjectKeys, owner: str) -> Flow[bool]:
 
 
 def reset(keys: ObjectKeys, detail: str = "") -> Flow[str]:
-    """Start a new epoch and return it. The history has the `detail`. Raises `NotFound`."""
+    """Start a new epoch of an object, and return it. The event in the history gets the `detail`. Raises `NotFound`."""
     answer = yield from call(keys, "reset", new_request_id(), detail)
     if answer.reply[0] == Code.ABSENT:
         raise absent(keys)
@@ -175,22 +183,22 @@ def reset(keys: ObjectKeys, detail: str = "") -> Flow[str]:
 
 
 def list_objects(namespace: str, kind: Kind | None) -> Flow[list[tuple[Kind, str]]]:
-    """Return kind and name of every object of the namespace, sorted. Members that name no object are left out."""
+    """Return the kind and the name of every object of a namespace, sorted. Malformed entries in Redis are left out."""
     members = yield Command(("SMEMBERS", layout.index(namespace)))
-    found = []
+    objects = []
     for member in members:
-        key, _, name = member.partition("/")
+        kind_key, _, name = member.partition("/")
         with suppress(InvalidInput):
-            if kind is None or key == kind.key:
-                found.append((Kind.parse(key), check_name(name)))
-    return sorted(found)
+            if kind is None or kind_key == kind.key:
+                objects.append((Kind.parse(kind_key), check_name(name)))
+    return sorted(objects)
 
 
 @reads
 def events(keys: ObjectKeys, limit: int, since_id: str | None, *, of_keys: bool = False) -> Flow[list[Event]]:
     """Return the newest `limit` events, or the first `limit` after `since_id`, the oldest first.
 
-    With `of_keys`, they are those that a keyed object keeps about the leases of all its keys.
+    With `of_keys`, return the events that a keyed object keeps about the leases of all its keys.
     """
     return (yield from read_stream(keys.history if of_keys else keys.events, limit, since_id))
 
@@ -205,10 +213,11 @@ def read_stream(stream: str, limit: int, since_id: str | None = None) -> Flow[li
     return [_event(row[0], row[1] if isinstance(row[1], dict) else to_record(row[1])) for row in rows]
 
 
-def _event(entry: str, fields: dict[str, str]) -> Event:
+def _event(entry_id: str, fields: dict[str, str]) -> Event:
+    """Return the event of a stream's entry. The entry's ID begins with its time."""
     return models.Event(
-        at_ms=int(entry.partition("-")[0]),
-        id=entry,
+        at_ms=int(entry_id.partition("-")[0]),
+        id=entry_id,
         type=fields["type"],
         holder=fields.get("holder") or None,
         name=fields.get("name") or None,

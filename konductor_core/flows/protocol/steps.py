@@ -1,8 +1,11 @@
-"""The steps of flows. A flow is a generator: it yields steps to its driver, is sent their results, and returns its own.
+"""The steps of flows.
 
-Flows do no I/O and read no clock, so the sync and the async driver share them, and tests run them without a server.
+A *flow* is a generator that describes one operation, such as an acquire. It yields steps to a *driver*, is sent the
+result of each, and returns its own result. Flows do no I/O and read no clock, so the drivers for threads and for
+asyncio share them, and tests run them without a server.
+
 A driver throws the `KonductorError` of a step into the flow. Any other exception ends the flow where it is, so a flow
-says beforehand how to clean up: see `Undo`.
+says beforehand how to clean up: see `Undo`. All moments are seconds of the boot clock.
 """
 
 from __future__ import annotations
@@ -67,13 +70,16 @@ Notify: TypeAlias = Callable[[Progress], object]
 
 
 CONFIGURED: Final = -1
-"""As the `replicas` of a call: as many as the client's settings say. With fewer, the call raises `Unavailable`."""
+"""A value of `Call.replicas`: as many as the client's settings say. With fewer, the call raises `Unavailable`."""
 BEHIND_SENTINELS: Final = -2
-"""The same behind Sentinels, where the call is repeated at the next master; elsewhere none."""
+"""A value of `Call.replicas`: like `CONFIGURED` behind Sentinels, where the call is repeated at the next master.
+
+Without Sentinels, no replica has to acknowledge the call.
+"""
 REPORTED: Final = -3
-"""As `CONFIGURED`, but without Sentinels the flow decides what follows from too few: see `Answer`."""
+"""A value of `Call.replicas`: like `CONFIGURED`, but without Sentinels too few are only reported in the `Answer`."""
 NO_FAILOVER: Final = -1.0
-"""As the `seconds` of a call: the client's call timeout, also behind Sentinels, where other calls await a failover."""
+"""A value of `Call.seconds`: the client's call timeout, even behind Sentinels, where other calls await a failover."""
 
 
 class Lane(IntEnum):
@@ -91,26 +97,26 @@ class Lane(IntEnum):
 
 
 class Answer:
-    """The reply of a function. `acks` replicas have acknowledged the call, of the `replicas` that had to.
-
-    It was `sent` just after that moment of the boot clock, and the reply was there at `received`.
-    """
+    """The result of a `Call`: the function's `reply`, with its times and acknowledgements."""
 
     __slots__ = ("acks", "received", "replicas", "reply", "sent")
 
     def __init__(self, sent: float, reply: list[Any], acks: int, received: float, replicas: int = 0) -> None:
         self.sent = sent
+        """A moment just before the call was sent."""
         self.reply = reply
         self.acks = acks
+        """The number of replicas that have acknowledged the call."""
         self.received = received
+        """When the reply arrived."""
         self.replicas = replicas
+        """The number of replicas that had to acknowledge the call."""
 
 
 class Call:
-    """Call a function of the library; the result is an `Answer`. `replicas` is one of the rules above, or 0.
+    """Call a Redis Function. The result is an `Answer`.
 
-    `key` leads to the server. Raises `Unavailable`, at the latest after `seconds` or the client's call timeout; the
-    function may still run then.
+    Raises `Unavailable`, at the latest after `seconds` or the client's call timeout. The function may still run then.
     """
 
     __slots__ = ("args", "function", "key", "lane", "replicas", "seconds")
@@ -127,8 +133,10 @@ class Call:
         self.lane = lane
         self.function = function
         self.key = key
+        """The Redis key that the function gets. In a cluster, it decides the server."""
         self.args = args
         self.replicas = replicas
+        """The replicas that must acknowledge the call: 0, `CONFIGURED`, `BEHIND_SENTINELS` or `REPORTED`."""
         self.seconds = seconds
 
     @property
@@ -138,12 +146,12 @@ class Call:
 
     @property
     def only_reads(self) -> bool:
-        """True if a replica would also run it, on old data."""
+        """True if the function only reads, so that a replica would also run it, on data that may be old."""
         return self.function.endswith("_read")
 
 
 class Command:
-    """Run a plain command that changes nothing; the result is its reply."""
+    """Run a plain Redis command. The result is its reply."""
 
     __slots__ = ("args", "seconds")
 
@@ -161,7 +169,7 @@ class Command:
 
     @property
     def key(self) -> str:
-        """Its first key, which leads to the server."""
+        """The command's first key, which decides the server."""
         return str(self.args[1])
 
 
@@ -178,11 +186,11 @@ class Undo:
 
 
 class Block:
-    """Pop the first list that has text, waiting up to `seconds`: text, or None. The same lists may be blocked on again.
+    """Wait up to `seconds` for a message on one of the lists `keys`, and pop it. The result is its text, or None.
 
-    The first list is that of the `request`, and any waiter of an object may pop the others. For a waiter that
-    `is_far_back` in its queue, the result may be `KEPT`.
-    Here and below, opening a connection for it may take `connect_timeout` seconds.
+    The first list is that of the `request`, and any waiter of an object may pop the others. The flow may block on the
+    same lists again. For a waiter that `is_far_back` in its queue, the result may be `KEPT`. Opening a connection for
+    the wait may take `connect_timeout` seconds.
     """
 
     __slots__ = ("connect_timeout", "is_far_back", "keys", "namespace", "request", "seconds")
@@ -208,7 +216,7 @@ class Block:
 class Send:
     """Send a call on the connection that the flow has blocked on, without waiting for the reply.
 
-    The result is for `Receive`, also in another flow. It is None if the call could not be sent.
+    The result is a token for `Receive`, which another flow may also use. It is None if the call could not be sent.
     """
 
     __slots__ = ("call",)
@@ -218,9 +226,9 @@ class Send:
 
 
 class Receive:
-    """Wait up to `seconds` for the `Answer` to a call that was sent. Raises `Unavailable`.
+    """Wait up to `seconds` for the `Answer` to a call that `Send` has sent. Raises `Unavailable`.
 
-    With `then`, this call is sent after it on the same connection, and the answer is that to `then`.
+    With a call `then`, that call follows on the same connection, and the result is the answer to `then`.
     """
 
     __slots__ = ("seconds", "sent", "then")
@@ -232,7 +240,10 @@ class Receive:
 
 
 class Subscribe:
-    """Start to listen to a channel; done once the server has said so."""
+    """Subscribe to a channel. The step ends once the server has confirmed that.
+
+    Opening a connection for it may take `connect_timeout` seconds.
+    """
 
     __slots__ = ("channel", "connect_timeout")
 
@@ -262,7 +273,7 @@ class Sleep:
 
 
 class Clock:
-    """Read the boot clock: seconds."""
+    """Read the boot clock. The result is in seconds."""
 
     __slots__ = ()
 
@@ -277,7 +288,7 @@ class Report:
 
 
 class Warn:
-    """Write a warning to the log, unless the caller is told of progress."""
+    """Write a warning to the log, unless the caller gets progress reports, which say the same."""
 
     __slots__ = ("text",)
 

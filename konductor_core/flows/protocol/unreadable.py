@@ -25,7 +25,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 MISREAD: Final = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
-"""Exceptions with which reading a value fails that has another form than Konductor gives it."""
+"""The exceptions that a flow raises when a value in Redis has another form than Konductor gives it."""
 
 
 def refuse_misread(error: BaseException, result: object) -> None:
@@ -38,7 +38,7 @@ def refuse_misread(error: BaseException, result: object) -> None:
 def reads(
     flow: Callable[Concatenate[ObjectKeys, P], Flow[T]],
 ) -> Callable[Concatenate[ObjectKeys, P], Flow[T]]:
-    """Make a flow that reads an object raise `Unreadable` if it fails at a reply."""
+    """Decorate a flow that reads an object, so that it raises `Unreadable` if it fails on a reply."""
 
     @wraps(flow)
     def checked(keys: ObjectKeys, /, *args: P.args, **kwargs: P.kwargs) -> Flow[T]:
@@ -52,7 +52,7 @@ def reads(
 
 
 def may_be_bug(error: BaseException) -> bool:
-    """Tell if an exception needs its traceback, because Konductor does not know its cause."""
+    """Return whether an exception needs its traceback, because Konductor does not know its cause."""
     if isinstance(error, Unreadable):
         return isinstance(error.__cause__, MISREAD)
     return not isinstance(error, KonductorError)

@@ -1,4 +1,4 @@
-"""Waits: their deadline, their progress reports, and the backoff while Redis is unavailable."""
+"""What all waits share: their deadline, their progress reports, and the backoff while Redis is unavailable."""
 
 from __future__ import annotations
 
@@ -17,28 +17,33 @@ if TYPE_CHECKING:
 __all__ = ["CLEANUP_TIMEOUT", "MIN_CALL_TIMEOUT", "WaitDeadline"]
 
 FIRST_BACKOFF: Final = 0.05
+"""Seconds before the first retry. Each further pause is twice as long, up to `LONGEST_BACKOFF`."""
 LONGEST_BACKOFF: Final = 2.0
 MIN_CALL_TIMEOUT: Final = 1.0
-"""Seconds that each call of a wait may take at least, however little time is left: a slow network may still answer."""
+"""The least timeout of a wait's call in seconds, however little time is left: a slow network may still answer."""
 CLEANUP_TIMEOUT: Final = 2.0
 """Seconds for the call that ends a wait. If it fails, TTLs remove the waiter."""
 WARN_MISSING_AFTER: Final = 3.0
 """Seconds after which a missing object is logged as a warning."""
 WARN_OUTAGE_AFTER: Final = 3.0
-"""The same for an outage of Redis, counted from the first failed call."""
+"""Seconds after the first failed call at which an outage of Redis is logged as a warning."""
 
 
 class WaitDeadline:
-    """The deadline of one wait for `what`, its last progress report, and its number of failed calls in a row."""
+    """The deadline of one wait, with its progress reports, its warnings and its backoff."""
 
     def __init__(self, what: str, timeout_ms: int | None, now: float) -> None:
         self.what = what
+        """The awaited objects, for messages."""
         self.timeout_ms = timeout_ms
         self.at = math.inf if timeout_ms is None else now + timeout_ms / 1000
+        """The deadline by the boot clock; infinite without a timeout."""
         self._reported = ""
         self._failures = 0
+        """The number of failed calls in a row."""
         self._connected = False
         self._warn_at = 0.0
+        """When to warn of a missing object: 0 until one is missing, and infinite after the warning."""
         self._warn_of_outage_at = math.inf
 
     def left(self, now: float) -> float:
@@ -86,6 +91,7 @@ class WaitDeadline:
     def back_off(self, error: Unavailable) -> Flow[None]:
         """Pause before the next try, longer after each failure. Raises a permanent `error`, and any at the deadline."""
         now = yield Clock()
+        # After a restart, Redis may refuse a user that it had accepted, until the controller has created it again.
         temporary = error.is_transient or (error.forgotten and self._connected)
         if not temporary or now >= self.at:
             raise error
