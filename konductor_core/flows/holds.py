@@ -133,7 +133,10 @@ def list_holds(namespace: str, known: dict[str, TendedHold]) -> Flow[set[str]]:
 
 def renew(hold: TendedHold) -> Flow[None]:
     """Renew the leases of a hold. If it is superseded at one object, it gives up the others."""
-    hold.is_held, hold.pause, hold.granted_ms, is_superseded = False, LONGEST_PAUSE, math.inf, False
+    hold.is_held = False
+    hold.pause = LONGEST_PAUSE
+    hold.granted_ms = math.inf
+    is_superseded = False
     for keys in tuple(hold.seen):
         code, _, seen, ttl_ms, granted_ms = (yield hold.call(keys, "keep")).reply
         hold.seen[keys] = int(seen)
@@ -143,7 +146,9 @@ def renew(hold: TendedHold) -> Flow[None]:
         hold.granted_ms = min(hold.granted_ms, int(granted_ms))
         is_superseded |= code == Code.SUPERSEDED
         if code == Code.RENEWED:
-            hold.is_held, hold.pause = True, min(hold.pause, ttl_ms / SECOND / 3 or LONGEST_PAUSE)
+            hold.is_held = True
+            third_of_ttl = ttl_ms / SECOND / 3  # 0 for a lease without an end
+            hold.pause = min(hold.pause, third_of_ttl or LONGEST_PAUSE)
     if hold.is_held and is_superseded:
         yield from conclude(hold, "give-up")
 
@@ -153,8 +158,11 @@ def conclude(hold: TendedHold, verdict: Verdict) -> Flow[None]:
 
     If Redis does not release a lease, the hold is checked again at once.
     """
-    for keys in tuple(hold.seen) if verdict != "keep" else ():
-        if (yield hold.call(keys, verdict)).reply[0] != Code.RELEASED:
+    if verdict == "keep":
+        return
+    for keys in tuple(hold.seen):
+        answer = yield hold.call(keys, verdict)
+        if answer.reply[0] != Code.RELEASED:
             hold.pause = 0.0
         elif verdict != "give-up":
             del hold.seen[keys]

@@ -1,8 +1,13 @@
-"""Acquire, renew and release permits.
+"""The flows that acquire, renew and release permits.
 
-An uncontended acquire is one round trip. A waiter blocks on a list of its own until a function puts a grant there, and
-confirms it by renewing it. Following the lease recipe of Gray and Cheriton (1989), the holder counts its TTL from just
-before the request was sent. So it never believes in the lease longer than the server does.
+An acquire that need not wait is one round trip. A waiter blocks on a list of its own until a Redis Function puts a
+grant there. Such a grant is only a *claim* for a few seconds, because the waiter may be dead; the waiter confirms it by
+renewing it.
+
+Following the lease recipe of Gray and Cheriton (1989), the holder counts its TTL from just before the request was sent.
+So it never believes in the lease for longer than the server does.
+
+A `mode` is `try`, `wait`, or `must-exist` for a wait that fails if the object does not exist.
 """
 
 from __future__ import annotations
@@ -78,29 +83,32 @@ CLAIM: Final = durations.CLAIM_WINDOW / 1000 - 0.02
 """Seconds for which a claim lasts. The server rounds, and its clock may run a little faster than this one."""
 
 SLEW: Final = 0.0005
+"""NTP changes the speed of a clock by at most this fraction."""
 LARGEST_SLEW_MS: Final = 128
-"""NTP corrects a clock by at most this change of its speed, and by this much. Beyond that it sets the clock."""
+"""NTP corrects at most so many milliseconds by changing the speed. For a larger error it sets the clock."""
 
 EARLY_CHECK: Final = 0.25
-"""Seconds before its own next check in which a waiter also checks when it is told of another time. The functions
-have noted the first time, and treat a waiter that misses it as dead."""
+"""If a waiter is told to check at another time within so many seconds of its planned check, it checks at once.
+
+The Redis Functions have noted the planned time, and treat a waiter that misses it as dead.
+"""
 
 NO_MESSAGE: Final = "look"
 """Stands for a message when a waiter asks again by itself."""
 
 NEAR_FRONT: Final = 10
-"""Up to this position, a waiter's check for an expiry is urgent. Those behind it only stand in for dead waiters."""
+"""Up to this position, a waiter's check for an expiry is urgent. The waiters behind only stand in for dead ones."""
 FAR_BACK: Final = 1000
-"""With so many waiters ahead, a place can be kept by `permit_stay`, which has the same number."""
+"""With so many waiters ahead, a shared heartbeat can keep a waiter's place. `permit_stay` has the same number."""
 
 LONGEST_NUMBER: Final = 20
-"""Digits of the numbers in a message."""
+"""The most digits of a number in a message. Users may write anything into the lists of their namespace."""
 
 ADOPTED: Final = "adopted"
-"""In place of the client that keeps a lease: a process that is no member renews it by its token."""
+"""What Redis names in place of a client if a process that is no member keeps a lease, and renews it by its token."""
 
 STARTED: Final = -2
-"""In place of the time to a lease's end: the request counts as a start in the window of a semaphore."""
+"""What Redis sends in place of the time to a lease's end if the request counts as a start in a semaphore's window."""
 
 
 def reliable_until(since: float, left_ms: int) -> float:
@@ -114,20 +122,7 @@ def reliable_until(since: float, left_ms: int) -> float:
 
 
 class LeaseState:
-    """The lease of one object, as its holder knows it.
-
-    `ttl_ms` is 0 without an end. `is_start` is true for a request that counts as a start: it needs no renewal and no
-    release. `deadline` is by the boot clock, infinite without an end. `process` is the ID of the
-    process that acquired the lease. `reason` says why it was lost. `confirmation` is a renewal that was sent, and has
-    not been answered yet. Until a renewal succeeds, such a lease `is_claim`. `pending_until` is the deadline that an
-    unanswered renewal may have given the lease, and `failure` the error of the last one.
-
-    It is renewed and released for one `member`, or with None for all; `sharing` is that of its request. One that
-    `may_be_replaced` is of a mutex with `onConflict: Replace`. One that `is_limited` may have a `maxHold`; if it
-    `ends_with_pod`, the controller then deletes its pod.
-
-    The release records the `result` of the work, if there is one.
-    """
+    """The lease of one object, as its holder knows it. All moments are seconds of the boot clock."""
 
     __slots__ = (
         *("confirmation", "deadline", "holder", "is_start", "keys", "permits", "process", "reason", "token"),
@@ -138,22 +133,40 @@ class LeaseState:
     def __init__(self, keys: ObjectKeys, holder: str, permits: int, token: int, left_ms: int, since: float) -> None:  # noqa: PLR0917 - a keyword is slower
         """Note a lease that ends `left_ms` after the moment `since`, or never if that is negative."""
         self.is_start = left_ms == STARTED
+        """True if the request only counts as a start in a window. It then needs no renewal and no release."""
         self.keys = keys
         self.holder = holder
         self.permits = permits
         self.token = token
+        # The holder may rely on the lease until `deadline`. A lease without an end has a `ttl_ms` of 0.
         if left_ms < 0:
             self.ttl_ms, self.deadline = 0, math.inf
         else:
             self.ttl_ms, self.deadline = left_ms, reliable_until(since, left_ms)
         self.process = os.getpid()
-        self.reason = self.failure = ""
-        self.is_claim, self.pending_until = False, -math.inf
+        """The ID of the process that acquired the lease."""
+        self.reason = ""
+        """Why the lease was lost. Empty while it is held."""
+        self.failure = ""
+        """The error of the last renewal, if that has failed."""
+        self.is_claim = False
+        """True from a grant to a waiter until a renewal has confirmed that grant."""
+        self.pending_until = -math.inf
+        """The deadline that an unanswered renewal may have given the lease."""
         self.confirmation: Any = None
+        """A list with the confirming renewal that was sent and not answered yet. One `pop` takes it atomically."""
         self.member: str | None = None
+        """The member for which the lease is renewed and released. None stands for all members."""
         self.sharing: Sharing | None = None
+        """Which other clients of the holder give way. None unless a client's own acquire has made the lease."""
         self.result: Result | None = None
-        self.may_be_replaced = self.is_limited = self.ends_with_pod = False
+        """The result of the work, which the release records."""
+        self.may_be_replaced = False
+        """True if the lease is of a mutex with `onConflict: Replace`."""
+        self.is_limited = False
+        """True if the lease may have a `maxHold`."""
+        self.ends_with_pod = False
+        """True if the controller deletes the lease's pod when the lease exceeds `maxHold`."""
         self.slots: tuple[str, ...] = ()
 
     def take_confirmation(self) -> Any:  # noqa: ANN401 - the driver's
@@ -180,10 +193,16 @@ def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool
     `must_exist`), `AlreadyWaiting`, `Denied`, `Superseded`, `Unavailable`, and `LeaseLost` for a hold. After an error
     nothing is held or queued.
     """
-    mode = "try" if timeout_ms == 0 else "must-exist" if must_exist else "wait"
+    if timeout_ms == 0:
+        mode = "try"
+        seconds = NO_FAILOVER
+    else:
+        mode = "must-exist" if must_exist else "wait"
+        seconds = max(MIN_CALL_TIMEOUT, timeout_ms / 1000) if timeout_ms else math.inf
     yield Undo(request.undo)
     began = request.began or (yield Clock())
-    seconds = max(MIN_CALL_TIMEOUT, timeout_ms / 1000) if timeout_ms else NO_FAILOVER if timeout_ms == 0 else math.inf
+
+    # The first call repeats the lines of `_send`: most acquires end here, and another generator would slow them.
     result: list[LeaseState] | AcquireReply | Unavailable
     try:
         answer = yield request.call(mode, seconds)
@@ -212,7 +231,7 @@ def _send(
 
 
 def _resume(request: AcquireRequest, mode: str, seconds: float, answer: Answer) -> Flow[Answer]:
-    """Send the request again, with the other clients of its holder that have ended."""
+    """Send the request again after the reply `held`, and name the other clients of its holder that have ended."""
     request.succeed(AcquireReply.parse(answer.reply).clients)
     return cast("Answer", (yield request.call(mode, seconds, Lane.ORDINARY)))
 
@@ -237,25 +256,26 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState
 
 
 def _leases(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
+    """Return the leases in a grant. Raises `Unavailable` if too few replicas have it; the `Undo` cancels it."""
     if answer.acks < answer.replicas:
         raise Unavailable(
             f"{answer.acks} of {answer.replicas} replicas acknowledged the grant of {request.what}: it was given back",
             hint="check the replicas, or lower KONDUCTOR_MIN_REPLICAS",
         )
-    end = 2 + 2 * len(request.objects)
+    end_of_grants = 2 + 2 * len(request.objects)
     leases = []
-    for at, keys in enumerate(request.objects):
-        token, left_ms = answer.reply[2 + 2 * at : 4 + 2 * at]
-        lease = LeaseState(keys, request.holder, request.permits[at], int(token), left_ms, answer.sent)
+    for index, keys in enumerate(request.objects):
+        token, left_ms = answer.reply[2 + 2 * index : 4 + 2 * index]
+        lease = LeaseState(keys, request.holder, request.permits[index], int(token), left_ms, answer.sent)
         lease.member, lease.sharing = request.member, request.sharing
         leases.append(lease)
-    if len(answer.reply) > end:
-        more = to_record(answer.reply, end)
-        for at, lease in enumerate(leases):
-            lease.may_be_replaced = "replaceable" in more and lease.keys.kind is Kind.MUTEX
-            lease.is_limited = "limited" in more
-            if "slots" in more:
-                lease.slots = tuple(more["slots"][at].split())
+    if len(answer.reply) > end_of_grants:
+        extras = to_record(answer.reply, end_of_grants)
+        for index, lease in enumerate(leases):
+            lease.may_be_replaced = "replaceable" in extras and lease.keys.kind is Kind.MUTEX
+            lease.is_limited = "limited" in extras
+            if "slots" in extras:
+                lease.slots = tuple(extras["slots"][index].split())
     return leases
 
 
@@ -279,37 +299,43 @@ def _wait(
                 return [claim]
             # After any other message, the call may confirm a grant.
             lane = Lane.WAITING if message in {HEARTBEAT_DUE, RESUBSCRIBED} else Lane.ORDINARY
-        held = yield from _send(request, mode, deadline.call_timeout(now), lane)
-        if isinstance(held, list):
-            return held
-        result = held
+        next_result = yield from _send(request, mode, deadline.call_timeout(now), lane)
+        if isinstance(next_result, list):
+            return next_result
+        result = next_result
 
 
 def _claim(request: AcquireRequest, asked: AcquireReply, message: str, now: float) -> Flow[LeaseState | None]:
     """Confirm a grant to a waiter by renewing it. Return its lease, or None if the request must be sent again.
 
-    With `request.claims`, the lease is returned as soon as the renewal was sent. Until the reply has come it lasts for
-    the rest of the claim window. The message has the server's time of the grant, and the reply `asked` that of the last
-    call. The server ran that call after it was sent, so the grant was made after `asked.sent` plus the difference.
+    With `request.claims`, the lease is returned as soon as the renewal was sent. Until the reply has come, the lease
+    lasts for the rest of the claim window.
+
+    That rest must be known by this machine's clock. The `message` has the server's time of the grant, and the reply
+    `asked` has the server's time of the last call. The server ran that call after it was sent, so the grant was made
+    after `asked.sent` plus the difference of those two times.
     """
-    word, *numbers = message.split(" ")
+    message_type, *numbers = message.split(" ")
     if (
-        word != "granted"
+        message_type != "granted"
         or len(numbers) != 3
         or asked.must_ask
-        or not all(each.isdecimal() and len(each) <= LONGEST_NUMBER for each in (*numbers, asked.now_ms))
+        or not all(number.isdecimal() and len(number) <= LONGEST_NUMBER for number in (*numbers, asked.now_ms))
     ):
         return None  # also for the message of an earlier release, which has only the token
     granted_ms, token, ttl_ms = map(int, numbers)
-    left = min(now, asked.sent + (granted_ms - int(asked.now_ms)) / 1000) + CLAIM - now
-    if left < CLAIM / 2:
+    earliest_grant = asked.sent + (granted_ms - int(asked.now_ms)) / 1000
+    claim_left = min(now, earliest_grant) + CLAIM - now
+    if claim_left < CLAIM / 2:
         return None  # this process was stopped for long
     lease = LeaseState(request.objects[0], request.holder, request.permits[0], token, ttl_ms, since=now)
     lease.member = request.member
     renewal = yield Send(_renewal(lease.keys, lease.holder, token, ttl_ms, member=lease.member))
     if request.claims and renewal and ttl_ms:
-        lease.is_claim, lease.pending_until = True, lease.deadline
-        lease.deadline, lease.confirmation = min(lease.deadline, now + left), [renewal]
+        lease.is_claim = True
+        lease.pending_until = lease.deadline
+        lease.deadline = min(lease.deadline, now + claim_left)
+        lease.confirmation = [renewal]
         return lease
     with suppress(KonductorError):
         lease = yield from renew(
@@ -348,13 +374,13 @@ def _queue(request: AcquireRequest, mode: str, reply: AcquireReply, deadline: Wa
 
 
 def _block(request: AcquireRequest, reply: AcquireReply, deadline: WaitDeadline) -> Flow[str]:
-    """Block until a function sends a message, which is returned, or the next check or a heartbeat is due."""
+    """Block until a Redis Function sends a message, or the next check or a heartbeat is due. Return the message."""
     now = yield Clock()
     check_at = _moment(now, reply.next_change_ms)
-    beat_at = now + durations.HEARTBEAT / 1000
+    heartbeat_at = now + durations.HEARTBEAT / 1000
     is_far_back = reply.position > FAR_BACK and len(request.objects) == 1
     while True:
-        seconds = min(check_at, beat_at, deadline.at) - now
+        seconds = min(check_at, heartbeat_at, deadline.at) - now
         if seconds <= 0:
             return NO_MESSAGE if now >= check_at and reply.position <= NEAR_FRONT else HEARTBEAT_DUE
         try:
@@ -371,31 +397,34 @@ def _block(request: AcquireRequest, reply: AcquireReply, deadline: WaitDeadline)
             return NO_MESSAGE
         now = yield Clock()
         if message == KEPT:
-            beat_at, is_far_back = math.inf, False
+            heartbeat_at = math.inf
+            is_far_back = False
         if message in {None, KEPT}:
             continue
-        word, _, rest = message.partition(" ")
-        if word == "deleted":
+        message_type, _, rest = message.partition(" ")
+        if message_type == "deleted":
             yield from deadline.report(f"{reply.object} was deleted, waiting for a new one")
-        if word not in {"arm", "watch"} or now >= check_at - EARLY_CHECK:
+        if message_type not in {"arm", "watch"} or now >= check_at - EARLY_CHECK:
             return str(message)
         try:
             check_at = _moment(now, int(rest))
         except (ValueError, OverflowError) as error:  # users may write anything into the lists of their namespace
             reraise_interruption(error)
             return NO_MESSAGE
-        if word == "arm":
+        if message_type == "arm":
             reply = _at_head(reply)
             yield from deadline.report(reply.describe())
 
 
 def _at_head(reply: AcquireReply) -> AcquireReply:
+    """Return the last reply of a waiter that has learnt that it is the head of the queue now."""
     if reply.position > 1:  # a waiter ahead may have replaced the holder
         return reply._replace(position=1, held_by="")
     return reply
 
 
 def _moment(now: float, ms: int) -> float:
+    """Return the moment `ms` after `now`, or infinity for a negative `ms`, which stands for never."""
     return math.inf if ms < 0 else now + ms / 1000
 
 
@@ -410,6 +439,7 @@ def _renewal(
     ends_with_pod: bool = False,
     by_name: bool = False,
 ) -> Call:
+    """Return the call that renews a lease. `renew` describes the arguments."""
     args: tuple[str | int, ...] = (holder, "" if token is None else token, -1 if ttl_ms is None else ttl_ms)
     if member:
         args += (member,)
@@ -523,9 +553,9 @@ def leave_call(lease: LeaseState, seconds: float, scope: str, request: str) -> C
 
 
 def release_others(lease: LeaseState, other: str, seconds: float) -> Flow[Released]:
-    """Remove the clients that keep a released lease, as long as they give way. Return the outcome of the release.
+    """After a release, remove the other clients that keep the lease, as long as they give way.
 
-    `other` is the client that the reply to the release has named.
+    `other` is the first of them, which the reply to the release has named. Return the outcome of the release.
     """
     if lease.sharing is None:
         return Released.RELEASED  # a pod has released all that is its own
@@ -542,7 +572,10 @@ def release_others(lease: LeaseState, other: str, seconds: float) -> Flow[Releas
 
 
 def call_after(sent: object, call: Call) -> Flow[Answer]:
-    """Make a call on the connection on which another one was sent, whose reply does not matter any more."""
+    """Make a call on the connection on which another call was `sent`, whose reply does not matter any more.
+
+    The same connection keeps the two in order. If it fails, the call is made on another.
+    """
     try:
         return cast("Answer", (yield Receive(sent, min(call.seconds, MIN_CALL_TIMEOUT), call)))
     except Unavailable:

@@ -43,7 +43,8 @@ def clean(namespace: str, snapshots: Mapping[str, int]) -> Flow[None]:
     """
     pairs = list(snapshots.items())
     for at in range(0, len(pairs), CLEANED_AT_ONCE):
-        args = tuple(part for pair in pairs[at : at + CLEANED_AT_ONCE] for part in pair)
+        batch = pairs[at : at + CLEANED_AT_ONCE]
+        args = tuple(part for pair in batch for part in pair)
         yield Call(CLEAN, layout.dirty(namespace), args)
 
 

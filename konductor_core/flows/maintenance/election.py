@@ -27,7 +27,10 @@ def read_vacancy(now_ms: int) -> Flow[str]:
     """
     try:
         namespace = yield Command(("GET", layout.ELECTION))
-        if namespace and not (yield Command(("ZCOUNT", _leader_lease(check_namespace(namespace)), now_ms, "+inf"))):
+        if not namespace:
+            return ""
+        live_leases = yield Command(("ZCOUNT", _leader_lease(check_namespace(namespace)), now_ms, "+inf"))
+        if not live_leases:
             return str(namespace)
     except (InvalidInput, Unreadable):  # no controller has written that
         pass

@@ -35,8 +35,10 @@ class Latch(NamedTuple):
 
         A cyclic latch may have opened and begun its next cycle since the controller last looked. That also counts.
         """
-        if self.phase == "Open" or not self.cyclic:
-            return self.phase == "Open"
+        if self.phase == "Open":
+            return True
+        if not self.cyclic:
+            return False
         return self.last_cycle > cycle_then or 0 < since_ms <= self.opened_ms
 
 

@@ -43,7 +43,8 @@ def inherit_objects(namespace: str) -> Flow[int]:
     objects = yield from list_objects(namespace, None)
     for kind, name in objects:
         meta = layout.ObjectKeys(namespace, kind, name).meta
-        if ((yield Command(("HGET", meta, "owner"))) or "").startswith("cr/"):
+        owner = yield Command(("HGET", meta, "owner"))
+        if owner and owner.startswith("cr/"):
             yield Command(("HSET", meta, "owner", INHERITED_OWNER))
         if kind == Kind.GATE:
             with suppress(Unreadable):  # what one team has written must not stop the takeover

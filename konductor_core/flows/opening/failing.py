@@ -38,9 +38,8 @@ def fail(keys: ObjectKeys, reason: str) -> Flow[Transition]:
 
     Raises `InvalidInput`, `NotFound`, and `Denied` if the object is open already.
     """
-    line = " ".join(
-        "".join(character if character.isprintable() else " " for character in check_text(reason, "reason")).split()
-    )
+    printable = "".join(character if character.isprintable() else " " for character in check_text(reason, "reason"))
+    line = " ".join(printable.split())
     if not line:
         raise InvalidInput("reason is empty: say what has failed, for the logs of the waiters")
     return (yield from _change(keys, "fail", (line,)))

@@ -69,12 +69,14 @@ NO_POD: Final = "-"
 
 def waiter_name(holder: str, place: str) -> str:
     """Return the name under which Redis stores a waiter of a latch: `<place or -> <holder>`."""
-    return f"{NO_POD if not place or ' ' in place else place} {holder}"
+    is_one_word = place and " " not in place  # the first space ends the place
+    return f"{place if is_one_word else NO_POD} {holder}"
 
 
 def about_participant(participant: Participant, **more: str) -> Words:
     """Return the named arguments that follow a participant's ID in a call. Empty ones are left out, to save time."""
-    return to_words({name: value for name, value in (participant._asdict() | more).items() if value and name != "id"})
+    fields = participant._asdict() | more
+    return to_words({name: value for name, value in fields.items() if value and name != "id"})
 
 
 class LatchState(NamedTuple):
@@ -212,7 +214,8 @@ class LatchWait(ABC, Generic[Result]):
             except KeyNeeded:  # the object was created during the wait, and is keyed: wait for the key of our run
                 if not self.keys.run:
                     raise
-                self.keys, subscribed = self.keys.of_run, False
+                self.keys = self.keys.of_run
+                subscribed = False
             except Unavailable as error:
                 subscribed = False
                 yield from deadline.back_off(error)

@@ -127,7 +127,8 @@ def done(
     answer = yield from call_when_created(keys, call, exist_ms)
     reply = answer.reply
     if reply[0] == Code.BELOW:
-        member, counter, anonymous = Participant.of(member).id, int(reply[4]), int(reply[5])
+        member = Participant.of(member).id
+        counter, anonymous = int(reply[4]), int(reply[5])
         what = f"{member} is no member of {keys.id}" if member else f"{keys.id} has {anonymous} members without a name"
         raise BelowZero(
             f"{what}, so {count if not member else 'it'} cannot be taken off ({counter} in all are not done)",
