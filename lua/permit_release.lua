@@ -94,6 +94,7 @@ operation('permit_release', FREES, function()
   local member = ARGV[6] ~= '' and ARGV[6] or nil
   local object = object_for(USES)
   if object.window then
+    finish() -- opening the object may have ended starts
     return {COUNTED, -1} -- a start is not held, and stays one
   end
   -- A retry must not free a lease that the holder got since.

@@ -91,6 +91,7 @@ end
 operation('permit_renew', FREES, function()
   local ttl, object = whole(3, 'ttl', -1), object_for(USES)
   if object.window then
+    finish() -- opening the object may have ended starts
     return {RENEWED, -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
   local ends_with_pod = ARGV[5] ~= '' and ARGV[5]

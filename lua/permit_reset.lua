@@ -18,6 +18,7 @@ operation('permit_reset', FREES, function()
     finish()
     return {RESET, until_moment(next_moment(object)), before}
   elseif not object.epoch then
+    finish() -- opening the object may have ended leases that a deleted custom resource has left
     return {ABSENT, -1, ''}
   end
   if not lifecycle.drop_leases(object) then

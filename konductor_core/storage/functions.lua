@@ -1,5 +1,5 @@
-#!lua name=konductor_ebc2d931e2
-local LIBRARY = 'konductor_ebc2d931e2'
+#!lua name=konductor_4e5543367e
+local LIBRARY = 'konductor_4e5543367e'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -4424,6 +4424,7 @@ do
       local holders = members(object.queue, 0, BATCH)
       for _, holder in ipairs(holders) do
         if not may_go_on() then
+          save(object)
           return false
         end
         local request = call('HGET', object.waiting, holder)
@@ -4757,6 +4758,7 @@ operation('permit_release', FREES, function()
   local member = ARGV[6] ~= '' and ARGV[6] or nil
   local object = object_for(USES)
   if object.window then
+    finish() -- opening the object may have ended starts
     return {'counted', -1} -- a start is not held, and stays one
   end
   local code = recall(object, request)
@@ -4850,6 +4852,7 @@ end
 operation('permit_renew', FREES, function()
   local ttl, object = whole(3, 'ttl', -1), object_for(USES)
   if object.window then
+    finish() -- opening the object may have ended starts
     return {'renewed', -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
   local ends_with_pod = ARGV[5] ~= '' and ARGV[5]
@@ -6242,6 +6245,7 @@ operation('permit_reset', FREES, function()
     finish()
     return {'reset', until_moment(next_moment(object)), before}
   elseif not object.epoch then
+    finish() -- opening the object may have ended leases that a deleted custom resource has left
     return {'absent', -1, ''}
   end
   if not lifecycle.drop_leases(object) then

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_ebc2d931e2"
+NAME: Final = "konductor_4e5543367e"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

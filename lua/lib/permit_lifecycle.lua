@@ -53,6 +53,7 @@ do
       local holders = members(object.queue, 0, BATCH)
       for _, holder in ipairs(holders) do
         if not may_go_on() then
+          save(object)
           return false
         end
         local request = call('HGET', object.waiting, holder)

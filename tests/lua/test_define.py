@@ -375,6 +375,18 @@ def test_leases_end_a_minute_after_their_custom_resource_was_deleted(bench: Benc
     assert sem.status().in_use == 0
 
 
+def test_a_lease_that_expires_during_the_reset_of_a_deleted_object_leaves_its_successor_all_permits(
+    bench: Bench,
+) -> None:
+    semaphore = bench.semaphore(3, owner="cr/uid-1")
+    semaphore.acquire(permits=3, timeout=0, holder="a", ttl="5s")
+    semaphore.delete(owner="cr/uid-1")
+    bench.clock.advance(6_000)
+    with pytest.raises(NotFound):
+        semaphore.reset()
+    assert bench.semaphore(3, owner="cr/uid-2").status().available == 3
+
+
 def test_an_owner_deletes_nothing_of_its_successor(bench: Bench) -> None:
     bench.k.semaphore("x").define(1, owner="cr/uid-2")
     for former in ("cr/uid-1", "cli"):

@@ -206,3 +206,15 @@ def test_a_refused_try_tells_when_the_window_has_room_for_it(fake, starts, wante
         api.acquire(wanted, timeout=0)
     fake.clock.advance(1)
     assert api.acquire(wanted, timeout=0).is_start
+
+
+@pytest.mark.parametrize("call", ["release", "renew"])
+def test_starts_that_leave_the_window_during_a_release_or_renewal_free_all_their_permits(
+    bench: Bench, call: str
+) -> None:
+    api = bench.k.semaphore("x")
+    api.define(3, window="1m")
+    start = api.acquire(permits=3, timeout=0, holder="pod")
+    bench.clock.advance(MINUTE + SECOND)
+    getattr(api, call)(holder="pod", token=start.token)
+    assert api.acquire(permits=3, timeout=0, holder="another").permits == 3
