@@ -1,5 +1,5 @@
-#!lua name=konductor_4e5543367e
-local LIBRARY = 'konductor_4e5543367e'
+#!lua name=konductor_efacd39587
+local LIBRARY = 'konductor_efacd39587'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -4853,7 +4853,8 @@ operation('permit_renew', FREES, function()
   local ttl, object = whole(3, 'ttl', -1), object_for(USES)
   if object.window then
     finish() -- opening the object may have ended starts
-    return {'renewed', -1, ARGV[2], STARTED, 1} -- a start needs no renewal
+    local token = ARGV[2] ~= '' and ARGV[2] or '0' -- clients read a number, and no grant has the token 0
+    return {'renewed', -1, token, STARTED, 1} -- a start needs no renewal
   end
   local ends_with_pod = ARGV[5] ~= '' and ARGV[5]
   local reply, only_confirms = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ends_with_pod, ARGV[6])

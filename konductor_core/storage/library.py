@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_4e5543367e"
+NAME: Final = "konductor_efacd39587"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

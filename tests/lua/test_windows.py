@@ -218,3 +218,10 @@ def test_starts_that_leave_the_window_during_a_release_or_renewal_free_all_their
     bench.clock.advance(MINUTE + SECOND)
     getattr(api, call)(holder="pod", token=start.token)
     assert api.acquire(permits=3, timeout=0, holder="another").permits == 3
+
+
+def test_a_start_can_be_renewed_without_its_token(bench: Bench) -> None:
+    api = bench.k.semaphore("x")
+    api.define(1, window="1m")
+    api.acquire(timeout=0, holder="pod")
+    assert api.renew(holder="pod").holder == "pod"
