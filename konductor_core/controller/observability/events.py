@@ -288,7 +288,7 @@ def _message(text: str, events: Sequence[Event]) -> str:
     names = [name for event in events if (name := event.key or event.holder)]
     sentence = f"{len(events)} times: {description}"
     other_count = len(names) - 1
-    if other_count:
+    if other_count > 0:
         sentence += f"; also of {', '.join(names[1:3])}"
     if other_count > 2:
         sentence += f" and {other_count - 2} more"

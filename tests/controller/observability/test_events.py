@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
+
+from konductor_core.controller.observability.events import _message
 from konductor_core.flows.acquisition import leases
+from konductor_core.models.objects import Event
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.durations import HOUR
 from konductor_core.values.identity import Kind
@@ -84,3 +88,17 @@ async def test_a_namespace_that_refuses_events_delays_nothing(any_server: Server
         await stage.shown("b", arrived=0)
         await stage.konductor.barrier("b").arrive("x")
         await stage.shown("b", phase="Open")
+
+
+@pytest.mark.parametrize(
+    ("holders", "wanted"),
+    [
+        ([None, None], "2 times: it was reset."),
+        (["a", None], "2 times: it was reset."),
+        (["a", "b"], "2 times: it was reset; also of b."),
+        (["a", "b", "c", "d", "e"], "5 times: it was reset; also of b, c and 2 more."),
+    ],
+)
+def test_a_message_for_several_events_names_only_the_holders_that_they_have(holders, wanted):
+    events = [Event(at_ms=1, id="1-0", type="reset", holder=holder) for holder in holders]
+    assert _message("it was reset", events) == wanted
