@@ -88,7 +88,7 @@ class _Fields(NamedTuple):
             day_fields_match = (day.day in self.days, day.isoweekday() % 7 in self.weekdays)
             is_due_day = any(day_fields_match) if self.either_day else all(day_fields_match)
             if day.month in self.months and is_due_day:
-                yield from sorted(self._times_of(day, zone))[::step]
+                yield from sorted(set(self._times_of(day, zone)))[::step]
 
     def _times_of(self, day: date, zone: tzinfo | None) -> Iterator[datetime]:
         """Yield the times of one day in UTC, in no order. A local time that occurs only once is yielded twice."""
