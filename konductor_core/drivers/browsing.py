@@ -1,4 +1,4 @@
-"""Read what no single object has: the changes of a namespace, and the keys of all namespaces. For threads only."""
+"""Follows the changes of a whole namespace, and scans the keys of all namespaces. For threads only."""
 
 from __future__ import annotations
 
@@ -23,12 +23,15 @@ if TYPE_CHECKING:
 __all__ = ["nudges", "scan"]
 
 KINDS: Final = {kind.key: kind for kind in Kind}
-SCANNED: Final = 1_000
-"""Keys that one SCAN looks at. It takes the server less than a millisecond."""
+KEYS_PER_SCAN: Final = 1_000
+"""The COUNT of one SCAN, which then takes the server less than a millisecond."""
 
 
 def nudges(driver: Driver, channel: str, interval: float) -> Generator[tuple[Kind, str] | None]:
-    """Yield each object that a nudge channel names, and None after each subscription and quiet interval."""
+    """Yield the kind and name of each changed object, as published on a namespace's `nudge` channel.
+
+    Yield None after each new subscription, when changes may have been missed, and after `interval` quiet seconds.
+    """
     session, retry_budget = Session(driver.servers, driver.call_timeout, call=driver.call), RetryBudget(driver.retries)
     quiet_at = boottime() + interval
     try:
@@ -45,8 +48,8 @@ def nudges(driver: Driver, channel: str, interval: float) -> Generator[tuple[Kin
                 retry_budget = RetryBudget(driver.retries)
                 yield None
             else:
-                word, _, name = message.partition("/")
-                if kind := KINDS.get(word):  # else it is `pod/<uid>` for the controller, or a user wrote it
+                kind_key, _, name = message.partition("/")
+                if kind := KINDS.get(kind_key):  # else it is `pod/<uid>` for the controller, or a user wrote it
                     yield kind, name
             quiet_at = boottime() + interval
     finally:
@@ -54,13 +57,13 @@ def nudges(driver: Driver, channel: str, interval: float) -> Generator[tuple[Kin
 
 
 def scan(driver: Driver, pattern: str) -> set[str] | None:
-    """Return the keys of all masters that match a pattern, or None if the user may not. Raises `Unavailable`."""
+    """Return the matching keys of all masters, or None if SCAN is not allowed. Raises `Unavailable`."""
     keys: set[str] = set()
     try:
         for server in driver.servers.masters():
             cursor = ""
             while cursor != "0":
-                step = Command(("SCAN", cursor or "0", "MATCH", pattern, "COUNT", SCANNED))
+                step = Command(("SCAN", cursor or "0", "MATCH", pattern, "COUNT", KEYS_PER_SCAN))
                 cursor, names = server.perform(step).reply
                 keys.update(names)
     except RedisError as error:

@@ -28,18 +28,19 @@ if TYPE_CHECKING:
 __all__ = ["ASYNCIO", "THREADS", "ClientDescription", "RedisClient", "describe"]
 
 _Classes: TypeAlias = tuple[type, type]
+"""The class of a client for one server, and that for a cluster."""
 THREADS: Final = (redis.Redis, redis.RedisCluster)
 ASYNCIO: Final = (redis.asyncio.Redis, redis.asyncio.RedisCluster)
 
 FAKE_BLOCK: Final = 0.05
 """Seconds. fakeredis runs a blocking command in the thread that sends it, where no deadline can interrupt it."""
 
-_OF_THE_CLIENT: Final = (
+_CLIENT_BOUND_PREFIXES: Final = (
     *("cache", "client_cache", "connection_pool", "credential_provider", "driver_info", "event_dispatcher", "himport_"),
     *("lib_", "maint", "orig_", "oss_cluster_", "parser_class", "response_callbacks", "valkey_"),
 )
 """Prefixes of the arguments that tie a connection to its client or pool."""
-_MANAGED: Final = (redis.sentinel.SentinelManagedConnection, redis.asyncio.sentinel.SentinelManagedConnection)
+_SENTINEL_MANAGED: Final = (redis.sentinel.SentinelManagedConnection, redis.asyncio.sentinel.SentinelManagedConnection)
 """Connection classes that discover the master through the client's pool."""
 _TLS: Final = (redis.SSLConnection, redis.asyncio.SSLConnection)
 
@@ -52,34 +53,36 @@ class RedisClient(Protocol):
 
 
 class ClientDescription(NamedTuple):
-    """How a client connects. `url` names its servers, without credentials. Its connections have the classes `bases`.
-
-    `discovery` has the fields of `Options` that say how addresses are found.
-    """
+    """How a user's client connects."""
 
     url: str
+    """Names the client's servers, without credentials."""
     bases: tuple[type, ...]
+    """The base classes from which to build the class of Konductor's connections."""
     arguments: Mapping[str, Any]
+    """The keyword arguments for that class."""
     provider: CredentialProvider | None
     discovery: Mapping[str, Any] = {}
+    """Values for the fields of `Options` that say how addresses are found."""
     sentinels: ClientDescription | None = None
+    """How the client connects to its Sentinels, if it has any."""
 
     def options(self, settings: Settings, provider: CredentialProvider | None) -> Options:
-        """Return the options of connections. The settings have the timeouts that the client leaves open."""
-        given, provider = self.arguments, provider or self.provider
+        """Return the options of connections. `settings` supplies the timeouts that the client does not set."""
+        arguments, provider = self.arguments, provider or self.provider
         kind = type("Connection", self.bases, {})
         is_fake = any(base.__module__.partition(".")[0] == "fakeredis" for base in kind.__mro__)
         options = Options(
             credentials.provided(provider)
             if provider
-            else credentials.fixed(given.get("username"), given.get("password")),
-            given.get("socket_connect_timeout") or settings.connect_timeout_ms / 1000,
-            given.get("socket_timeout") or settings.socket_timeout_ms / 1000,
-            given,
+            else credentials.fixed(arguments.get("username"), arguments.get("password")),
+            arguments.get("socket_connect_timeout") or settings.connect_timeout_ms / 1000,
+            arguments.get("socket_timeout") or settings.socket_timeout_ms / 1000,
+            arguments,
             kind=kind,
-            tls=_shared_context(kind, given) if issubclass(kind, _TLS) and not is_fake else None,
+            tls=_shared_context(kind, arguments) if issubclass(kind, _TLS) and not is_fake else None,
             replicas=settings.min_replicas,
-            may_ask_info=given.get("username") in {None, "default"},
+            may_ask_info=arguments.get("username") in {None, "default"},
             is_fake=is_fake,
             **self.discovery,
         )
@@ -88,35 +91,35 @@ class ClientDescription(NamedTuple):
 
 def describe(client: Any, wanted: _Classes) -> ClientDescription:  # noqa: ANN401 - whatever the user gave
     """Return how a client connects. Raises `InvalidInput` unless it is of the `wanted` classes."""
-    if not _is(client, wanted):
+    if not _is_client_of(client, wanted):
         name = f"{type(client).__module__}.{type(client).__name__}"
         raise InvalidInput(f"a {name} is neither a URL nor a Redis client that this class takes", hint=_remedy(client))
-    if _is(client, wanted[1:]):
-        return _of_cluster(client)
+    if _is_client_of(client, wanted[1:]):
+        return _describe_cluster(client)
     pool = client.connection_pool
-    given = pool.connection_kwargs
-    database = int(given.get("db") or 0)
+    arguments = pool.connection_kwargs
+    database = int(arguments.get("db") or 0)
     if manager := getattr(pool, "sentinel_manager", None):
         pools = [sentinel.connection_pool for sentinel in manager.sentinels]
-        hosts = _hosts(_address(sentinel.connection_kwargs) for sentinel in pools)
+        hosts = _join_hosts(_address(sentinel.connection_kwargs) for sentinel in pools)
         discovery = {
             "min_other_sentinels": manager.min_other_sentinels,
             "master_host": getattr(manager, "_force_master_ip", None),
         }
-        master = _of(pool, f"+sentinel://{hosts}/{quote(pool.service_name, safe='')}/{database}")
-        return master._replace(sentinels=_of(pools[0], "")._replace(discovery=discovery) if pools else None)
-    if path := given.get("path"):
-        return _of(pool, "")._replace(url=f"unix:///{quote(str(path).removeprefix('/'))}?db={database}")
-    return _of(pool, f"://{_hosts([_address(given)])}/{database}")
+        master = _describe_pool(pool, f"+sentinel://{hosts}/{quote(pool.service_name, safe='')}/{database}")
+        return master._replace(sentinels=_describe_pool(pools[0], "")._replace(discovery=discovery) if pools else None)
+    if path := arguments.get("path"):
+        return _describe_pool(pool, "")._replace(url=f"unix:///{quote(str(path).removeprefix('/'))}?db={database}")
+    return _describe_pool(pool, f"://{_join_hosts([_address(arguments)])}/{database}")
 
 
-def _of_cluster(client: Any) -> ClientDescription:  # noqa: ANN401 - for threads or asyncio
+def _describe_cluster(client: Any) -> ClientDescription:  # noqa: ANN401 - for threads or asyncio
     nodes = list(client.nodes_manager.startup_nodes.values())
     pool = nodes[0]
-    if not _is(client, ASYNCIO):
+    if not _is_client_of(client, ASYNCIO):
         client_of = getattr(client, "get_valkey_connection", None) or client.get_redis_connection
         pool = client_of(client.get_nodes()[0]).connection_pool
-    description = _of(pool, f"+cluster://{_hosts((node.host, node.port) for node in nodes)}")
+    description = _describe_pool(pool, f"+cluster://{_join_hosts((node.host, node.port) for node in nodes)}")
     arguments = {**description.arguments}
     if getattr(arguments.get("redis_connect_func"), "__self__", None) is client:
         arguments["redis_connect_func"] = _OnConnect.of(getattr(client, "user_on_connect_func", None))
@@ -137,18 +140,23 @@ class _OnConnect(NamedTuple):
         self.function(connection)
 
 
-def _of(pool: Any, rest_of_url: str) -> ClientDescription:  # noqa: ANN401 - a pool, or a node of a cluster in asyncio
-    """Describe the connections of a pool. Of a class that cannot be used, the mixins and bases remain."""
+def _describe_pool(pool: Any, rest_of_url: str) -> ClientDescription:  # noqa: ANN401 - a pool, or a node of a cluster in asyncio
+    """Describe the connections of a pool. `rest_of_url` is what follows `redis` or `rediss` in the URL.
+
+    A connection class that Konductor cannot use is replaced by its mixins and base classes.
+    """
     given, classes = pool.connection_kwargs, pool.connection_class.__mro__
-    usable = [base for base in map(_in_redis_py, classes) if base and not issubclass(base, _MANAGED)]
+    usable = [base for base in map(_in_redis_py, classes) if base and not issubclass(base, _SENTINEL_MANAGED)]
     bases = tuple(base for base in usable if not any(base in other.__mro__[1:] for other in usable))
     is_tls = any(issubclass(base, _TLS) for base in bases)
     arguments = {
         name: value
         for name, value in given.items()
-        if not (name.startswith(_OF_THE_CLIENT) or name in FIXED or type(value) is object)  # that marks a default
+        if not (
+            name.startswith(_CLIENT_BOUND_PREFIXES) or name in FIXED or type(value) is object
+        )  # that marks a default
     }
-    if _of_valkey(pool.connection_class):
+    if _is_from_valkey(pool.connection_class):
         arguments.pop("client_class", None)
         arguments = {name: value for name, value in arguments.items() if value is not None}
         arguments = {"ssl_check_hostname": False, **arguments} if is_tls else arguments  # the default of valkey-py
@@ -156,13 +164,16 @@ def _of(pool: Any, rest_of_url: str) -> ClientDescription:  # noqa: ANN401 - a p
     return ClientDescription(scheme + rest_of_url, bases, arguments, given.get("credential_provider"))
 
 
-def _of_valkey(kind: type) -> bool:
+def _is_from_valkey(kind: type) -> bool:
     return any(base.__module__.partition(".")[0] == "valkey" for base in kind.__mro__)
 
 
 def _in_redis_py(kind: type) -> type | None:
-    """Return a class, or for one of valkey-py its counterpart in redis-py. A subclass of such a class has none."""
-    if not _of_valkey(kind):
+    """Return redis-py's counterpart of a class of valkey-py, and any unrelated class as it is.
+
+    Return None if there is no counterpart, as for a user's subclass of a class of valkey-py.
+    """
+    if not _is_from_valkey(kind):
         return kind
     package, _, module = kind.__module__.partition(".")
     if package != "valkey" or module.startswith(("commands", "typing")):
@@ -170,12 +181,13 @@ def _in_redis_py(kind: type) -> type | None:
     return getattr(import_module(f"redis.{module}"), kind.__name__.replace("Valkey", "Redis"), None)
 
 
-def _is(client: object, classes: tuple[type, ...]) -> bool:
+def _is_client_of(client: object, classes: tuple[type, ...]) -> bool:
+    """Return whether `client` is an instance of one of redis-py's `classes`, or of its counterpart in valkey-py."""
     return any(base in classes for base in map(_in_redis_py, type(client).__mro__)) or isinstance(client, classes)
 
 
 def _shared_context(kind: type, arguments: Mapping[str, Any]) -> SharedContext | None:
-    """Return a place for one TLS context, unless the client does more for each connection than to create one."""
+    """Return a holder for one shared TLS context. None if the client checks OCSP, or wraps sockets in its own way."""
     wrap = getattr(kind, "_wrap_socket_with_ssl", None)
     checks_ocsp = arguments.get("ssl_validate_ocsp") or arguments.get("ssl_validate_ocsp_stapled")
     if checks_ocsp or (wrap and not wrap.__module__.startswith("redis.")):
@@ -187,17 +199,18 @@ def _address(arguments: Mapping[str, Any]) -> Address:
     return arguments.get("host") or "localhost", arguments.get("port") or 6379
 
 
-def _hosts(addresses: Iterable[Address]) -> str:
+def _join_hosts(addresses: Iterable[Address]) -> str:
     return ",".join(f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for host, port in addresses)
 
 
 def _remedy(client: object) -> str:
-    if _is(client, ASYNCIO):
+    """Return the hint for a user who has passed the wrong sort of client."""
+    if _is_client_of(client, ASYNCIO):
         return "give a client for asyncio to AsyncKonductor"
-    if _is(client, THREADS):
+    if _is_client_of(client, THREADS):
         return "give a client for threads to Konductor"
-    if _is(client, (redis.Sentinel, redis.asyncio.Sentinel)):
+    if _is_client_of(client, (redis.Sentinel, redis.asyncio.Sentinel)):
         return 'give the client of its master: sentinel.master_for("mymaster")'
-    if _is(client, (redis.ConnectionPool, redis.asyncio.ConnectionPool)):
+    if _is_client_of(client, (redis.ConnectionPool, redis.asyncio.ConnectionPool)):
         return "give a client of this pool: Redis(connection_pool=pool)"
     return "give a URL like redis://localhost:6379/0, or a Redis or RedisCluster of redis-py or valkey-py"

@@ -25,9 +25,9 @@ class NoCredentialsError(AuthenticationError):
 
 
 class CredentialProvider(Protocol):
-    """Returns a password, or a user name and a password. The credential providers of redis-py do.
+    """Returns a password, or a user name and a password, as the credential providers of redis-py do.
 
-    One with a method `get_credentials_async` is asked by that in asyncio.
+    If the provider has a method `get_credentials_async`, the client for asyncio calls that instead.
     """
 
     def get_credentials(self) -> tuple[str, ...]:
@@ -35,7 +35,7 @@ class CredentialProvider(Protocol):
 
 
 class _FromSettings:
-    """Takes user name and password from `get`. Either may be None."""
+    """Credentials from a function that returns the user name and the password. Either may be None."""
 
     def __init__(self, get: Callable[[], tuple[str | None, str | None]]) -> None:
         self._get = get
@@ -49,12 +49,15 @@ class _FromSettings:
         return (username, password or "") if username else (password,) if password else ()
 
     async def read_async(self) -> tuple[str, ...]:
-        """Return the same."""
+        """Return the arguments of AUTH, as `read` does."""
         return self.read()
 
 
 class _Provided:
-    """The caller's provider. Its errors count as a refused password, so they are retried while a lease lasts."""
+    """Credentials from the user's provider.
+
+    An error of the provider counts as a refused password, so it is retried while a lease lasts.
+    """
 
     def __init__(self, provider: CredentialProvider) -> None:
         self._provider = provider
@@ -64,7 +67,7 @@ class _Provided:
         try:
             return self._provider.get_credentials()
         except Exception as error:
-            raise _failed(error) from error
+            raise _provider_failure(error) from error
 
     async def read_async(self) -> tuple[str, ...]:
         """Return what the provider returns. A provider without an async method runs in a thread."""
@@ -72,17 +75,17 @@ class _Provided:
         if method in {None, getattr(credentials.CredentialProvider, "get_credentials_async", None)}:  # that would block
             return await asyncio.to_thread(self.read)
         try:
-            found: tuple[str, ...] = await method(self._provider)
+            auth_arguments: tuple[str, ...] = await method(self._provider)
         except Exception as error:
-            raise _failed(error) from error
-        return found
+            raise _provider_failure(error) from error
+        return auth_arguments
 
 
 Credentials: TypeAlias = _FromSettings | _Provided
 """The source of the arguments of AUTH."""
 
 
-def _failed(error: Exception) -> AuthenticationError:
+def _provider_failure(error: Exception) -> AuthenticationError:
     reraise_interruption(error)
     return NoCredentialsError(f"{type(error).__name__}: {error}")
 

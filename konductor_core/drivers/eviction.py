@@ -23,7 +23,7 @@ def info_fields(reply: str) -> dict[str, str]:
 
 
 def eviction(fields: Mapping[str, str]) -> str:
-    """Return a warning if the fields of INFO are those of a server that evicts keys, else nothing."""
+    """Return a warning if the fields of INFO show that the server evicts keys, else an empty string."""
     policy = fields.get("maxmemory_policy", "noeviction")
     if policy == "noeviction" or fields.get("maxmemory") == "0":
         return ""
@@ -34,7 +34,7 @@ def eviction(fields: Mapping[str, str]) -> str:
 
 
 def is_unchecked(server: Target) -> bool:
-    """Return True once for each server in this process."""
+    """Return whether this is the process's first call for `server`, and record the call."""
     is_new = server not in _CHECKED
     _CHECKED.add(server)
     return is_new

@@ -35,7 +35,7 @@ _KEEPALIVE: Final = {
     for name, value in (("TCP_KEEPIDLE", 30), ("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3))
     if hasattr(socket, name)  # macOS has other names
 }
-"""After 30 s without traffic the kernel asks every 5 s if the server is there, and gives up after 3 times."""
+"""TCP keepalive: after 30 s without traffic the kernel sends a probe every 5 s, and gives up after 3 probes."""
 
 FIXED: Final[dict[str, Any]] = {
     "protocol": 2,
@@ -56,29 +56,35 @@ _PASSED_ON: Final = ("client_name", "socket_read_size")
 
 
 class Options(NamedTuple):
-    """The options of connections. Times are in seconds.
-
-    `arguments` are for redis-py's connection class; `kind` is that of an existing client. A pool opens at most `limit`
-    connections, unless that is 0. The server ends a blocking command after `block`. `remap` translates the addresses
-    that a cluster announces. A Sentinel must know `min_other_sentinels`, and `master_host` replaces the host that it
-    names. So many `replicas` must acknowledge grants, renewals and arrivals.
-    """
+    """The options of a client's connections. Times are in seconds."""
 
     credentials: Credentials
     connect_timeout: float
     timeout: float
+    """How long to wait for one reply."""
     arguments: Mapping[str, Any]
+    """The keyword arguments for redis-py's connection class."""
     kind: type | None = None
+    """The connection class, if Konductor copies a user's own client."""
     limit: int = 0
+    """The most connections that a pool opens, or 0 for no limit."""
     block: float = 25
+    """The timeout of a blocking command, after which the server ends it."""
     route: Route | None = None
+    """Leads to a server that cannot be reached directly, as through a port-forward."""
     remap: Remap | None = None
+    """Translates the addresses that a cluster announces."""
     min_other_sentinels: int = 0
+    """The number of other Sentinels that a Sentinel must know for its answer to count."""
     master_host: str | None = None
+    """Replaces the host that Sentinels name."""
     tls: SharedContext | None = None
     tls_name: str | None = None
+    """The name to expect in the server's certificate, in place of the host."""
     is_fake: bool = False
+    """True for fakeredis."""
     replicas: int = 0
+    """The number of replicas that must acknowledge grants, renewals and arrivals."""
     may_ask_info: bool = False
     """False for a named user, whose denied INFO would be an entry in the server's ACL LOG."""
 
@@ -88,31 +94,37 @@ class Options(NamedTuple):
         return max(1, int(self.timeout * 500))
 
     def of(self, target: Target, login: tuple[str, ...], seconds: float) -> dict[str, Any]:
-        """Return the arguments of one connection, with timeouts of at most `seconds`. `login` has those of AUTH."""
-        place = {"path": target} if isinstance(target, str) else {"host": target[0], "port": target[1]}
+        """Return redis-py's arguments for one connection, with timeouts of at most `seconds`.
+
+        `login` has the arguments of AUTH: none, a password, or a user name and a password.
+        """
+        address = {"path": target} if isinstance(target, str) else {"host": target[0], "port": target[1]}
         username, password = (None, None, *login)[-2:]
         timeouts = {
             "socket_connect_timeout": min(seconds, self.connect_timeout),
             "socket_timeout": min(seconds, self.timeout),
         }
-        return {**self.arguments, **place, **timeouts, **FIXED, "username": username, "password": password}
+        return {**self.arguments, **address, **timeouts, **FIXED, "username": username, "password": password}
 
 
 def options_of(settings: Settings, url: RedisUrl, credentials: Credentials) -> Options:
-    """Return the options of the settings. Those in the URL replace the others. Raises `InvalidInput`."""
-    given: Mapping[str, Any] = url.options
-    arguments = {"db": url.db, **{name: given[name] for name in _PASSED_ON if name in given}}
+    """Return the options for `settings`. An option in the URL overrides its setting. Raises `InvalidInput`."""
+    url_options: Mapping[str, Any] = url.options
+    arguments = {"db": url.db, **{name: url_options[name] for name in _PASSED_ON if name in url_options}}
     if url.topology != "unix":
-        arguments |= {"socket_keepalive": given.get("socket_keepalive", True), "socket_keepalive_options": _KEEPALIVE}
+        arguments |= {
+            "socket_keepalive": url_options.get("socket_keepalive", True),
+            "socket_keepalive_options": _KEEPALIVE,
+        }
     return Options(
         credentials,
-        given.get("socket_connect_timeout", settings.connect_timeout_ms / 1000),
-        given.get("socket_timeout", settings.socket_timeout_ms / 1000),
+        url_options.get("socket_connect_timeout", settings.connect_timeout_ms / 1000),
+        url_options.get("socket_timeout", settings.socket_timeout_ms / 1000),
         arguments,
-        limit=given.get("max_connections", 0),
+        limit=url_options.get("max_connections", 0),
         route=settings.route,
         tls=SharedContext(files_of(settings, url), partial(context, settings, url)) if url.tls else None,
-        tls_name=given.get("ssl_server_name"),
+        tls_name=url_options.get("ssl_server_name"),
         replicas=settings.min_replicas,
         may_ask_info=url.username in {None, "default"},
     )
@@ -124,13 +136,14 @@ def certified_name(host: str) -> str:
 
 
 def packed(connection: Any, command: Words) -> Any:  # noqa: ANN401 - redis-py's, for threads or asyncio
-    """Return a command as redis-py sends it.
+    """Return a command, encoded for redis-py's `send_packed_command`.
 
-    Where redis-py would use hiredis, this calls that directly: its checks of each argument take longer than all else.
-    hiredis gets only text, because it crashes if a signal's exception is raised while it converts a number.
+    Where redis-py would use hiredis, this calls hiredis directly, because redis-py's checks of each argument take
+    longer than all else. hiredis gets only text: it crashes if a signal's exception is raised while it converts a
+    number.
     """
     if not _HIREDIS:
-        # Bytes pass the first of those checks.
+        # Encode here, because bytes pass the first of redis-py's checks of an argument.
         return connection.pack_command(*[f"{word}".encode(errors="backslashreplace") for word in command])
     words = tuple([f"{word}" for word in command])
     try:

@@ -1,4 +1,4 @@
-"""The time budget of a call, and which of its failures are retried within it. Functions are idempotent."""
+"""Decides how long a call may take, and which of its failures are retried. Konductor's functions are idempotent."""
 
 from __future__ import annotations
 
@@ -20,12 +20,13 @@ if TYPE_CHECKING:
 __all__ = ["RetryBudget", "call_timeout", "reuse_timeout"]
 
 FIRST_PAUSE: Final = 0.1
+"""Seconds at which the backoff begins. It doubles with each failure, and a pause is 25 % to 75 % of it."""
 LONGEST_PAUSE: Final = 2.0
-"""Seconds. A pause is one to three quarters of these, and of twice as much after each failure."""
-LONGEST_DEFAULT: Final = 10.0
-"""Seconds of the default call timeout, unless one socket timeout is longer."""
+"""Seconds at which the backoff stops growing."""
+MAX_DEFAULT_TIMEOUT: Final = 10.0
+"""The most seconds of the default call timeout, unless one socket timeout is longer."""
 REUSE_TIMEOUT: Final = 2.0
-"""Seconds after which a connection that was open already counts as dead."""
+"""Seconds without a reply after which a reused connection counts as dead."""
 
 
 def call_timeout(settings: Settings, socket_timeout: float) -> float:
@@ -35,11 +36,11 @@ def call_timeout(settings: Settings, socket_timeout: float) -> float:
     if settings.route:
         return inf  # kubectl may ask the user to log in, and has limits of its own
     more_retries = max(0, settings.retries - DEFAULT_RETRIES)
-    return max(socket_timeout, min(4 * socket_timeout, LONGEST_DEFAULT)) + more_retries * LONGEST_PAUSE
+    return max(socket_timeout, min(4 * socket_timeout, MAX_DEFAULT_TIMEOUT)) + more_retries * LONGEST_PAUSE
 
 
 def reuse_timeout(left: float, latency: float) -> float:
-    """Return the seconds to wait on an idle connection, which may have died silently, of the seconds that are `left`.
+    """Return how many of the seconds `left` to wait for a reply on an idle connection, which may have died silently.
 
     The rest is for a new connection. A server whose last reply had a high `latency` gets more.
     """
@@ -49,9 +50,10 @@ def reuse_timeout(left: float, latency: float) -> float:
 
 
 class RetryBudget:
-    """The attempts of one command. The second one has no pause, since an idle connection may have been closed.
+    """Counts the failed attempts of one command, and decides whether and when to try again.
 
-    If there are any `retries`, they go on for at least `failover_timeout` seconds.
+    The second attempt has no pause, since an idle connection may have been closed. Unless `retries` is 0, the attempts
+    go on for at least `failover_timeout` seconds.
     """
 
     __slots__ = ("_failed", "_failover_until", "_retries", "_unanswered")
@@ -63,10 +65,11 @@ class RetryBudget:
         self._unanswered = 0
 
     def pause(self, error: Exception, failure: KonductorError, until: float = inf, *, known: bool = False) -> float:
-        """Return the seconds to the next attempt. Raises `failure`, the translation of `error`, if none fits `until`.
+        """Count a failure, and return the seconds until the next attempt.
 
-        A refused password is retried if the server accepted one before (`known`), because it may be changing. After a
-        timeout there is only one more attempt.
+        Raises `failure`, the translation of `error`, if the error is not transient, no retry is left, or the pause
+        would reach `until`. After a timeout there is only one more attempt. `known` says that the server has accepted
+        this client before. A refused password is then retried, because it may be changing.
         """
         self._failed += 1
         self._unanswered += isinstance(error, exceptions.TimeoutError | UnacknowledgedError)

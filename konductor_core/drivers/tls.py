@@ -1,4 +1,4 @@
-"""The TLS context of all connections of a client. A named authority is the only one that it trusts."""
+"""Builds the TLS context that a client's connections share. If the user names a CA, only that one is trusted."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ __all__ = ["SharedContext", "authority", "context", "files_of"]
 
 
 class SharedContext:
-    """One TLS context for all connections: to create one takes many milliseconds, and megabytes.
+    """Keeps one TLS context for all connections, because creating one takes many milliseconds, and megabytes.
 
-    It is replaced when one of its `files` changes, or when gevent replaces its class. Without `create`, the next
-    connection then creates one, and shares it. Raises what `create` raises at first.
+    The context is replaced when one of `files` changes, or when gevent replaces `ssl.SSLContext`. Without `create`, the
+    next connection creates the context and passes it to `share`. The constructor raises what `create` raises.
     """
 
     def __init__(self, files: Iterable[Any], create: Callable[[], ssl.SSLContext] | None = None) -> None:
@@ -45,6 +45,7 @@ class SharedContext:
         self._context = created
 
     def _present_version(self) -> list[object]:
+        """Return a value that changes whenever the context must be replaced."""
         version: list[object] = [ssl.SSLContext]
         for file in self._files:
             with suppress(OSError):
@@ -59,23 +60,27 @@ def files_of(settings: Settings, url: RedisUrl) -> list[Any]:
 
 
 def context(settings: Settings, url: RedisUrl) -> ssl.SSLContext:
-    """Return the TLS context for a URL's options and the settings, which replace them. Raises `InvalidInput`."""
+    """Return a new TLS context. The settings override the URL's options. Raises `InvalidInput`."""
     option = url.options.get
-    made = _trusting(settings.redis_ca_file or option("ssl_ca_certs"), option("ssl_ca_path"), _as_text(settings))
+    tls_context = _trusting_context(
+        settings.redis_ca_file or option("ssl_ca_certs"), option("ssl_ca_path"), _ca_text(settings)
+    )
     if version := option("ssl_min_version"):
-        made.minimum_version = ssl.TLSVersion[str(version)]
+        tls_context.minimum_version = ssl.TLSVersion[str(version)]
     if option("ssl_cert_reqs") == "none":
-        made.check_hostname = False
-        made.verify_mode = ssl.CERT_NONE
+        tls_context.check_hostname = False
+        tls_context.verify_mode = ssl.CERT_NONE
     elif option("ssl_check_hostname") is False:
-        made.check_hostname = False
-    accept_older_certificates(made)  # before the URL's flags, which may ask for the strict one
-    _tune(made, url)
+        tls_context.check_hostname = False
+    accept_older_certificates(tls_context)  # before the URL's flags, which may ask for the strict one
+    _apply_ciphers_and_flags(tls_context, url)
     certificate = settings.redis_cert_file or option("ssl_certfile")
     key = settings.redis_key_file or option("ssl_keyfile")
     if certificate or key:
-        _identify(made, str(certificate or key), str(key or certificate), str(option("ssl_password", "")))
-    return made
+        _load_client_certificate(
+            tls_context, str(certificate or key), str(key or certificate), str(option("ssl_password", ""))
+        )
+    return tls_context
 
 
 def authority(settings: Settings) -> str:
@@ -85,7 +90,7 @@ def authority(settings: Settings) -> str:
     """
     file = settings.redis_ca_file or settings.redis.options.get("ssl_ca_certs")
     if not file:
-        return _as_text(settings) or ""
+        return _ca_text(settings) or ""
     try:
         with open(str(file), encoding="utf-8-sig") as opened:  # noqa: PTH123 - pathlib is slow to import
             return opened.read()
@@ -93,25 +98,27 @@ def authority(settings: Settings) -> str:
         raise InvalidInput(f"the CA of the Redis connection, {quoted(file)}, cannot be read: {error}") from None
 
 
-def _as_text(settings: Settings) -> str | None:
+def _ca_text(settings: Settings) -> str | None:
     return settings.redis_ca or str(settings.redis.options.get("ssl_ca_data", "")) or None
 
 
-def _tune(made: ssl.SSLContext, url: RedisUrl) -> None:
+def _apply_ciphers_and_flags(tls_context: ssl.SSLContext, url: RedisUrl) -> None:
     """Apply the URL's ciphers and verify flags. Raises `InvalidInput`."""
     for name in ("ssl_include_verify_flags", "ssl_exclude_verify_flags"):
         for word in re.findall(r"\w+", str(url.options.get(name, ""))):
             refuse_unknown([word], list(ssl.VerifyFlags.__members__), f"{name} of the Redis URL", "flag")
             flag = ssl.VerifyFlags[word]
-            made.verify_flags = made.verify_flags | flag if "include" in name else made.verify_flags & ~flag
+            tls_context.verify_flags = (
+                tls_context.verify_flags | flag if "include" in name else tls_context.verify_flags & ~flag
+            )
     if ciphers := url.options.get("ssl_ciphers"):
         try:
-            made.set_ciphers(str(ciphers))
+            tls_context.set_ciphers(str(ciphers))
         except ssl.SSLError:
             raise InvalidInput(f"ssl_ciphers {quoted(ciphers)} selects no cipher: see openssl ciphers") from None
 
 
-def _trusting(file: Any, folder: Any, text: str | None) -> ssl.SSLContext:  # noqa: ANN401 - paths, if any
+def _trusting_context(file: Any, folder: Any, text: str | None) -> ssl.SSLContext:  # noqa: ANN401 - paths, if any
     """Return a context that trusts the file or folder, else the certificates in `text`, else the system's."""
     if folder and not os.path.isdir(folder):  # noqa: PTH112 - pathlib is slow to import
         raise InvalidInput(f"the CA directory of the Redis connection, {quoted(folder)}, is no directory")
@@ -123,12 +130,14 @@ def _trusting(file: Any, folder: Any, text: str | None) -> ssl.SSLContext:  # no
         raise InvalidInput(f"the CA of the Redis connection, {named}, cannot be used: {reason}") from None
 
 
-def _identify(made: ssl.SSLContext, certificate: str, key: str, passphrase: str) -> None:
-    def refuse() -> str:
+def _load_client_certificate(tls_context: ssl.SSLContext, certificate: str, key: str, passphrase: str) -> None:
+    """Load the client's certificate and key from their files. Raises `InvalidInput`."""
+
+    def refuse() -> str:  # without this callback, OpenSSL would prompt for the passphrase
         raise InvalidInput(f"the key of the Redis connection, {quoted(key)}, has a passphrase: give it as ssl_password")
 
     try:
-        made.load_cert_chain(certificate, key, passphrase or refuse)
+        tls_context.load_cert_chain(certificate, key, passphrase or refuse)
     except OSError as error:
         reason = error.strerror
         if isinstance(error, ssl.SSLError):

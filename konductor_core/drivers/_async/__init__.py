@@ -1,1 +1,1 @@
-"""The driver, its servers and their connections. Each `until` is a deadline by the boot clock."""
+"""The driver, its servers and their connections. Each `until` is a deadline in seconds of `boottime()`."""

@@ -1,7 +1,9 @@
-"""The connections of a client to one server.
+"""The pool of a client's connections to one server.
 
-A call always gets a connection, even where the server or the process allows fewer connections than there are waits. A
-wait never takes the last one. A call that finds none waits for that of another call, and takes that of a wait.
+A *call* borrows a connection for one reply. A *wait* keeps one while it blocks or is subscribed. A call always gets a
+connection, even where the server or the process allows fewer connections than there are waits. For that, a wait never
+takes the last idle one. A call that is refused a new connection waits for that of another call, and then ends the
+connection of a wait to make room.
 """
 
 from __future__ import annotations
@@ -32,9 +34,10 @@ __all__ = ["AsyncConnectionPool"]
 FULL_PAUSE: Final = 2.0
 """Seconds for which waits open no connection after one was refused."""
 TAKEOVER_PAUSES: Final = (0.05, 0.1, 0.2, 0.4, 0.8)
-"""Seconds that a call waits for another call's connection, before each connection that it takes from a wait."""
-ASSURED: Final = 3
-"""Connections up to which calls may use the program's share of files: a subscription and a silent call may have two."""
+"""Seconds that a call waits for another call's connection, before each attempt to replace that of a wait."""
+ASSURED_CONNECTIONS: Final = 3
+"""The pool size up to which a call may use the file descriptors that are otherwise left to the user's program. A
+subscription and an unanswered call may already have two connections."""
 MIN_OPEN_TIMEOUT: Final = 1.0
 """Seconds for each step of opening a connection, even if its caller has less: it then serves the next call."""
 HELLO: Final = ("HELLO", "2")
@@ -42,7 +45,7 @@ HELLO: Final = ("HELLO", "2")
 
 
 class AsyncConnectionPool(PoolState[AsyncConnection]):
-    """Connections that callers share. All methods but `close` raise `RedisError`."""
+    """Opens and lends the connections to one server. All methods but `close` raise `RedisError`."""
 
     def __init__(self, options: Options, target: Target | SentinelList) -> None:
         super().__init__(options, target)
@@ -58,7 +61,10 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
         return await self._open(until, assured=1)  # with more, the call may take over a connection instead
 
     async def take_over(self, error: RedisError, until: float) -> AsyncConnection:
-        """Return the connection of another call, or a new one in place of a wait's, after `error` refused one."""
+        """Return a connection for a call, after `error` has refused it a new one. Raises `error` if none is found.
+
+        The result is another call's connection once that is idle, or a new one in place of a wait's.
+        """
         self._full_until = boottime() + FULL_PAUSE
         for seconds in TAKEOVER_PAUSES:
             if connection := await self.next_idle(min(until, boottime() + seconds)):
@@ -67,17 +73,17 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
                 break
             has_freed_a_file = self._withdraw(spare_listeners=self._count_for_calls() > 0)
             try:
-                return await self._open(until, assured=inf if has_freed_a_file else ASSURED)
-            except RedisError as again:
-                if not is_full(again):
+                return await self._open(until, assured=inf if has_freed_a_file else ASSURED_CONNECTIONS)
+            except RedisError as next_error:
+                if not is_full(next_error):
                     raise
         raise error
 
     async def borrow_for_wait(self, until: float, *, shared: bool = False) -> AsyncConnection:
         """Return a connection for a wait. A call may take it over, unless it is `shared`.
 
-        Behind Sentinels it is a new one: an idle one may still lead to a former master. Elsewhere it is the one that
-        has answered last, since a wait would not notice that its connection has died.
+        Behind Sentinels the connection is new, because an idle one may still lead to a former master. Elsewhere it is
+        the idle one that has answered last, since a wait would not notice that its connection has died.
         """
         connection = None if self.sentinels or len(self._idle) <= 1 else self.borrow_idle(newest=True)
         if connection is None:
@@ -88,13 +94,13 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
         return connection
 
     async def borrow_for_listener(self, *, is_needed: bool) -> AsyncConnection:
-        """Return a connection for many waits. A call takes it over only if there is no other.
+        """Return a connection that serves many waits. A call takes it over only if there is no other.
 
-        If it `is_needed` and no new one is allowed, it replaces that of a call or of a single wait.
+        With `is_needed`, if no new connection is allowed, the listener takes over that of a call or of a single wait.
         """
         until = boottime() + self.options.connect_timeout + self.options.timeout
         try:
-            connection = await self._accepted(await self.borrow_for_wait(until))
+            connection = await self._confirm_accepted(await self.borrow_for_wait(until))
         except RedisError as error:
             has_single_wait = any(other.is_waiting and not other.is_shared for other in self._connections())
             if not (is_needed and is_full(error) and (has_single_wait or self._count_for_calls() > 1)):
@@ -104,7 +110,7 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
         return connection
 
     async def close(self) -> None:
-        """Close all connections for good. Those who use one get an error."""
+        """Close all connections for good. Callers that are using one get an error."""
         self._closed = True
         self.disconnect()
         for connection in self._connections():
@@ -118,14 +124,14 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
         """Return an idle connection, or the next that becomes idle before `until`, or None."""
         while not (connection := self.borrow_idle()) and boottime() < until:
             released = AsyncFlag()
-            self._takers.append(released.set)
+            self._idle_callbacks.append(released.set)
             await released.wait(until - boottime())
-            with tolerate(ValueError):  # it was woken
-                self._takers.remove(released.set)
+            with tolerate(ValueError):  # `release` has removed it already, to wake this caller
+                self._idle_callbacks.remove(released.set)
         return connection
 
-    async def _accepted(self, connection: AsyncConnection) -> AsyncConnection:
-        """Return a connection once it has answered. A full server may refuse a new one only in its first reply."""
+    async def _confirm_accepted(self, connection: AsyncConnection) -> AsyncConnection:
+        """Return `connection` after it has answered a PING. A full server may refuse it only in its first reply."""
         connection.is_waiting = False
         try:
             with suppress(ResponseError):  # not every user may ask
@@ -138,12 +144,16 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
         return connection
 
     async def _open(self, until: float, *, assured: float) -> AsyncConnection:
-        """Open a connection. While the pool has at most `assured` with it, it may use the program's share of files."""
+        """Open a connection by `until`. One that opens later becomes idle.
+
+        Up to a pool size of `assured`, it may use a file descriptor that is otherwise left to the user's program.
+        """
         self._check_open()
         seconds = max(MIN_OPEN_TIMEOUT, until - boottime())
         return await self.background.within(until, lambda: self._connect(seconds, assured), late=self.release)
 
     async def _connect(self, seconds: float, assured: float) -> AsyncConnection:
+        """Find the server, connect, and check its role and eviction policy. Each step may take `seconds`."""
         target: Target = self._target  # type: ignore[assignment]
         if sentinels := self.sentinels:
             sentinels.listen(self.follow)

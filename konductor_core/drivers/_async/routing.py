@@ -1,4 +1,4 @@
-"""Route a step to the server that has its key. Servers connect when they are first used."""
+"""Finds the server that has a key, with or without Redis Cluster. Servers connect when they are first used."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class AsyncSingle:
         self._server = AsyncServer(AsyncConnectionPool(deployment.options, deployment.target(AsyncSentinels)))
         self._reloader = deployment.reloader(AsyncSentinels)
         self.background = AsyncBackground()
-        """Flows that outlast their callers, and end when the connections are closed."""
+        """Runs the flows that outlast their callers. They end when the connections are closed."""
 
     @property
     def failover_timeout(self) -> float:
@@ -36,7 +36,7 @@ class AsyncSingle:
         return sentinels.failover_timeout if (sentinels := self._server.pool.sentinels) else 0.0
 
     async def owner(self, _key: str, _until: float = inf) -> AsyncServer:
-        """Return the server that has a key."""
+        """Return the only server, after applying any change of the mounted connection Secret."""
         if self._reloader:
             self._reloader.apply(self._server.pool)
         return self._server
@@ -61,7 +61,7 @@ class AsyncSingle:
 
 
 class AsyncCluster:
-    """The masters of a cluster."""
+    """The masters of a Redis Cluster, with the same methods as `AsyncSingle`."""
 
     failover_timeout = 0.0
 
@@ -69,7 +69,7 @@ class AsyncCluster:
         options, seeds = deployment.options, deployment.url.hosts
         self._map = SlotMap(seeds, lambda address: AsyncServer(AsyncConnectionPool(options, address)), options.remap)
         self.background = AsyncBackground()
-        """Flows that outlast their callers, and end when the connections are closed."""
+        """Runs the flows that outlast their callers. They end when the connections are closed."""
 
     async def owner(self, key: str, until: float = inf) -> AsyncServer:
         """Return the server that has a key. Raises `RedisError`."""
@@ -98,8 +98,11 @@ class AsyncCluster:
         await self.background.ended()
 
     async def _learn(self, until: float) -> None:
-        """Ask one server after the other for the map, each for half of the time left. Raises the last one's error."""
-        problem: RedisError = ResponseError(NOT_SERVED)
+        """Load the slot map from the first server that has one. Raises the last error if none has.
+
+        Each server gets half of the time that is left.
+        """
+        last_error: RedisError = ResponseError(NOT_SERVED)
         for address in self._map.candidates():
             try:
                 if rows := (await self._map.at(address).perform(SLOTS, (boottime() + until) / 2)).reply:
@@ -107,8 +110,8 @@ class AsyncCluster:
                     return
             except RedisError as error:
                 reraise_interruption(error)
-                problem = error
-        raise problem
+                last_error = error
+        raise last_error
 
 
 AsyncServers: TypeAlias = AsyncSingle | AsyncCluster

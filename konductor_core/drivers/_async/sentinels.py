@@ -1,11 +1,12 @@
-"""Ask Sentinels for the master, and hear of a new one.
+"""Asks Sentinels for the master, and subscribes to their announcements of a new one.
 
-After a planned failover the former master accepts writes for some seconds more, and a lost one does not close its
+After a planned failover the former master accepts writes for some seconds more, and a lost master does not close its
 connections. So a client subscribes to the announcements of one Sentinel. Only that connection stays open.
 
 The Sentinel that leads a failover announces `+switch-master` and updates SENTINEL MASTERS only when all replicas follow
-the new master, which may take minutes. Until then, only `+promoted-slave` and GET-MASTER-ADDR-BY-NAME tell of it. A
-user may lack both rights: it then polls SENTINEL MASTERS on a second connection, and asks the other Sentinels.
+the new master, which may take minutes. Until then, only `+promoted-slave` and GET-MASTER-ADDR-BY-NAME name the new
+master. A user may lack both rights. The client then polls SENTINEL MASTERS on a second connection, and asks the other
+Sentinels.
 """
 
 from __future__ import annotations
@@ -30,18 +31,19 @@ if TYPE_CHECKING:
 
 __all__ = ["AsyncSentinels"]
 
-QUIET: Final = 3.0
+PING_AFTER: Final = 3.0
 """Seconds without a message after which a subscriber pings its Sentinel."""
 FIRST_PAUSE: Final = 0.3
+"""Seconds before the first subscription, which a short command does not need."""
 PAUSE: Final = 1.0
-"""Seconds before the first subscription, which a short command does not need, and before each later one."""
-POLL: Final = 1.0
+"""Seconds before each later subscription."""
+POLL_INTERVAL: Final = 1.0
 """Seconds between two checks for a promotion, by a user that may not subscribe to promotions."""
 MASTERS: Final = ("SENTINEL", "MASTERS")
 
 
 class AsyncSentinels(SentinelList):
-    """The Sentinels of a client."""
+    """Talks to a client's Sentinels. The base class interprets their replies."""
 
     def __init__(self, hosts: Sequence[Address], service: str, options: Options) -> None:
         super().__init__(hosts, service, options)
@@ -53,7 +55,8 @@ class AsyncSentinels(SentinelList):
     async def master(self, *, is_patient: bool = False) -> Address:
         """Return the address of the master. Raises `RedisError`.
 
-        Unless the caller `is_patient`, it may give up on a silent Sentinel. The next caller then begins with another.
+        A caller with a deadline may give up on a silent Sentinel, so the next caller begins with another one. Pass
+        `is_patient` if the caller has no deadline: the order then stays.
         """
         hosts, problems = self.hosts, []
         if not is_patient:
@@ -87,10 +90,11 @@ class AsyncSentinels(SentinelList):
             connection.close()
 
     def listen(self, follow: Callable[[Address | None], None]) -> None:
-        """Call a method with the master whenever that may have changed, until `close` or the end of its object.
+        """Call the bound method `follow` with the master's address, whenever that may have changed.
 
-        The method gets None if the master was replaced, and no Sentinel names the new one.
-        Where no thread can start, the client leaves a former master at its first refusal.
+        The calls end with `close`, or when the method's object is garbage-collected. `follow` gets None if the master
+        was replaced, and no Sentinel names the new one. Where no thread can start, there are no such calls, and the
+        client leaves a former master at its first refusal.
         """
         if not self._is_listening:
             self._is_listening, method = True, weakref.WeakMethod(follow)
@@ -104,46 +108,50 @@ class AsyncSentinels(SentinelList):
             self._subscription.shut_down()
 
     async def _listen(self, follow: weakref.WeakMethod[Callable[[Address | None], None]]) -> None:
+        """Stay subscribed to one Sentinel, and change to the next after an error."""
         pause = FIRST_PAUSE
         while not await self._closed.wait(pause) and follow():
             host, pause = self.hosts[0], PAUSE
             self._subscription = connection = AsyncConnection(self._options, host)
-            polled: AsyncConnection | None = None
+            poll_connection: AsyncConnection | None = None
             try:
                 await connection.open(inf)
                 await connection.exchange(("SUBSCRIBE", "+switch-master"))
                 try:
                     await connection.exchange(("SUBSCRIBE", "+promoted-slave"))
                 except ResponseError:
-                    polled = AsyncConnection(self._options, host)
-                    await polled.open(inf)
-                await self._tell(follow)
+                    poll_connection = AsyncConnection(self._options, host)
+                    await poll_connection.open(inf)
+                await self._report_master(follow)
                 while not self._closed.is_set() and follow():
-                    if await self._has_news(host, connection, polled):
-                        await self._tell(follow)
+                    if await self._wait_for_failover(host, connection, poll_connection):
+                        await self._report_master(follow)
             except RedisError:
-                self.hosts = sorted(self.hosts, key=host.__eq__)
-                await self._tell(follow)
+                self.hosts = sorted(self.hosts, key=host.__eq__)  # ask this Sentinel last
+                await self._report_master(follow)
             finally:
                 connection.close()
-                if polled:
-                    polled.close()
+                if poll_connection:
+                    poll_connection.close()
 
-    async def _has_news(self, host: Address, subscription: AsyncConnection, polled: AsyncConnection | None) -> bool:
-        """Wait a moment for a message; return whether the Sentinel knows a new master. Raises `RedisError`."""
+    async def _wait_for_failover(
+        self, host: Address, subscription: AsyncConnection, poll_connection: AsyncConnection | None
+    ) -> bool:
+        """Wait a moment for a message. Return whether the Sentinel has a new master. Raises `RedisError`."""
         try:
-            reply = await subscription.read(POLL if polled else QUIET)
+            reply = await subscription.read(POLL_INTERVAL if poll_connection else PING_AFTER)
         except redis.TimeoutError:
             reply = await subscription.exchange(("PING",))
-        if self._hear(host, reply):
+        if self._note_announcement(host, reply):
             return True
-        return polled is not None and self._note_promotion(await polled.exchange(MASTERS))
+        return poll_connection is not None and self._note_promotion(await poll_connection.exchange(MASTERS))
 
-    async def _tell(self, follow: weakref.WeakMethod[Callable[[Address | None], None]]) -> None:
+    async def _report_master(self, follow: weakref.WeakMethod[Callable[[Address | None], None]]) -> None:
+        """Ask for the master, and pass it to `follow`. Pass None if the last one was replaced and none is named."""
         if self._closed.is_set() or not (method := follow()):
             return
         try:
             method(await self.master(is_patient=True))
         except RedisError:  # no master yet
-            if self._named is None:
+            if self._last_master is None:
                 method(None)

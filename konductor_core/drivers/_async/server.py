@@ -31,16 +31,19 @@ class AsyncServer:
     def __init__(self, pool: AsyncConnectionPool) -> None:
         self.pool = pool
         self.subscriptions = AsyncSubscriptions(pool)
-        self._calls = AsyncCallLimiter()
-        self.multiplexer = AsyncWaitMultiplexer(pool, self._calls)
-        self._probed = boottime()
+        self._call_limiter = AsyncCallLimiter()
+        self.multiplexer = AsyncWaitMultiplexer(pool, self._call_limiter)
+        self._probed_at = boottime()
 
     async def perform(self, step: Call | Command, until: float = inf, *, has_retry: bool = False) -> Answer:
-        """Run a step. If the caller `has_retry`, an idle connection that is dead does not use up its time."""
+        """Run a step by the deadline `until`, and return its answer.
+
+        With `has_retry`, wait only part of the time on an idle connection. If that is dead, the caller can still retry.
+        """
         pool = self.pool
-        ticket = step if type(step) is Call else object()  # callers may share a command
+        ticket = step if type(step) is Call else object()  # several callers may run one `Command` object at once
         try:
-            until = await self._calls.enter(ticket, step.lane, until)
+            until = await self._call_limiter.enter(ticket, step.lane, until)
             if connection := pool.borrow_idle():
                 return await self._perform(connection, step, until, is_reused=has_retry)
             return await self._perform(await pool.borrow_new(until), step, until)
@@ -49,7 +52,7 @@ class AsyncServer:
                 raise
             return await self._perform(await pool.take_over(error, until), step, until)
         finally:
-            self._calls.leave(ticket)
+            self._call_limiter.leave(ticket)
 
     async def close(self) -> None:
         """End all waits, and close all connections for good."""
@@ -57,19 +60,20 @@ class AsyncServer:
         await self.pool.close()
 
     async def probe(self, key: str, seconds: float) -> None:
-        """Check every few seconds, within `seconds`, if open connections still lead to the master. If not, drop them.
+        """Check that the open connections still lead to the master, and stop using them if not.
 
-        Subscribers and readers do not notice a failover. So this sends a write that changes nothing, and that a replica
-        refuses: PERSIST on a key that does not exist.
+        This takes at most `seconds`, and does nothing within `PROBE_INTERVAL` of the last check. Subscribers and
+        readers do not notice a failover. So this sends a write that changes nothing, and that a replica refuses:
+        PERSIST on a key that does not exist.
         """
         now = boottime()
-        if now < self._probed + PROBE_INTERVAL:
+        if now < self._probed_at + PROBE_INTERVAL:
             return
-        self._probed = now
+        self._probed_at = now
         step, timeout, term = Command(("PERSIST", f"{key}:probe")), min(seconds / 2, PROBE_TIMEOUT), self.pool.term
         with tolerate(RedisError):
             # A busy client has no idle connection. To leave the server for that would disconnect all its waiters.
-            if connection := await self.pool.next_idle(now + timeout / 2 if self._calls.running else now):
+            if connection := await self.pool.next_idle(now + timeout / 2 if self._call_limiter.running else now):
                 await self._perform(connection, step, now + timeout)
                 return
         self.pool.leave(term)
@@ -79,6 +83,7 @@ class AsyncServer:
     async def _perform(
         self, connection: AsyncConnection, step: Call | Command, until: float, *, is_reused: bool = False
     ) -> Answer:
+        """Run a step on a borrowed connection, and then return that to the pool or close it."""
         pool, sent = self.pool, boottime()
         try:
             try:
@@ -86,30 +91,33 @@ class AsyncServer:
             except ResponseError as error:
                 reraise_interruption(error)
                 reply = await self._repair(connection, step, error, until)
-            acks, wanted = 0, pool.options.replicas  # as of now: the deployment may change during a wait
-            if wanted and type(step) is Call and step.replicas:
-                acks = await self._acknowledged(connection, step, until)
+            acks, wanted_acks = 0, pool.options.replicas  # as of now: the deployment may change during a wait
+            if wanted_acks and type(step) is Call and step.replicas:
+                acks = await self._wait_for_replicas(connection, step, until)
         except BaseException as error:
-            is_own = isinstance(error, RedisError) and not is_interruption(error)
-            if is_own and is_demoted(error):
+            is_redis_failure = isinstance(error, RedisError) and not is_interruption(error)
+            if is_redis_failure and is_demoted(error):
                 pool.note_refusal(connection.term)
-            if is_own and isinstance(error, ResponseError):
+            if is_redis_failure and isinstance(error, ResponseError):
                 pool.release(connection)  # the error was a whole reply
             else:
                 pool.give_up(connection, sent)  # the reply may still come, and must not answer the next command
             raise
         pool.release(connection)
-        self._calls.answered_at = received = boottime()
+        self._call_limiter.answered_at = received = boottime()
         pool.latency = received - sent
-        return Answer(sent, reply, acks, received, wanted)
+        return Answer(sent, reply, acks, received, wanted_acks)
 
     async def _repair(
         self, connection: AsyncConnection, step: Call | Command, error: ResponseError, until: float
     ) -> Any:  # noqa: ANN401 - any reply
-        """Get a refused call done, and return its reply. Raises `error` if that is impossible.
+        """Repeat a call that was refused for lack of functions or of memory, and return its reply.
 
-        A server lacks the functions if it is new, was restarted without its data, or has only other versions of them. A
-        full one refuses functions that need memory, but their twins do what they can without.
+        Raises `error` if it has another cause.
+
+        A server lacks the functions if it is new, was restarted without its data, or has only other versions of them.
+        At `maxmemory`, it refuses functions that need memory. Their twins, with the suffix `AT_MAXMEMORY`, do what they
+        can without more.
         """
         if isinstance(step, Call) and isinstance(error, OutOfMemoryError):
             step = Call(step.function + AT_MAXMEMORY, step.key, step.args)
@@ -119,18 +127,21 @@ class AsyncServer:
             raise error
         return await connection.exchange(step.words, self.pool.timeout(until))
 
-    async def _acknowledged(self, connection: AsyncConnection, call: Call, until: float) -> int:
-        """Return the number of replicas that have a call. Raises `UnacknowledgedError`, unless the flow decides.
+    async def _wait_for_replicas(self, connection: AsyncConnection, call: Call, until: float) -> int:
+        """Return the number of replicas that have acknowledged a call.
 
-        Behind Sentinels the call is always repeated: a master without replicas may be about to be replaced.
+        With too few, this raises `UnacknowledgedError`, unless the call is `REPORTED` and so leaves that to its flow.
+        Behind Sentinels it always raises, so that the call is repeated: a master without replicas may be about to be
+        replaced.
         """
         pool = self.pool
         is_required = call.replicas == CONFIGURED or pool.sentinels
         if not is_required and call.replicas != REPORTED:
             return 0
-        wanted = pool.options.replicas
+        wanted_acks = pool.options.replicas
+        # WAIT gets at most 80 % of the time left, in ms, so that its reply comes before the deadline.
         wait_ms = max(1, int(min(pool.options.wait_ms, (until - boottime()) * 800)))
-        acks: int = await connection.exchange(("WAIT", wanted, wait_ms), pool.timeout(until))
-        if acks < wanted and is_required:
-            raise UnacknowledgedError(f"{acks} of {wanted} replicas acknowledged")
+        acks: int = await connection.exchange(("WAIT", wanted_acks, wait_ms), pool.timeout(until))
+        if acks < wanted_acks and is_required:
+            raise UnacknowledgedError(f"{acks} of {wanted_acks} replicas acknowledged")
         return acks

@@ -1,2 +1,2 @@
 # Made from konductor_core/drivers/_async/__init__.py by `make generate`: edit that file.
-"""The driver, its servers and their connections. Each `until` is a deadline by the boot clock."""
+"""The driver, its servers and their connections. Each `until` is a deadline in seconds of `boottime()`."""

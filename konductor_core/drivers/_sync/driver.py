@@ -1,5 +1,10 @@
 # Made from konductor_core/drivers/_async/driver.py by `make generate`: edit that file.
-"""The driver performs the steps of flows. It keeps each call within its time budget, and cleans up after a flow."""
+"""The driver, which performs the steps of flows, keeps each call within its timeout, and cleans up after a failure.
+
+A *flow* is a generator that describes one operation, such as an acquire. It yields steps, and the driver sends each
+step's result back in. A flow announces its clean-up beforehand as an `Undo` step, such as the cancellation of an
+acquire, which the driver performs after any exception.
+"""
 
 from __future__ import annotations
 
@@ -35,21 +40,23 @@ if TYPE_CHECKING:
 __all__ = ["Driver"]
 
 T = TypeVar("T")
-REDIRECTIONS: Final = 8
-"""The number of redirections in a row that are followed."""
+MAX_REDIRECTIONS: Final = 8
+"""The number of MOVED replies that one call follows without a pause."""
 UNDO_SHARE: Final = 0.2
-"""The part of a call's time that is kept for taking the call back."""
+"""The fraction of the call timeout that is reserved for a flow's `Undo` steps."""
 
 
-class _Run:
-    """What a flow has to clean up."""
+class _Cleanup:
+    """What the driver must clean up after one flow."""
 
     session: Session | None = None
+    """Has the connection on which the flow waits. None until the flow's first waiting step."""
     undos: tuple[Undo, ...] = ()
+    """The steps to perform after an exception, the last one first."""
 
 
 class Driver:
-    """Runs flows, each in its caller. Threads, forked processes and event loops may share a driver."""
+    """Runs each flow in the thread or task that calls it. Threads, forks and event loops may share a driver."""
 
     def __init__(
         self, settings: Settings, credentials: CredentialProvider | None = None, client: ClientDescription | None = None
@@ -59,9 +66,10 @@ class Driver:
         self.retries = settings.retries
         self.call_timeout = call_timeout(settings, self.deployment.options.timeout)
         self._awaits_failovers = not settings.call_timeout_ms
+        """True if retries may outlast the call timeout during a failover. A timeout that the user has set is strict."""
         self._local = Local(partial(servers_of, self.deployment), lambda servers: servers.close())
         self.claims = True
-        """False if every lease must have its whole TTL from its begin."""
+        """True if an acquire may return before Redis has confirmed the lease's full TTL."""
         self.has_held = False
         """True once the client has had a lease. It then keeps a connection for calls, even if Redis has no other."""
         self.on_progress: Notify | None = None
@@ -81,32 +89,35 @@ class Driver:
         return self._local.get()
 
     def run(self, flow: Flow[T], *, notify: Notify | None = None, stop: Flag | None = None) -> T:
-        """Run a flow to its end and return its result."""
+        """Run a flow to its end and return its result. `notify` gets its progress, and `stop` ends its sleeps."""
         result: T = self.run_into(flow, _unchanged, notify, stop)
         return result
 
     def run_into(
         self, flow: Flow[Any], convert: Callable[[Any], T], notify: Notify | None, stop: Flag | None = None
     ) -> T:
-        """Run a flow, and return what `convert` makes of its result. After any exception, its `Undo` steps are done."""
+        """Run a flow, and return `convert(result)`. After any exception, even of `convert`, perform its `Undo`s."""
         if notify is not None:
             check_callback(notify, "on_progress")
-        run = _Run()
+        cleanup = _Cleanup()
         try:
             try:
-                result = self._drive(flow, run, notify, stop)
-                if run.session:
-                    run.session.close()
+                result = self._drive(flow, cleanup, notify, stop)
+                if cleanup.session:
+                    cleanup.session.close()
                 return convert(result)
             except KonductorError as error:
-                self._abort(run, error)
+                self._abort(cleanup, error)
                 raise
-        except BaseException as error:  # it may have interrupted the lines above
-            self._abort(run, error)
+        except BaseException as error:  # a signal or a cancellation may also interrupt the `_abort` above
+            self._abort(cleanup, error)
             raise
 
-    def _drive(self, flow: Flow[T], run: _Run, notify: Notify | None, stop: Flag | None) -> T:
-        """Perform the steps. The flow gets Konductor's own errors only, so it cannot swallow one of the program."""
+    def _drive(self, flow: Flow[T], cleanup: _Cleanup, notify: Notify | None, stop: Flag | None) -> T:
+        """Perform the steps of a flow, and return its result.
+
+        Only Konductor's own errors are thrown into the flow, so it cannot swallow an exception of the user's program.
+        """
         failure: KonductorError | None = None
         result: Any = None
         while True:
@@ -120,49 +131,53 @@ class Driver:
                 raise
             failure = result = None
             if type(step) is Undo:
-                run.undos += (step,)
+                cleanup.undos += (step,)
             elif type(step) is Clock:
                 result = boottime()
             elif type(step) is Report or type(step) is Warn:
-                _tell(step, notify or self.on_progress)
+                _report(step, notify or self.on_progress)
             else:
                 try:
                     if type(step) is Call:
-                        result = run.session and run.session.call(step)
-                        result = result or self.call(step, 1 - UNDO_SHARE if run.undos else 1.0)
+                        # The flow's subscription may carry the call. Otherwise it takes a connection of the pool.
+                        result = cleanup.session and cleanup.session.call(step)
+                        result = result or self.call(step, 1 - UNDO_SHARE if cleanup.undos else 1.0)
                     else:
-                        result = self._perform(step, run, stop)
+                        result = self._perform(step, cleanup, stop)
                 except KonductorError as error:
                     reraise_interruption(error)
                     failure = error
 
-    def _perform(self, step: Any, run: _Run, stop: Flag | None) -> Any:  # noqa: ANN401 - any step and its result
+    def _perform(self, step: Any, cleanup: _Cleanup, stop: Flag | None) -> Any:  # noqa: ANN401 - any step and its result
+        """Perform a plain command, or a step that waits, and return its result."""
         if type(step) is Command:
             return (self.call(step)).reply
-        run.session = run.session or Session(
+        cleanup.session = cleanup.session or Session(
             self.servers, self.call_timeout, stop, call=self.call, may_merge=not self.has_held
         )
         try:
-            return run.session.perform(step)
+            return cleanup.session.perform(step)
         except RedisError as error:
             reraise_interruption(error)
             raise self.failure(error) from None
 
-    def _abort(self, run: _Run, error: BaseException) -> None:
-        if run.session:
-            run.session.close()
-        if run.undos and not isinstance(error, GeneratorExit):
-            finish(lambda: self._undo(run, error))
+    def _abort(self, cleanup: _Cleanup, error: BaseException) -> None:
+        """Close the flow's connection, and perform the `Undo` steps that are still left."""
+        if cleanup.session:
+            cleanup.session.close()
+        if cleanup.undos and not isinstance(error, GeneratorExit):
+            finish(lambda: self._undo(cleanup, error))
 
-    def _undo(self, run: _Run, error: BaseException) -> None:
-        share = (UNDO_SHARE if isinstance(error, Unavailable) else 1.0) / max(1, len(run.undos))
-        while run.undos:
+    def _undo(self, cleanup: _Cleanup, error: BaseException) -> None:
+        """Perform the `Undo` steps, the last one first. Together they get one call timeout, or less in an outage."""
+        share = (UNDO_SHARE if isinstance(error, Unavailable) else 1.0) / max(1, len(cleanup.undos))
+        while cleanup.undos:
             try:
-                if call := run.undos[-1].call_for(error):
+                if call := cleanup.undos[-1].call_for(error):
                     self.call(call, share)
-            except KonductorError as failure:  # TTLs clean up
+            except KonductorError as failure:  # what stays in Redis expires by its TTL
                 reraise_interruption(failure)
-            run.undos = run.undos[:-1]
+            cleanup.undos = cleanup.undos[:-1]
 
     def call(self, step: Call | Command, share: float = 1.0) -> Answer:
         """Call a function or run a plain command, within a `share` of the call timeout. Raises `KonductorError`."""
@@ -182,13 +197,16 @@ class Driver:
             return self._retry(step, until, server, error)
 
     def _retry(self, step: Call | Command, until: float, server: Server | None, error: RedisError) -> Answer:
-        """Follow a redirection, or retry with backoff."""
+        """Repeat a step that has failed with `error`: at the server that a MOVED names, or else after a backoff.
+
+        `server` is the one that failed, or None if none was found. Raises `KonductorError` when no retry is left.
+        """
         servers, redirections = self.servers, 0
         retry_budget = RetryBudget(self.retries, servers.failover_timeout)
         while True:
             reraise_interruption(error)
             try:
-                is_redirected = isinstance(error, MovedError) and redirections < REDIRECTIONS
+                is_redirected = isinstance(error, MovedError) and redirections < MAX_REDIRECTIONS
                 if server and is_redirected and (owner := servers.follow(error, server)):  # type: ignore[arg-type]
                     server, redirections = owner, redirections + 1
                 else:
@@ -196,11 +214,11 @@ class Driver:
                     if server and isinstance(failure, Unavailable) and not is_moving(error) and not is_full(error):
                         servers.lost(server)
                     sleep(retry_budget.pause(error, failure, until, known=bool(server and server.pool.known)))
-                    server = None
+                    server = None  # if the lookup fails, its error is not that of the previous server
                     server = servers.owner(step.key, until)
                 return server.perform(step, until)
-            except RedisError as again:
-                error = again
+            except RedisError as next_error:
+                error = next_error
 
     def close(self) -> None:
         """Close all connections of this process or event loop for good."""
@@ -211,7 +229,8 @@ def _unchanged(result: T) -> T:
     return result
 
 
-def _tell(step: Report | Warn, notify: Notify | None) -> None:
+def _report(step: Report | Warn, notify: Notify | None) -> None:
+    """Pass progress to the callback. Log a warning only if there is no callback."""
     if isinstance(step, Report) and notify:
         call_back(notify, step.progress)
     elif isinstance(step, Warn) and not notify:

@@ -1,11 +1,15 @@
 # Made from konductor_core/drivers/_async/multiplexer.py by `make generate`: edit that file.
-"""Shared connections for the waits for permits, once a client has too many waits to give each a connection.
+"""Shares connections among the waits for permits, once a client has too many waits to give each a connection.
+
+A waiter learns of its grant from a message on a Redis list, on which it normally blocks with a connection of its own.
+Beyond `OWN_CONNECTIONS` waits at one server, each further waiter gets a *mailbox*, which a *listener* fills.
 
 A listener serves one namespace, since one command may name only keys of one slot. It divides its waiters into groups,
-and blocks on all lists of a group with one BLPOP. It also subscribes to a channel, which shows Redis that they live.
+and blocks on all lists of a group with one BLPOP. It also subscribes to a channel, which shows Redis that its waiters
+are alive.
 
-Only the listener's own threads or tasks use its connections, so a waiter that is interrupted disturbs no other one.
-Any failure ends the whole listener. Its waiters then repeat their acquires, which make up for lost messages.
+Only the listener's own threads or tasks use its connections, so a waiter that is interrupted disturbs no other one. Any
+failure ends the whole listener. Its waiters then repeat their acquires, which make up for lost messages.
 """
 
 from __future__ import annotations
@@ -45,19 +49,18 @@ __all__ = ["Mailbox", "WaitMultiplexer"]
 T = TypeVar("T")
 
 OWN_CONNECTIONS: Final = 16
-"""Waits at one server that have a connection each. That is the fastest way to a grant."""
-MOST_GROUPS: Final = 28
+"""The number of waits at one server that get a connection each. That is the fastest way to a grant."""
+MAX_GROUPS: Final = 28
 GROWTH: Final = 8
 """n groups serve up to `GROWTH` * n * n waiters. Small groups are faster, since each message costs a whole BLPOP."""
-FRONT_GROUPS: Final = 4
-FRONT_SIZE: Final = 8
-FRONTS_FROM: Final = 200
-"""With so many waiters, the oldest move to further groups that stay small. In a long queue they get all messages."""
-JOINING_AT_ONCE: Final = 100
-HEARTBEATS_AT_ONCE: Final = 1000
-"""Requests in one call."""
+MAX_FRONT_GROUPS: Final = 4
+MAX_WAITERS_PER_FRONT: Final = 8
+MIN_WAITERS_FOR_FRONTS: Final = 200
+"""With so many waiters, the oldest move to *front groups*, which stay small. In a long queue they get all messages."""
+MAX_JOINS_PER_CALL: Final = 100
+MAX_HEARTBEATS_PER_CALL: Final = 1000
 HEARTBEAT_AFTER: Final = 0.6
-"""The part of a heartbeat's interval after which the listener sends the next. The rest is for a busy process."""
+"""The fraction of the heartbeat interval after which a listener sends the next. The rest is for a busy process."""
 IDLE_CHECK_INTERVAL: Final = 1.0
 """Seconds between the checks whether a listener still has waiters."""
 
@@ -68,7 +71,8 @@ class WaitMultiplexer:
     def __init__(self, pool: ConnectionPool, call_limiter: CallLimiter) -> None:
         self.pool, self.call_limiter = pool, call_limiter
         self.dedicated_waits: WeakSet[object] = WeakSet()
-        """The waits with a connection of their own. One that an exception has taken from its flow drops out."""
+        """The waits with a connection of their own. Weak, so that a wait drops out if an exception skips its
+        `close`."""
         self._listeners: dict[str, _NamespaceListener] = {}
         self._has_warned = False
 
@@ -91,7 +95,7 @@ class WaitMultiplexer:
         return Mailbox(listener, step)
 
     def forget(self, listener: _NamespaceListener) -> None:
-        """Let the next wait begin a new listener."""
+        """Remove a listener, so that the next wait in its namespace starts a new one."""
         if self._listeners.get(listener.namespace) is listener:
             self._listeners.pop(listener.namespace, None)
 
@@ -117,9 +121,11 @@ class Mailbox:
         self.request, self.keys = step.request, step.keys
         self.is_closed = self.is_in_front = self._has_joined = False
         self.is_kept = False
-        """True while the waiter relies on the listener for its heartbeats."""
+        """True while the listener sends this waiter's heartbeats, which keep its place in the queue."""
         self._call: Call | None = None
+        """The waiter's latest call, which may still be queued in the call limiter."""
         self._messages: deque[tuple[str, str]] = deque()
+        """The unread messages, each as the key of its list and its text."""
         self._arrived = Flag()
 
     def wait(self, pool: ConnectionPool, seconds: float) -> str | None:
@@ -145,13 +151,16 @@ class Mailbox:
         return RESUBSCRIBED
 
     def note_call(self, call: Call) -> None:
-        """Note the waiter's next call. A message speeds it up, or a grant could lapse behind many heartbeats."""
+        """Record the waiter's next call, which moves to the ordinary lane as soon as there is a message.
+
+        Otherwise a grant could expire while the call queues behind many heartbeats.
+        """
         self._call, self.is_kept = call, False
         if self._messages:
             call.lane = Lane.ORDINARY
 
     def deliver(self, key: str, text: str) -> None:
-        """Pass on a message from the list `key`."""
+        """Store a message from the list `key`, wake the waiter, and speed up its queued call."""
         self._messages.append((key, text))
         self.wake()
         if call := self._call:
@@ -171,7 +180,10 @@ class Mailbox:
         self._return_messages()
 
     def _return_messages(self) -> None:
-        """Put back what was meant for any waiter of an object. Otherwise nobody would look for a dead waiter."""
+        """Put the unread messages back that came from an object's list, and not from this waiter's own.
+
+        Any waiter of the object may act on such a message. If it were dropped, nobody would look for a dead waiter.
+        """
         while self._messages:  # no other thread comes between this line and the next
             key, text = self._messages.popleft()
             if key != self.keys[0]:
@@ -179,15 +191,19 @@ class Mailbox:
 
 
 class _Group:
-    """Waiters that share one BLPOP. A message on `interrupt_key` ends it, so that the next has new lists."""
+    """Waiters that share one BLPOP."""
 
     def __init__(self, namespace: str, *, is_front: bool) -> None:
         self.is_front = is_front
         self.interrupt_key = keys.wake(namespace, new_request_id())
+        """A list on which the BLPOP also blocks. A message there ends it, so that the next includes new waiters."""
         self.mailboxes: dict[Mailbox, None] = {}
 
     def recipients(self) -> dict[str, Mailbox]:
-        """Return the mailbox for each list. An object's list goes to its newest waiter, which will stay longest."""
+        """Return the mailbox for each list, and drop the mailboxes that are closed or have moved to a front group.
+
+        An object's list goes to its newest waiter, which will stay longest.
+        """
         recipients = {}
         for mailbox in list(self.mailboxes):
             if mailbox.is_closed or (mailbox.is_in_front and not self.is_front):
@@ -199,7 +215,7 @@ class _Group:
 
 
 class _NamespaceListener:
-    """Waits for the messages of many waiters. Once it `has_ended`, they ask Redis again at the moment `ask_at`."""
+    """Pops the messages for many waiters of one namespace, and sends their heartbeats."""
 
     def __init__(self, multiplexer: WaitMultiplexer, namespace: str, call: Callable[[Call], Any]) -> None:
         self._multiplexer, self.namespace, self._call = multiplexer, namespace, call
@@ -213,20 +229,22 @@ class _NamespaceListener:
         self.ask_at, self._began = 0.0, boottime()
         self._id = new_request_id()
         self._groups: list[_Group] = []
-        self._fronts: list[_Group] = []
-        self._behind: OrderedDict[Mailbox, None] = OrderedDict()  # those in no front group, the oldest first
+        self._front_groups: list[_Group] = []
+        self._not_in_front: OrderedDict[Mailbox, None] = OrderedDict()
+        """The mailboxes that are in no front group, the oldest first."""
         self._connections: list[Connection] = []
         self._joining: deque[Mailbox] = deque()
-        self._unsent: deque[tuple[str, str]] = deque()
+        """The mailboxes that are in no group yet."""
+        self._unsent_messages: deque[tuple[str, str]] = deque()
         self._has_work = Flag()
 
     def join(self, mailbox: Mailbox) -> None:
-        """Listen for one more waiter."""
-        self.mailboxes[mailbox] = self._behind[mailbox] = None
+        """Add a waiter. The first one starts the listener."""
+        self.mailboxes[mailbox] = self._not_in_front[mailbox] = None
         self._joining.append(mailbox)
         self._has_work.set()
         try:
-            has_started, self._has_started = self._has_started, True
+            has_started, self._has_started = self._has_started, True  # one line, or two threads could both start it
             if not has_started:
                 self._spawn(self._serve)
         except BaseException:  # of a signal: later waiters would join a listener that never runs
@@ -236,11 +254,11 @@ class _NamespaceListener:
     def leave(self, mailbox: Mailbox) -> None:
         """Forget a waiter. Its group drops it before the next BLPOP."""
         self.mailboxes.pop(mailbox, None)
-        self._behind.pop(mailbox, None)
+        self._not_in_front.pop(mailbox, None)
 
     def send(self, key: str, text: str) -> None:
-        """Add a message to a list soon."""
-        self._unsent.append((key, text))
+        """Queue a message, which the listener's next call pushes to the list `key`."""
+        self._unsent_messages.append((key, text))
         self._has_work.set()
 
     def end(self) -> None:
@@ -254,13 +272,16 @@ class _NamespaceListener:
             mailbox.wake()
 
     def _fail(self) -> None:
-        """End after a failure. If one listener after the other fails, the waiters poll instead of spinning."""
+        """End after a failure, and delay the waiters' next calls.
+
+        If one listener after the other fails at once, the waiters then poll instead of spinning.
+        """
         if not self.has_ended:
             self.ask_at = self._began + ASK_INTERVAL
         self.end()
 
     def _spawn(self, work: Callable[[], Any], connection: Connection | None = None) -> None:
-        """Do `work` in the background. When it ends, so do the listener and the work's connection."""
+        """Run `work` in the background. When it ends, end the listener and close `connection`."""
 
         def clean_up() -> None:
             self._fail()
@@ -285,11 +306,11 @@ class _NamespaceListener:
             clean_up()
 
     def _serve(self) -> None:
-        """Make the listener's calls, for as long as it has waiters."""
+        """Subscribe, send heartbeats and enlist new waiters, for as long as the listener has waiters or messages."""
         self._add_group()
         heartbeats_due: deque[Mailbox] = deque()
         heartbeats_sent_at = subscribe_at = boottime()
-        while not self.has_ended and (self.mailboxes or self._unsent):
+        while not self.has_ended and (self.mailboxes or self._unsent_messages):
             self._has_work = Flag()
             if not self._is_subscribed and boottime() >= subscribe_at:
                 subscribe_at = self._subscribe()
@@ -297,69 +318,76 @@ class _NamespaceListener:
                 heartbeats_due.extend(mailbox for mailbox in self.mailboxes.copy() if mailbox.is_kept)
                 heartbeats_sent_at = boottime()
             if heartbeats_due:
-                self._send_heartbeats(_take(heartbeats_due, HEARTBEATS_AT_ONCE))
-            if self._joining or self._unsent:
-                self._enlist(_take(self._joining, JOINING_AT_ONCE))
+                self._send_heartbeats(_take(heartbeats_due, MAX_HEARTBEATS_PER_CALL))
+            if self._joining or self._unsent_messages:
+                self._enlist(_take(self._joining, MAX_JOINS_PER_CALL))
             elif not heartbeats_due:
                 self._has_work.wait(IDLE_CHECK_INTERVAL)
         self.end()
 
     def _enlist(self, mailboxes: list[Mailbox]) -> None:
         """Put new waiters into the smallest group, tell Redis of them, and send the unsent messages."""
-        messages = _take(self._unsent, JOINING_AT_ONCE)
+        messages = _take(self._unsent_messages, MAX_JOINS_PER_CALL)
         group = min(self._groups, key=lambda group: len(group.mailboxes))
         if mailboxes:
             group.mailboxes.update(dict.fromkeys(mailboxes))
             messages.append((group.interrupt_key, "look"))
-            messages += [(front.interrupt_key, "look") for front in self._fronts if not front.mailboxes]
+            messages += [(front.interrupt_key, "look") for front in self._front_groups if not front.mailboxes]
         requests = [mailbox.request for mailbox in mailboxes] if self._is_subscribed else []
         self._call(listen_call(self.namespace, self._id, requests, messages))
         with suppress(RedisError):  # without another connection, the present groups grow instead
             self._grow()
 
     def _grow(self) -> None:
+        """Add one group if the number of waiters calls for it. Front groups come first."""
         count = len(self._groups)
-        if len(self._fronts) < FRONT_GROUPS and len(self.mailboxes) >= FRONTS_FROM:
+        if len(self._front_groups) < MAX_FRONT_GROUPS and len(self.mailboxes) >= MIN_WAITERS_FOR_FRONTS:
             self._add_group(is_front=True)
-        elif count < MOST_GROUPS and len(self.mailboxes) > GROWTH * count * count:
+        elif count < MAX_GROUPS and len(self.mailboxes) > GROWTH * count * count:
             self._add_group()
 
     def _send_heartbeats(self, mailboxes: list[Mailbox]) -> None:
-        """Send one heartbeat for many waiters. Those whose places it does not keep go on with their own."""
+        """Send one heartbeat for many waiters. Tell those that Redis does not list as kept to send their own."""
         answer = self._call(heartbeat_call(self.namespace, self._id, [mailbox.request for mailbox in mailboxes]))
-        kept = set(answer.reply[2:])
+        kept_requests = set(answer.reply[2:])
         for mailbox in mailboxes:
-            if mailbox.request not in kept:
+            if mailbox.request not in kept_requests:
                 mailbox.is_kept = False
                 mailbox.deliver(mailbox.keys[0], HEARTBEAT_DUE)
 
     def _add_group(self, *, is_front: bool = False) -> None:
         connection = self.pool.borrow_for_listener(is_needed=not self._groups)
         group = _Group(self.namespace, is_front=is_front)
-        groups = self._fronts if is_front else self._groups
+        groups = self._front_groups if is_front else self._groups
         groups.append(group)
         self._spawn(partial(self._pop, connection, group), connection)
 
     def _pop(self, connection: Connection, group: _Group) -> None:
-        block = self.pool.options.block
+        """Block on a group's lists and deliver their messages, until the listener ends."""
+        block_seconds = self.pool.options.block
         while not self.has_ended:
             if group.is_front:
                 self._fill(group)
             recipients = group.recipients()
-            reply = connection.exchange(("BLPOP", group.interrupt_key, *recipients, str(block)), block + SERVER_GRACE)
+            reply = connection.exchange(
+                ("BLPOP", group.interrupt_key, *recipients, str(block_seconds)), block_seconds + SERVER_GRACE
+            )
             if reply and reply[0] != group.interrupt_key:
                 recipients[reply[0]].deliver(reply[0], str(reply[1]))
 
     def _fill(self, front: _Group) -> None:
         """Move the oldest waiters to a front group. Their former groups still deliver what they pop for them."""
         with suppress(KeyError):  # no waiter is left
-            for _ in range(FRONT_SIZE - sum(not mailbox.is_closed for mailbox in front.mailboxes)):
-                mailbox, _ = self._behind.popitem(last=False)
+            for _ in range(MAX_WAITERS_PER_FRONT - sum(not mailbox.is_closed for mailbox in front.mailboxes)):
+                mailbox, _ = self._not_in_front.popitem(last=False)
                 front.mailboxes[mailbox] = None
                 mailbox.is_in_front = True
 
     def _subscribe(self) -> float:
-        """Subscribe to the listener's channel; until then, Redis judges by messages. Return when to try again."""
+        """Subscribe to the listener's channel. Return when to try again, or `inf` for never.
+
+        Without the subscription, Redis judges whether the waiters are alive by whether they pop their messages.
+        """
         command = ("SUBSCRIBE", keys.listener(self.namespace, self._id))
         connection = None
         try:
@@ -375,19 +403,21 @@ class _NamespaceListener:
             raise
         self._is_subscribed = True
         self._spawn(partial(self._stay_subscribed, connection, command), connection)
-        earlier = deque(mailbox.request for mailbox in self.mailboxes.copy())
-        while earlier:
-            self._call(listen_call(self.namespace, self._id, _take(earlier, JOINING_AT_ONCE), ()))
+        # Tell Redis of the waiters that have joined before the subscription.
+        earlier_requests = deque(mailbox.request for mailbox in self.mailboxes.copy())
+        while earlier_requests:
+            self._call(listen_call(self.namespace, self._id, _take(earlier_requests, MAX_JOINS_PER_CALL), ()))
         return inf
 
     def _stay_subscribed(self, connection: Connection, command: tuple[str, str]) -> None:
+        """Discard the channel's messages, and test the connection by repeating `command` after each silence."""
         while not self.has_ended:
             try:
-                connection.read(self.pool.options.block)  # the functions only count who gets their message
+                connection.read(self.pool.options.block)  # Redis' functions only count the receivers
             except redis.TimeoutError:
                 connection.exchange(command, SERVER_GRACE)  # a firewall may have dropped the connection
 
 
-def _take(queue: deque[T], most: int) -> list[T]:
+def _take(queue: deque[T], max_count: int) -> list[T]:
     """Remove and return the first items of a queue, from which no other thread takes any."""
-    return [queue.popleft() for _ in range(min(most, len(queue)))]
+    return [queue.popleft() for _ in range(min(max_count, len(queue)))]

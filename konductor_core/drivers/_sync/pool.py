@@ -1,8 +1,10 @@
 # Made from konductor_core/drivers/_async/pool.py by `make generate`: edit that file.
-"""The connections of a client to one server.
+"""The pool of a client's connections to one server.
 
-A call always gets a connection, even where the server or the process allows fewer connections than there are waits. A
-wait never takes the last one. A call that finds none waits for that of another call, and takes that of a wait.
+A *call* borrows a connection for one reply. A *wait* keeps one while it blocks or is subscribed. A call always gets a
+connection, even where the server or the process allows fewer connections than there are waits. For that, a wait never
+takes the last idle one. A call that is refused a new connection waits for that of another call, and then ends the
+connection of a wait to make room.
 """
 
 from __future__ import annotations
@@ -33,9 +35,10 @@ __all__ = ["ConnectionPool"]
 FULL_PAUSE: Final = 2.0
 """Seconds for which waits open no connection after one was refused."""
 TAKEOVER_PAUSES: Final = (0.05, 0.1, 0.2, 0.4, 0.8)
-"""Seconds that a call waits for another call's connection, before each connection that it takes from a wait."""
-ASSURED: Final = 3
-"""Connections up to which calls may use the program's share of files: a subscription and a silent call may have two."""
+"""Seconds that a call waits for another call's connection, before each attempt to replace that of a wait."""
+ASSURED_CONNECTIONS: Final = 3
+"""The pool size up to which a call may use the file descriptors that are otherwise left to the user's program. A
+subscription and an unanswered call may already have two connections."""
 MIN_OPEN_TIMEOUT: Final = 1.0
 """Seconds for each step of opening a connection, even if its caller has less: it then serves the next call."""
 HELLO: Final = ("HELLO", "2")
@@ -43,7 +46,7 @@ HELLO: Final = ("HELLO", "2")
 
 
 class ConnectionPool(PoolState[Connection]):
-    """Connections that callers share. All methods but `close` raise `RedisError`."""
+    """Opens and lends the connections to one server. All methods but `close` raise `RedisError`."""
 
     def __init__(self, options: Options, target: Target | SentinelList) -> None:
         super().__init__(options, target)
@@ -59,7 +62,10 @@ class ConnectionPool(PoolState[Connection]):
         return self._open(until, assured=1)  # with more, the call may take over a connection instead
 
     def take_over(self, error: RedisError, until: float) -> Connection:
-        """Return the connection of another call, or a new one in place of a wait's, after `error` refused one."""
+        """Return a connection for a call, after `error` has refused it a new one. Raises `error` if none is found.
+
+        The result is another call's connection once that is idle, or a new one in place of a wait's.
+        """
         self._full_until = boottime() + FULL_PAUSE
         for seconds in TAKEOVER_PAUSES:
             if connection := self.next_idle(min(until, boottime() + seconds)):
@@ -68,17 +74,17 @@ class ConnectionPool(PoolState[Connection]):
                 break
             has_freed_a_file = self._withdraw(spare_listeners=self._count_for_calls() > 0)
             try:
-                return self._open(until, assured=inf if has_freed_a_file else ASSURED)
-            except RedisError as again:
-                if not is_full(again):
+                return self._open(until, assured=inf if has_freed_a_file else ASSURED_CONNECTIONS)
+            except RedisError as next_error:
+                if not is_full(next_error):
                     raise
         raise error
 
     def borrow_for_wait(self, until: float, *, shared: bool = False) -> Connection:
         """Return a connection for a wait. A call may take it over, unless it is `shared`.
 
-        Behind Sentinels it is a new one: an idle one may still lead to a former master. Elsewhere it is the one that
-        has answered last, since a wait would not notice that its connection has died.
+        Behind Sentinels the connection is new, because an idle one may still lead to a former master. Elsewhere it is
+        the idle one that has answered last, since a wait would not notice that its connection has died.
         """
         connection = None if self.sentinels or len(self._idle) <= 1 else self.borrow_idle(newest=True)
         if connection is None:
@@ -89,13 +95,13 @@ class ConnectionPool(PoolState[Connection]):
         return connection
 
     def borrow_for_listener(self, *, is_needed: bool) -> Connection:
-        """Return a connection for many waits. A call takes it over only if there is no other.
+        """Return a connection that serves many waits. A call takes it over only if there is no other.
 
-        If it `is_needed` and no new one is allowed, it replaces that of a call or of a single wait.
+        With `is_needed`, if no new connection is allowed, the listener takes over that of a call or of a single wait.
         """
         until = boottime() + self.options.connect_timeout + self.options.timeout
         try:
-            connection = self._accepted(self.borrow_for_wait(until))
+            connection = self._confirm_accepted(self.borrow_for_wait(until))
         except RedisError as error:
             has_single_wait = any(other.is_waiting and not other.is_shared for other in self._connections())
             if not (is_needed and is_full(error) and (has_single_wait or self._count_for_calls() > 1)):
@@ -105,7 +111,7 @@ class ConnectionPool(PoolState[Connection]):
         return connection
 
     def close(self) -> None:
-        """Close all connections for good. Those who use one get an error."""
+        """Close all connections for good. Callers that are using one get an error."""
         self._closed = True
         self.disconnect()
         for connection in self._connections():
@@ -119,14 +125,14 @@ class ConnectionPool(PoolState[Connection]):
         """Return an idle connection, or the next that becomes idle before `until`, or None."""
         while not (connection := self.borrow_idle()) and boottime() < until:
             released = Flag()
-            self._takers.append(released.set)
+            self._idle_callbacks.append(released.set)
             released.wait(until - boottime())
-            with tolerate(ValueError):  # it was woken
-                self._takers.remove(released.set)
+            with tolerate(ValueError):  # `release` has removed it already, to wake this caller
+                self._idle_callbacks.remove(released.set)
         return connection
 
-    def _accepted(self, connection: Connection) -> Connection:
-        """Return a connection once it has answered. A full server may refuse a new one only in its first reply."""
+    def _confirm_accepted(self, connection: Connection) -> Connection:
+        """Return `connection` after it has answered a PING. A full server may refuse it only in its first reply."""
         connection.is_waiting = False
         try:
             with suppress(ResponseError):  # not every user may ask
@@ -139,12 +145,16 @@ class ConnectionPool(PoolState[Connection]):
         return connection
 
     def _open(self, until: float, *, assured: float) -> Connection:
-        """Open a connection. While the pool has at most `assured` with it, it may use the program's share of files."""
+        """Open a connection by `until`. One that opens later becomes idle.
+
+        Up to a pool size of `assured`, it may use a file descriptor that is otherwise left to the user's program.
+        """
         self._check_open()
         seconds = max(MIN_OPEN_TIMEOUT, until - boottime())
         return self.background.within(until, lambda: self._connect(seconds, assured), late=self.release)
 
     def _connect(self, seconds: float, assured: float) -> Connection:
+        """Find the server, connect, and check its role and eviction policy. Each step may take `seconds`."""
         target: Target = self._target  # type: ignore[assignment]
         if sentinels := self.sentinels:
             sentinels.listen(self.follow)

@@ -1,5 +1,5 @@
 # Made from konductor_core/drivers/_async/routing.py by `make generate`: edit that file.
-"""Route a step to the server that has its key. Servers connect when they are first used."""
+"""Finds the server that has a key, with or without Redis Cluster. Servers connect when they are first used."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Single:
         self._server = Server(ConnectionPool(deployment.options, deployment.target(Sentinels)))
         self._reloader = deployment.reloader(Sentinels)
         self.background = Background()
-        """Flows that outlast their callers, and end when the connections are closed."""
+        """Runs the flows that outlast their callers. They end when the connections are closed."""
 
     @property
     def failover_timeout(self) -> float:
@@ -37,7 +37,7 @@ class Single:
         return sentinels.failover_timeout if (sentinels := self._server.pool.sentinels) else 0.0
 
     def owner(self, _key: str, _until: float = inf) -> Server:
-        """Return the server that has a key."""
+        """Return the only server, after applying any change of the mounted connection Secret."""
         if self._reloader:
             self._reloader.apply(self._server.pool)
         return self._server
@@ -62,7 +62,7 @@ class Single:
 
 
 class Cluster:
-    """The masters of a cluster."""
+    """The masters of a Redis Cluster, with the same methods as `Single`."""
 
     failover_timeout = 0.0
 
@@ -70,7 +70,7 @@ class Cluster:
         options, seeds = deployment.options, deployment.url.hosts
         self._map = SlotMap(seeds, lambda address: Server(ConnectionPool(options, address)), options.remap)
         self.background = Background()
-        """Flows that outlast their callers, and end when the connections are closed."""
+        """Runs the flows that outlast their callers. They end when the connections are closed."""
 
     def owner(self, key: str, until: float = inf) -> Server:
         """Return the server that has a key. Raises `RedisError`."""
@@ -99,8 +99,11 @@ class Cluster:
         self.background.ended()
 
     def _learn(self, until: float) -> None:
-        """Ask one server after the other for the map, each for half of the time left. Raises the last one's error."""
-        problem: RedisError = ResponseError(NOT_SERVED)
+        """Load the slot map from the first server that has one. Raises the last error if none has.
+
+        Each server gets half of the time that is left.
+        """
+        last_error: RedisError = ResponseError(NOT_SERVED)
         for address in self._map.candidates():
             try:
                 if rows := (self._map.at(address).perform(SLOTS, (boottime() + until) / 2)).reply:
@@ -108,8 +111,8 @@ class Cluster:
                     return
             except RedisError as error:
                 reraise_interruption(error)
-                problem = error
-        raise problem
+                last_error = error
+        raise last_error
 
 
 Servers: TypeAlias = Single | Cluster

@@ -32,16 +32,19 @@ class Server:
     def __init__(self, pool: ConnectionPool) -> None:
         self.pool = pool
         self.subscriptions = Subscriptions(pool)
-        self._calls = CallLimiter()
-        self.multiplexer = WaitMultiplexer(pool, self._calls)
-        self._probed = boottime()
+        self._call_limiter = CallLimiter()
+        self.multiplexer = WaitMultiplexer(pool, self._call_limiter)
+        self._probed_at = boottime()
 
     def perform(self, step: Call | Command, until: float = inf, *, has_retry: bool = False) -> Answer:
-        """Run a step. If the caller `has_retry`, an idle connection that is dead does not use up its time."""
+        """Run a step by the deadline `until`, and return its answer.
+
+        With `has_retry`, wait only part of the time on an idle connection. If that is dead, the caller can still retry.
+        """
         pool = self.pool
-        ticket = step if type(step) is Call else object()  # callers may share a command
+        ticket = step if type(step) is Call else object()  # several callers may run one `Command` object at once
         try:
-            until = self._calls.enter(ticket, step.lane, until)
+            until = self._call_limiter.enter(ticket, step.lane, until)
             if connection := pool.borrow_idle():
                 return self._perform(connection, step, until, is_reused=has_retry)
             return self._perform(pool.borrow_new(until), step, until)
@@ -50,7 +53,7 @@ class Server:
                 raise
             return self._perform(pool.take_over(error, until), step, until)
         finally:
-            self._calls.leave(ticket)
+            self._call_limiter.leave(ticket)
 
     def close(self) -> None:
         """End all waits, and close all connections for good."""
@@ -58,19 +61,20 @@ class Server:
         self.pool.close()
 
     def probe(self, key: str, seconds: float) -> None:
-        """Check every few seconds, within `seconds`, if open connections still lead to the master. If not, drop them.
+        """Check that the open connections still lead to the master, and stop using them if not.
 
-        Subscribers and readers do not notice a failover. So this sends a write that changes nothing, and that a replica
-        refuses: PERSIST on a key that does not exist.
+        This takes at most `seconds`, and does nothing within `PROBE_INTERVAL` of the last check. Subscribers and
+        readers do not notice a failover. So this sends a write that changes nothing, and that a replica refuses:
+        PERSIST on a key that does not exist.
         """
         now = boottime()
-        if now < self._probed + PROBE_INTERVAL:
+        if now < self._probed_at + PROBE_INTERVAL:
             return
-        self._probed = now
+        self._probed_at = now
         step, timeout, term = Command(("PERSIST", f"{key}:probe")), min(seconds / 2, PROBE_TIMEOUT), self.pool.term
         with tolerate(RedisError):
             # A busy client has no idle connection. To leave the server for that would disconnect all its waiters.
-            if connection := self.pool.next_idle(now + timeout / 2 if self._calls.running else now):
+            if connection := self.pool.next_idle(now + timeout / 2 if self._call_limiter.running else now):
                 self._perform(connection, step, now + timeout)
                 return
         self.pool.leave(term)
@@ -80,6 +84,7 @@ class Server:
     def _perform(
         self, connection: Connection, step: Call | Command, until: float, *, is_reused: bool = False
     ) -> Answer:
+        """Run a step on a borrowed connection, and then return that to the pool or close it."""
         pool, sent = self.pool, boottime()
         try:
             try:
@@ -87,28 +92,31 @@ class Server:
             except ResponseError as error:
                 reraise_interruption(error)
                 reply = self._repair(connection, step, error, until)
-            acks, wanted = 0, pool.options.replicas  # as of now: the deployment may change during a wait
-            if wanted and type(step) is Call and step.replicas:
-                acks = self._acknowledged(connection, step, until)
+            acks, wanted_acks = 0, pool.options.replicas  # as of now: the deployment may change during a wait
+            if wanted_acks and type(step) is Call and step.replicas:
+                acks = self._wait_for_replicas(connection, step, until)
         except BaseException as error:
-            is_own = isinstance(error, RedisError) and not is_interruption(error)
-            if is_own and is_demoted(error):
+            is_redis_failure = isinstance(error, RedisError) and not is_interruption(error)
+            if is_redis_failure and is_demoted(error):
                 pool.note_refusal(connection.term)
-            if is_own and isinstance(error, ResponseError):
+            if is_redis_failure and isinstance(error, ResponseError):
                 pool.release(connection)  # the error was a whole reply
             else:
                 pool.give_up(connection, sent)  # the reply may still come, and must not answer the next command
             raise
         pool.release(connection)
-        self._calls.answered_at = received = boottime()
+        self._call_limiter.answered_at = received = boottime()
         pool.latency = received - sent
-        return Answer(sent, reply, acks, received, wanted)
+        return Answer(sent, reply, acks, received, wanted_acks)
 
     def _repair(self, connection: Connection, step: Call | Command, error: ResponseError, until: float) -> Any:  # noqa: ANN401 - any reply
-        """Get a refused call done, and return its reply. Raises `error` if that is impossible.
+        """Repeat a call that was refused for lack of functions or of memory, and return its reply.
 
-        A server lacks the functions if it is new, was restarted without its data, or has only other versions of them. A
-        full one refuses functions that need memory, but their twins do what they can without.
+        Raises `error` if it has another cause.
+
+        A server lacks the functions if it is new, was restarted without its data, or has only other versions of them.
+        At `maxmemory`, it refuses functions that need memory. Their twins, with the suffix `AT_MAXMEMORY`, do what they
+        can without more.
         """
         if isinstance(step, Call) and isinstance(error, OutOfMemoryError):
             step = Call(step.function + AT_MAXMEMORY, step.key, step.args)
@@ -118,18 +126,21 @@ class Server:
             raise error
         return connection.exchange(step.words, self.pool.timeout(until))
 
-    def _acknowledged(self, connection: Connection, call: Call, until: float) -> int:
-        """Return the number of replicas that have a call. Raises `UnacknowledgedError`, unless the flow decides.
+    def _wait_for_replicas(self, connection: Connection, call: Call, until: float) -> int:
+        """Return the number of replicas that have acknowledged a call.
 
-        Behind Sentinels the call is always repeated: a master without replicas may be about to be replaced.
+        With too few, this raises `UnacknowledgedError`, unless the call is `REPORTED` and so leaves that to its flow.
+        Behind Sentinels it always raises, so that the call is repeated: a master without replicas may be about to be
+        replaced.
         """
         pool = self.pool
         is_required = call.replicas == CONFIGURED or pool.sentinels
         if not is_required and call.replicas != REPORTED:
             return 0
-        wanted = pool.options.replicas
+        wanted_acks = pool.options.replicas
+        # WAIT gets at most 80 % of the time left, in ms, so that its reply comes before the deadline.
         wait_ms = max(1, int(min(pool.options.wait_ms, (until - boottime()) * 800)))
-        acks: int = connection.exchange(("WAIT", wanted, wait_ms), pool.timeout(until))
-        if acks < wanted and is_required:
-            raise UnacknowledgedError(f"{acks} of {wanted} replicas acknowledged")
+        acks: int = connection.exchange(("WAIT", wanted_acks, wait_ms), pool.timeout(until))
+        if acks < wanted_acks and is_required:
+            raise UnacknowledgedError(f"{acks} of {wanted_acks} replicas acknowledged")
         return acks

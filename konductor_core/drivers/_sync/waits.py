@@ -1,11 +1,11 @@
 # Made from konductor_core/drivers/_async/waits.py by `make generate`: edit that file.
-"""The connection that a flow keeps while it waits: one to block on, or a subscription.
+"""Performs the steps in which a flow waits, and keeps the connection on which it blocks or is subscribed.
 
-Each belongs to one server. When the key moves to another server, because of its slot or a failover, the next step opens
-a connection there: a waiter would never be woken at the old one.
+That connection belongs to one server. When the key moves to another server, because of its slot or a failover, the next
+step opens a connection there: a waiter would never be woken at the old one.
 
-The first waits for permits have a connection each, and further ones a mailbox at a listener.
-Where no more connections are allowed, a waiter does without one. It pauses, and its flow asks again.
+The first waits for permits have a connection each. Further ones get a mailbox at a listener, which blocks for many (see
+`multiplexer.py`). Where no more connections are allowed, a waiter polls: it pauses, and its flow asks again.
 """
 
 from __future__ import annotations
@@ -47,13 +47,15 @@ if TYPE_CHECKING:
 __all__ = ["Session"]
 
 DENIED_PAUSE: Final = 5.0
-"""Seconds between the questions of a waiter whose user may not subscribe to the channel."""
+"""Seconds between the polls of a waiter whose user may not subscribe to the channel."""
 
 
 class Session:
-    """Performs the waiting steps of one flow. To connect may take `connect_timeout` seconds.
+    """Performs the waiting steps of one flow, and keeps its connection or mailbox between them.
 
-    With `may_merge`, a subscription may take over the last connection for calls. `call` is for a listener.
+    `connect_timeout` is in seconds. Setting `stop` ends a pause. A listener that this session starts makes its calls
+    with `call`. With `may_merge`, a subscription may take the client's last connection for calls, and then carries the
+    calls too.
     """
 
     def __init__(
@@ -92,6 +94,7 @@ class Session:
             if not is_full(error) and not is_withdrawn:
                 self._lost(error)
                 raise
+        # No further connection is allowed, or a call has taken over this one. Go on without a connection.
         self.close()
         if isinstance(step, Subscribe):
             return None
@@ -102,7 +105,11 @@ class Session:
         return RESUBSCRIBED
 
     def call(self, step: Call) -> Answer | None:
-        """Make a call on the connection of the subscription if that carries calls. Else, or if that fails, None."""
+        """Make a call on the subscription's connection. Return None if that carries no calls, or if the call fails.
+
+        After None, the driver makes the call on a connection of the pool. For that case, this may change the step's
+        `lane` and `seconds`.
+        """
         borrowed = self._borrowed
         if self._mailbox:
             self._mailbox.note_call(step)
@@ -112,7 +119,7 @@ class Session:
             return None
         began = boottime()
         answer = borrowed.call(step, began + min(step.seconds, self._connect_timeout))
-        step.seconds = max(step.seconds - (boottime() - began), step.seconds / 2)  # for another connection
+        step.seconds = max(step.seconds - (boottime() - began), step.seconds / 2)  # what is left for a second try
         return answer
 
     def close(self) -> None:
@@ -125,6 +132,7 @@ class Session:
             borrowed.close()
 
     def _wait(self, step: Block | Subscribe | Listen, connect_until: float) -> str | None:
+        """Block, subscribe or listen at the server that has the step's key now. Return the message, if any."""
         server = self._servers.owner(step.keys[0] if isinstance(step, Block) else step.channel, connect_until)
         borrowed = self._borrowed
         if isinstance(step, Listen) and not (borrowed and borrowed.carries_calls):
@@ -171,7 +179,10 @@ class Session:
         return message
 
     def _send(self, call: Call) -> _Blocker | None:
-        """Send a call on the connection of the last wait, and hand that over; not if replicas must acknowledge."""
+        """Send a call on the connection of the last wait, and return the blocker from which to receive the reply.
+
+        Return None if there is no such connection, if sending fails, or if replicas must acknowledge calls.
+        """
         if isinstance(borrowed := self._borrowed, _Blocker) and not borrowed.pool.options.replicas:
             with tolerate(RedisError):
                 borrowed.send(call)
@@ -200,18 +211,19 @@ class Session:
 
 
 class _ConnectionReservation:
-    """Stands for a wait among those with a connection of their own, from before that connection is open."""
+    """Counts as one of the multiplexer's `dedicated_waits`, even before the wait's connection is open."""
 
 
 class _Blocker(Borrowed[Connection]):
-    """Blocks on lists. It stays blocked between two waits, and so misses no message. Its methods raise `RedisError`.
+    """A connection on which one waiter blocks with BLPOP. Its methods raise `RedisError`.
 
-    The client's clock ends a wait: an idle server looks at its timeouts only ten times a second.
+    The BLPOP goes on between two calls of `wait`, so no message is missed. The client's clock ends a `wait`, because an
+    idle server looks at its timeouts only ten times a second.
     """
 
     carries_calls = False
     _overdue = 0.0
-    """While a reply is due: the moment by which a wait must end, or at which a call was sent."""
+    """0 if no reply is due. During a BLPOP, the moment by which the server must reply. After `send`, when it sent."""
 
     def __init__(self, server: Server, connection: Connection, reservation: _ConnectionReservation) -> None:
         super().__init__(server.pool, connection)
@@ -251,7 +263,10 @@ class _Blocker(Borrowed[Connection]):
         self.connection.send(call.words)
 
     def receive(self, seconds: float, then: Call | None) -> Answer:
-        """Return the answer to the call, or to another one that is sent after it. Then return the connection."""
+        """Return the answer to the call of `send`, and give the connection back.
+
+        With `then`, send that call too, discard the first reply, and return the answer to `then`.
+        """
         try:
             if then:
                 self.send(then)

@@ -1,4 +1,4 @@
-"""redis-py's connections, for asyncio."""
+"""One connection to Redis for asyncio. It wraps redis-py's, and adds deadlines and uniform errors."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
 __all__ = ["AsyncConnection"]
 
-LONGEST_REPLY: Final = 32 << 20
-"""Bytes. Users may write text of any length where the controller reads, and it must not run out of memory."""
+MAX_REPLY_BYTES: Final = 32 << 20
+"""Users may write text of any length where the controller reads, and the controller must not run out of memory."""
 
 
 class _TcpConnection(redis.asyncio.Connection):
@@ -45,7 +45,8 @@ class AsyncConnection(Pooled):
     """
 
     _redis: Any = None
-    _unread = 0
+    _reply_bytes = 0
+    """The bytes received since the last reply was read."""
 
     def __init__(self, options: Options, target: Target) -> None:
         self.options = options
@@ -56,7 +57,7 @@ class AsyncConnection(Pooled):
         """Connect, and log in. Each of the two may take `seconds`."""
         options, target = self.options, self.target
         arguments = options.of(target, await options.credentials.read_async(), seconds)
-        limit = arguments["socket_connect_timeout"] + arguments["socket_timeout"]
+        total_seconds = arguments["socket_connect_timeout"] + arguments["socket_timeout"]
         arguments["socket_timeout"] = None  # or redis-py would start a task for each command that it sends
         name = arguments.pop("client_name", None)  # redis-py would give up the connection if the server blocks CLIENT
         context = options.tls.get() if options.tls else None
@@ -68,14 +69,14 @@ class AsyncConnection(Pooled):
             self._redis = _TcpConnection(context, options.tls_name, **arguments)
         try:
             relax_for_asyncio(self._redis)
-            async with asyncio.timeout(limit):
+            async with asyncio.timeout(total_seconds):
                 await self._redis.connect()
         except IO_ERRORS as error:
             raise normalized(error, target, is_new=True) from None
         if options.tls and not context:
             options.tls.share(self._redis.ssl_context.get())
         if not options.is_fake:
-            self._limit(self._redis._reader)  # noqa: SLF001
+            self._limit_replies(self._redis._reader)  # noqa: SLF001
         if name:
             await self._set_name(name, min(seconds, options.timeout))
 
@@ -87,14 +88,14 @@ class AsyncConnection(Pooled):
             if not is_unsupported(error):
                 raise
 
-    def _limit(self, reader: asyncio.StreamReader) -> None:
-        """Fail the read of a reply that exceeds `LONGEST_REPLY`."""
+    def _limit_replies(self, reader: asyncio.StreamReader) -> None:
+        """Fail the read of a reply that exceeds `MAX_REPLY_BYTES`."""
         feed = reader.feed_data
 
         def count(data: bytes) -> None:
-            self._unread += len(data)
-            if self._unread > LONGEST_REPLY:
-                reader.set_exception(TooLongError(f"a reply has more than {LONGEST_REPLY >> 20} MB"))
+            self._reply_bytes += len(data)
+            if self._reply_bytes > MAX_REPLY_BYTES:
+                reader.set_exception(TooLongError(f"a reply has more than {MAX_REPLY_BYTES >> 20} MB"))
             else:
                 feed(data)
 
@@ -117,7 +118,7 @@ class AsyncConnection(Pooled):
                     reply = await self._redis.read_response(disconnect_on_error=False)
         except IO_ERRORS as error:
             raise normalized(error, self.target) from None
-        self._unread = 0
+        self._reply_bytes = 0
         return reply
 
     async def send(self, command: Words) -> None:
@@ -132,11 +133,11 @@ class AsyncConnection(Pooled):
         self._is_new = False
 
     async def read(self, seconds: float | None = None) -> Any:  # noqa: ANN401 - any reply
-        """Return the next reply. After `seconds`, by default the socket timeout, it can still be read later."""
+        """Return the next reply. Raises after `seconds`, by default the socket timeout, but a later read gets it."""
         return await self.exchange((), seconds)
 
     def close(self) -> None:
-        """Close the connection at once: TLS would wait for a silent server. Another task that uses it gets an error."""
+        """Abort the connection, since closing TLS would wait for a silent server. A task that uses it gets an error."""
         self._ended = True
         if self._redis is not None:
             with suppress(AttributeError):  # it is being opened, or closed

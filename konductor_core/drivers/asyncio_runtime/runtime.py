@@ -1,4 +1,4 @@
-"""Concurrency for asyncio that finishes its clean-up, however often a task is cancelled."""
+"""The driver's concurrency primitives for asyncio. They finish their clean-up, however often a task is cancelled."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def at_most(seconds: float) -> asyncio.Timeout:
 
 
 async def outlast(task: asyncio.Future[Any]) -> asyncio.CancelledError | None:
-    """Wait until a task has ended. Return the cancellation that the caller has missed meanwhile, for it to raise."""
+    """Wait until `task` has ended, even if cancelled. Return the first cancellation, for the caller to raise."""
     cancellation = None
     anyio = sys.modules.get("anyio")  # without a shield, it would cancel this task in every turn of the event loop
     with anyio.CancelScope(shield=True) if anyio else nullcontext():
@@ -57,7 +57,10 @@ async def outlast(task: asyncio.Future[Any]) -> asyncio.CancelledError | None:
 
 
 async def finish(work: Work[object], *, needs_connections: bool = True) -> None:
-    """Do a clean-up to its end, which it must reach by itself. A cancellation is raised afterwards."""
+    """Run the clean-up `work` to its end, and only then raise any cancellation. `work` must end by itself.
+
+    With `needs_connections`, a client that is closed meanwhile waits for the clean-up.
+    """
     cancellation = None
     while True:
         task = asyncio.create_task(work())
@@ -72,11 +75,11 @@ async def finish(work: Work[object], *, needs_connections: bool = True) -> None:
 
 
 def check_callback(function: object, name: str) -> None:
-    """Accept any callback: what an `async def` returns is awaited."""
+    """Do nothing. Unlike threads, asyncio accepts any callback, and awaits what an `async def` returns."""
 
 
 async def call_back(function: Callable[[T], object], argument: T) -> None:
-    """Call a callback of the program."""
+    """Call a callback of the user's program, and await its result if that is awaitable."""
     if inspect.isawaitable(result := function(argument)):
         await result
 
@@ -112,7 +115,7 @@ class AsyncBackground:
     async def within(self, until: float, work: Work[T], late: Callable[[T], object] | None = None) -> T:
         """Return the result of `work`, or raise its error. Raises redis-py's `TimeoutError` at `until`.
 
-        The work goes on then, and `late` gets its result: a slow connection still serves the next call.
+        After a timeout the work goes on, and `late` gets its result: a slow connection still serves the next call.
         """
 
         def hand_over(ended: asyncio.Task[T]) -> None:
@@ -155,9 +158,10 @@ class AsyncLocal(Generic[T]):
         """Return the value of the running event loop."""
         loop = asyncio.get_running_loop()
         if loop not in self._values:
-            for ended in [other for other in list(self._values) if other.is_closed()]:
-                self._values.pop(ended, None)  # in place, since other threads add loops meanwhile
+            for closed_loop in [other for other in list(self._values) if other.is_closed()]:
+                self._values.pop(closed_loop, None)  # in place, since other threads add loops meanwhile
             value = self._create()
+            # Start an async generator, so that the event loop finalizes it, and thus closes the value, at its end.
             closer = _closing(self._close, value)
             with suppress(StopIteration):  # it has come to its `yield`
                 closer.__anext__().send(None)

@@ -1,6 +1,6 @@
-"""Subscriptions for asyncio: all of an event loop share one connection for each server.
+"""Pub/Sub subscriptions for asyncio. A client's subscriptions in one event loop share one connection per server.
 
-Only tasks of that connection use it, so a subscriber that is cancelled disturbs no other one.
+Only two background tasks use that connection, so a subscriber that is cancelled disturbs no other one.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ __all__ = ["AsyncSubscription", "AsyncSubscriptions"]
 
 
 class AsyncSubscription:
-    """A subscription to one channel. It `is_denied` if the user may not have it."""
+    """A subscription to one channel. `is_denied` is true if the user may not subscribe to it."""
 
     is_denied = is_withdrawn = carries_calls = False
 
@@ -78,11 +78,14 @@ class _Hub:
         self.error: RedisError | None = None
         self._commands: asyncio.Queue[tuple[str, str]] = asyncio.Queue()
         self._subscriptions: dict[str, set[AsyncSubscription]] = {}
-        self._confirmations: dict[str, asyncio.Future[bool]] = {}  # whether the server has allowed a channel
-        self._unconfirmed: deque[asyncio.Future[bool]] = deque()  # in the order of the server's replies
+        self._confirmations: dict[str, asyncio.Future[bool]] = {}
+        """For each channel, whether the server has allowed the subscription."""
+        self._unconfirmed: deque[asyncio.Future[bool]] = deque()
+        """The confirmations that are still due, in the order of the server's replies."""
         self._tasks = [pool.background.spawn(self._send)]
 
     def join(self, subscription: AsyncSubscription) -> asyncio.Future[bool]:
+        """Add a subscription. Return a future that says whether the server has allowed its channel."""
         channel = subscription.channel
         if channel not in self._subscriptions:
             self._subscriptions[channel] = set()
@@ -93,6 +96,7 @@ class _Hub:
         return self._confirmations[channel]
 
     def leave(self, subscription: AsyncSubscription) -> None:
+        """Remove a subscription, and unsubscribe if it was the last one of its channel."""
         channel = subscription.channel
         if subscription in (others := self._subscriptions.get(channel, set())):
             others.remove(subscription)
@@ -103,6 +107,7 @@ class _Hub:
                     self._commands.put_nowait(("UNSUBSCRIBE", channel))
 
     def fail(self, error: RedisError) -> None:
+        """End the hub for good, and pass `error` to every subscription. Only the first error counts."""
         if self.error is None:
             self.error = error
             while self._unconfirmed:
@@ -113,6 +118,7 @@ class _Hub:
                 task.cancel()
 
     async def _send(self) -> None:
+        """Open the connection, start the reader, and send the queued commands."""
         connection = None
         try:
             connection = opened = await self._pool.borrow_for_wait(inf, shared=True)
@@ -128,6 +134,7 @@ class _Hub:
                 self._pool.drop(connection)
 
     async def _read(self, connection: AsyncConnection) -> None:
+        """Resolve the confirmations and deliver the messages, until the hub fails."""
         while self.error is None:
             try:
                 kind, channel, text = await connection.read(inf)
@@ -163,7 +170,7 @@ class AsyncSubscriptions:
             if not confirmation.done():
                 hub.fail(no_answer())
             if hub.error:
-                raise hub.error  # noqa: TRY301 - it leaves, too
+                raise hub.error  # noqa: TRY301 - so that the subscription is closed below
         except BaseException:
             subscription.close()
             raise

@@ -1,4 +1,4 @@
-"""redis-py's connections, for threads."""
+"""One connection to Redis for threads. It wraps redis-py's, and adds deadlines and uniform errors."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ MIN_TIMEOUT: Final = 0.001
 
 
 class _TcpConnection(redis.Connection):
-    """A connection with an optional TLS context and an optional route.
+    """A connection with an optional TLS context, and an optional route such as a port-forward.
 
-    redis-py's `SSLConnection` also trusts the system's authorities, and verifies no name but the host's.
+    redis-py's `SSLConnection` would also trust the system's authorities, and verify no name but the host's.
     """
 
     def __init__(self, tls: ssl.SSLContext | None, tls_name: str | None, route: Route | None, **arguments: Any) -> None:  # noqa: ANN401 - redis-py's
@@ -42,7 +42,7 @@ class _TcpConnection(redis.Connection):
         self._route, self._address = route, (self.host, self.port)
 
     def connect(self) -> None:
-        """Connect and log in; once more if the route has led nowhere."""
+        """Connect and log in. If the route has led nowhere, renew it and try once more."""
         try:
             super().connect()
         except redis.RedisError as error:
@@ -61,9 +61,10 @@ class _TcpConnection(redis.Connection):
 
 
 class Connection(Pooled):
-    """A connection for one thread at a time. It never reconnects. All methods but the last two raise `RedisError`.
+    """A connection for one thread at a time. It never reconnects.
 
-    Deadlines, `shut_down` and the shared TLS context need parts of redis-py that have no public names.
+    All methods but `shut_down` and `close` raise `RedisError`. Deadlines, `shut_down` and the shared TLS context need
+    parts of redis-py that have no public names.
     """
 
     _redis: Any = None
@@ -122,7 +123,7 @@ class Connection(Pooled):
         data = packed(self._redis, command)
         try:
             if seconds != self._timeout:
-                self._limit(seconds)
+                self._set_timeout(seconds)
             self._redis.send_packed_command(data, check_health=False)
         except IO_ERRORS as error:
             self._ended = True
@@ -130,10 +131,10 @@ class Connection(Pooled):
         self._is_new = False
 
     def read(self, seconds: float | None = None) -> Any:  # noqa: ANN401 - any reply
-        """Return the next reply. After `seconds`, by default the socket timeout, it can still be read later."""
+        """Return the next reply. Raises after `seconds`, by default the socket timeout, but a later read gets it."""
         try:
             if seconds != self._timeout:
-                self._limit(seconds)
+                self._set_timeout(seconds)
             if self._socket is None and not self._redis.can_read(self._timeout):
                 raise no_answer()
             if self.has_pushes:
@@ -162,7 +163,7 @@ class Connection(Pooled):
         self.has_pushes = True
         self.read(seconds)
 
-    def _limit(self, seconds: float | None) -> None:
+    def _set_timeout(self, seconds: float | None) -> None:
         self._timeout = self.options.timeout if seconds is None else max(MIN_TIMEOUT, seconds)
         if self._socket is not None:
             self._socket.settimeout(self._timeout)

@@ -22,13 +22,14 @@ _MODULES: Final = (
     *("_strptime", "calendar", "difflib", "encodings.idna", "encodings.utf_8_sig"),
     *("getpass", "json", "pwd", "subprocess", "tomllib"),
 )
-"""What calls of the library import, also through the standard library."""
+"""What calls of the library import besides `_PACKAGES`, also through the standard library."""
 
 
 def prepare_for_forks() -> None:
     """From now on, finish the imports before each fork of a process with several threads.
 
-    The hooks of the standard library are older, so they run after this one. They take locks that an import may need.
+    The standard library's fork hooks take locks that an import may need. They were registered earlier, so they run
+    after this hook.
     """
     os.register_at_fork(before=_before_fork)
 

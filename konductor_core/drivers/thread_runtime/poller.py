@@ -1,4 +1,7 @@
-"""One thread that watches all leases of a process. To start a thread for each takes longer than a call to Redis."""
+"""One thread that calls periodic checks for all leases of a process.
+
+Starting a thread for each lease would take longer than a call to Redis.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +25,8 @@ Check: TypeAlias = Callable[[], float | None]
 
 
 class _Poller:
+    """Calls the checks in a loop, and sleeps until the earliest is due."""
+
     def __init__(self) -> None:
         self._new: deque[Check] = deque()
         self._wakes_at = inf
@@ -41,15 +46,15 @@ class _Poller:
                 break
             while self._new:
                 checks.append(self._new.popleft())
-            moments = {check: due for check in checks if (due := check()) is not None}
-            has_worked, checks = bool(checks), list(moments)
-            if has_worked:  # a program that takes one lease after the other need not wake this thread for each
-                self._wakes_at = min([boottime() + POLL_INTERVAL, *moments.values()])
+            due_times = {check: due for check in checks if (due := check()) is not None}
+            had_checks, checks = bool(checks), list(due_times)
+            if had_checks:  # a program that takes one lease after the other need not wake this thread for each
+                self._wakes_at = min([boottime() + POLL_INTERVAL, *due_times.values()])
             self._wake.wait(self._wakes_at - boottime())
         self._ended.set()
 
     def end(self) -> None:
-        """End the thread before the interpreter does, which may fail where no more files can be opened."""
+        """End the thread at exit. Left to the interpreter, that may fail where no more files can be opened."""
         if _POLLERS.get(scheduler()) is self:  # a forked child has the hooks of its parent
             self._is_ending = True
             self._wake.set()
@@ -57,10 +62,11 @@ class _Poller:
 
 
 _POLLERS: Final[dict[tuple[int, type], _Poller]] = {}
+"""The poller for each value of `scheduler()`. A forked child needs its own."""
 
 
 def poll(check: Check, due: float) -> None:
-    """Call a function by the moment `due`, and from then on at least every `POLL_INTERVAL` seconds.
+    """Call `check` by the moment `due`, and then at least every `POLL_INTERVAL` seconds until it returns None.
 
     Raises `RuntimeError` if the thread cannot start.
     """

@@ -1,4 +1,4 @@
-"""Concurrency for threads that stays usable when a signal handler raises an exception inside it.
+"""The driver's concurrency primitives for threads. They stay usable when a signal handler raises inside them.
 
 `threading.Event` does not: the exception may leave its lock held for good. Names of the standard library are looked up
 at each use, because gevent and eventlet may replace them after this module was imported.
@@ -60,7 +60,7 @@ def spawn(work: Callable[[], object]) -> bool:
 
 
 def finish(work: Callable[[], object]) -> None:
-    """Do a clean-up. A second signal's exception ends it, so that a second Ctrl-C ends a program."""
+    """Run the clean-up `work`. Another signal's exception interrupts it, so that a second Ctrl-C ends a program."""
     work()
 
 
@@ -86,6 +86,7 @@ class Flag:
     def __init__(self) -> None:
         self._set = False
         self._unset = threading.Lock()
+        """Locked until the flag is set, so that `wait` can block on it."""
         self._unset.acquire()
 
     def set(self) -> None:
@@ -117,10 +118,10 @@ class Background:
         late: Callable[[T], object] | None = None,
         timeout: Callable[[], Exception] = no_answer,
     ) -> T:
-        """Return the result of `work`, or raise its error. Raises the error of `timeout` at `until`.
+        """Return the result of `work`, or raise its error. At the deadline `until`, raise `timeout()`.
 
         Resolving a name cannot be interrupted, and redis-py loses a signal's exception while it connects. So the work
-        has a thread, and `late` gets a result that the caller has not waited for. If no thread can start, the work
+        gets a thread, and `late` gets a result that the caller has not waited for. If no thread can start, the work
         runs in the calling thread for as long as it takes.
         """
         if until == inf:
@@ -153,10 +154,10 @@ class Background:
         return results[0]
 
     def cancel(self) -> None:
-        """Do nothing."""
+        """Do nothing, since a thread cannot be cancelled."""
 
     def ended(self) -> None:
-        """Do nothing."""
+        """Return at once. Only asyncio waits for its background work."""
 
 
 class Local(Generic[T]):

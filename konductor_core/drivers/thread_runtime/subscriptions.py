@@ -1,7 +1,8 @@
-"""Subscriptions for threads: each has a connection of its own.
+"""Pub/Sub subscriptions for threads. Each has a connection of its own.
 
-A process that does nothing but wait, such as the init container of a pod, would need a second one for its heartbeats.
-With RESP 3, they share the connection of the subscription, which halves the memory that Redis needs for the waiter.
+A process that does nothing but wait, such as the init container of a pod, would need a second connection for its
+heartbeats. With RESP 3, one connection can carry both the subscription and the calls. This *merge* halves the memory
+that Redis needs for the waiter.
 """
 
 from __future__ import annotations
@@ -31,15 +32,17 @@ MERGE_AFTER: Final = 1.0
 
 
 class Subscription(Borrowed["Connection"]):
-    """A subscription to one channel. It `is_denied` if the user may not have it."""
+    """A subscription to one channel. `is_denied` is true if the user may not subscribe to it."""
 
     is_denied = False
 
     def __init__(self, pool: PoolState[Connection], connection: Connection, channel: str, *, may_merge: bool) -> None:
         super().__init__(pool, connection)
         self._channel = channel
-        self._messages: deque[str] = deque()  # those that came before the reply to a call
-        self._due = boottime() + MERGE_AFTER if may_merge else inf  # the merge, and later the next probe
+        self._messages: deque[str] = deque()
+        """The messages that came while a call waited for its reply."""
+        self._due = boottime() + MERGE_AFTER if may_merge else inf
+        """When to merge the connections, and after the merge, when to probe the server next."""
 
     @property
     def carries_calls(self) -> bool:
@@ -68,7 +71,7 @@ class Subscription(Borrowed["Connection"]):
         return None if reply is None else Answer(sent, reply, 0, boottime())
 
     def _probe(self, until: float) -> bool:
-        """Send a write that changes nothing, as `Server.probe` does. Return True if the server is no master."""
+        """Send a write that changes nothing, as `Server.probe` does. Return True if it fails, as on a replica."""
         self._due = boottime() + PROBE_INTERVAL
         return self._exchange(("PERSIST", f"{self._channel}:probe"), self.pool.timeout(until)) is None
 
@@ -87,23 +90,23 @@ class Subscription(Borrowed["Connection"]):
         return reply
 
     def _merge(self, until: float) -> bool:
-        """Move the subscription to the connection for calls, if the client has no third one. Return whether it has."""
+        """Move the subscription to the connection for calls, if the client has no third. Return whether it moved."""
         pool, self._due = self.pool, inf
-        other = pool.borrow_other() if pool.may_use_resp3 and self.connection.is_plain else None
-        if other is None:
+        call_connection = pool.borrow_other() if pool.may_use_resp3 and self.connection.is_plain else None
+        if call_connection is None:
             return False
-        pool.may_use_resp3 = False  # unless it works: a proxy may refuse it, or hang up
+        pool.may_use_resp3 = False  # stays so unless the switch works: a proxy may refuse it, or hang up
         try:
-            other.use_resp3(pool.timeout(until))
-            other.exchange(("SUBSCRIBE", self._channel), pool.timeout(until))
+            call_connection.use_resp3(pool.timeout(until))
+            call_connection.exchange(("SUBSCRIBE", self._channel), pool.timeout(until))
         except BaseException as error:
-            pool.drop(other)
+            pool.drop(call_connection)
             reraise_interruption(error)
             if isinstance(error, RedisError):
                 return False
             raise
-        pool.may_use_resp3 = other.is_waiting = True
-        former, self.connection, self._due = self.connection, other, boottime() + PROBE_INTERVAL
+        pool.may_use_resp3 = call_connection.is_waiting = True
+        former, self.connection, self._due = self.connection, call_connection, boottime() + PROBE_INTERVAL
         pool.drop(former)
         return True
 

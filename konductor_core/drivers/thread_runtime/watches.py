@@ -1,6 +1,7 @@
-"""Run flows that mostly sleep, such as the watch for a lease's `maxHold`, without a thread for each.
+"""Runs flows that mostly sleep, such as the watch for a lease's `maxHold`, without a thread for each.
 
-The poller keeps their time. It must never wait for Redis, so workers make the calls, and end when no call is due.
+The process's one poller thread notices when a sleep ends. The poller must never wait for Redis, so worker threads make
+the calls. A worker ends when no call is due.
 """
 
 from __future__ import annotations
@@ -28,19 +29,19 @@ __all__ = ["Watch"]
 T = TypeVar("T")
 
 MAX_WORKERS: Final = 8
-"""Threads of one client. Beyond the first, they start only while calls are late."""
+"""The most worker threads of one client. Beyond the first, they start only while calls are late."""
 
 
 class _Workers:
-    """The calls that are due in one client, so that its silent Redis delays no other client."""
+    """The due calls and the worker threads of one client. A silent Redis thus delays no other client."""
 
     def __init__(self) -> None:
         self.due: deque[Callable[[], None]] = deque()
         self._running: list[None] = []  # a list, because threads can append and pop without a lock
 
-    def start(self, most: int) -> None:
-        """Start a worker if a call is due and fewer than `most` run."""
-        if self.due and len(self._running) < most:
+    def start(self, max_workers: int) -> None:
+        """Start a worker if a call is due and fewer than `max_workers` run."""
+        if self.due and len(self._running) < max_workers:
             self._running.append(None)
             if not spawn(self._work):
                 self._running.pop()
@@ -54,7 +55,7 @@ class _Workers:
 
 
 _WORKERS: Final[WeakKeyDictionary[object, _Workers]] = WeakKeyDictionary()
-"""By the servers of a driver, which a forked child makes anew."""
+"""The workers for each driver's `servers`. A forked child makes new `servers`, and so gets new workers."""
 
 
 class Watch(Generic[T]):
@@ -66,13 +67,15 @@ class Watch(Generic[T]):
         self._wakes_at: float | None = boottime()
         """The end of the flow's sleep; None once the flow has ended."""
         self._is_awake = False
+        """True while the flow waits for a worker, or runs in one."""
 
     def start(self) -> None:
-        """Begin by the next poll."""
+        """Have the poller start the flow within `POLL_INTERVAL`. Do nothing if no thread can start."""
         with tolerate(RuntimeError):  # no thread can start
             poll(self._check, boottime() + POLL_INTERVAL)
 
     def _check(self) -> float | None:
+        """Hand the flow to a worker if its sleep has ended. Return when to check again, or None after its end."""
         is_awake = self._is_awake  # before `_wakes_at`, since a worker writes the two in the other order
         wakes_at, now = self._wakes_at, boottime()
         if wakes_at is None or self._stop.is_set():
@@ -88,6 +91,7 @@ class Watch(Generic[T]):
         return inf
 
     def _resume(self) -> None:
+        """Run the flow up to its next sleep, in a worker thread."""
         wakes_at = None
         try:
             if not self._stop.is_set():

@@ -22,12 +22,16 @@ __all__ = ["Deployment"]
 
 
 class Deployment:
-    """The addresses and options of the servers. `provider` replaces user name and password. Raises `InvalidInput`."""
+    """The addresses and connection options of a client's servers. Raises `InvalidInput`.
+
+    `provider` replaces the user name and password. `client` describes a user's own redis-py client to copy.
+    """
 
     def __init__(
         self, settings: Settings, provider: CredentialProvider | None, client: ClientDescription | None
     ) -> None:
         self.given = (settings, provider, client)
+        """The constructor's arguments, from which another process can make the same deployment."""
         self._settings = settings = present(settings)
         self._client = client
         self._reloads = bool(settings.connection_dir) and not (provider or client)
@@ -41,7 +45,7 @@ class Deployment:
             self.options = options_of(settings, self.url, credentials.of_server(settings))
 
     def failure(self, error: Exception) -> KonductorError:
-        """Return the error to raise for one of a connection or server."""
+        """Return the Konductor error to raise for an error of a connection or server."""
         settings = self.given[0]
         failure = translate(error, present(settings).redis, managed=is_managed(settings))
         return for_client(failure, is_fake=self.options.is_fake) if self._client else failure
@@ -54,7 +58,10 @@ class Deployment:
         return path or self.url.hosts[0]
 
     def reloader(self, sentinels: type[SentinelList]) -> ConnectionReloader | None:
-        """Return what follows the mounted connection, if there is one, and the caller has not chosen another."""
+        """Return a reloader for the mounted connection Secret.
+
+        Return None if there is no such Secret, or if the user has passed a credential provider or a client.
+        """
 
         def adopt(settings: Settings) -> tuple[Options, Target | SentinelList]:
             self.options = options_of(settings, settings.redis, credentials.of_server(settings))
@@ -70,9 +77,10 @@ class Deployment:
         else:
             arguments = {**self.options.arguments, "db": 0}
             options = self.options._replace(credentials=credentials.of_sentinels(self._settings), arguments=arguments)
-        if call_timeout_ms := self._settings.call_timeout_ms:  # a silent one leaves time for the next
-            half = call_timeout_ms / 2000
+        if call_timeout_ms := self._settings.call_timeout_ms:  # a silent Sentinel must leave time for the next
+            half_call_seconds = call_timeout_ms / 2000
             options = options._replace(
-                connect_timeout=min(half, options.connect_timeout), timeout=min(half, options.timeout)
+                connect_timeout=min(half_call_seconds, options.connect_timeout),
+                timeout=min(half_call_seconds, options.timeout),
             )
         return options

@@ -1,7 +1,7 @@
-"""Leave an eighth of the files that a process may open to the program itself.
+"""Keeps connections from using the last eighth of the process's file descriptors, which the user's program needs.
 
-A connection gets its file only after the lookup of the server's name. So it reserves the file first: otherwise many
-connections would count the same free files.
+A connection gets its descriptor only after the lookup of the server's name. So it makes a reservation first: otherwise
+many connections would count the same free descriptors.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ os.register_at_fork(after_in_child=_opening.clear)
 
 
 def reserve_file(connection: object) -> bool:
-    """Count a connection until `end_reservation`. Return whether all that are counted leave the program its share."""
+    """Reserve a descriptor until `end_reservation`. Return whether all reservations fit below the last eighth."""
     _opening.add(connection)
     needed = len(_opening)
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -20,37 +20,35 @@ if TYPE_CHECKING:
 
 __all__ = ["Borrowed", "MasterIdentity", "PoolState", "Pooled"]
 
-SILENCE: Final = 0.5
-"""Seconds without a reply after which idle connections are not trusted either."""
+DISTRUST_IDLE_AFTER: Final = 0.5
+"""Seconds without a reply on one connection, after which giving it up also closes the idle ones."""
 PROBE_INTERVAL: Final = 5.0
+"""Seconds between two checks that a server is still the master."""
 PROBE_TIMEOUT: Final = 1.0
-"""Seconds between two probes of a server, and the limit for one."""
+"""The most seconds for one such check."""
 SERVER_GRACE: Final = 5.0
 """Seconds that the server may be late to end a blocking command by itself. After that, the connection is dead."""
 ASK_INTERVAL: Final = 2.0
-"""Seconds between the questions of a waiter without a connection: less than half a claim window."""
-KEPT_WHEN_FULL: Final = 2
+"""Seconds between the polls of a waiter without a connection. Less than half its time to confirm a grant."""
+MAX_IDLE_WHEN_FULL: Final = 2
 """Idle connections that a pool keeps once it was refused one: other processes need the rest."""
 
 
 class MasterIdentity(NamedTuple):
-    """The server that new connections lead to, as far as a client can tell one from another.
-
-    `term` counts how often a server turned out to be no master any more. `master` is what the Sentinels named.
-    """
+    """Identifies the server that new connections lead to, as far as a client can tell one from another."""
 
     term: int
+    """Grows each time the pool stops using its connections, as when their server is no master any more."""
     master: Address | None
+    """The address that the Sentinels named, if there are any."""
 
 
 class Pooled:
-    """A connection as its pool sees it. It was opened in `term`. A call can withdraw one that `is_waiting`.
-
-    One that `is_shared` serves many waits. One that `has_served` is known to be accepted by the server.
-    """
+    """The base class of connections, with what their pool records about them."""
 
     target: Target
     term = 0
+    """The pool's term when the connection was opened. A connection of an earlier term is not reused."""
     is_waiting = is_shared = is_withdrawn = has_served = False
 
     def shut_down(self) -> None:
@@ -68,7 +66,8 @@ C = TypeVar("C", bound=Pooled)
 class PoolState(Generic[C]):
     """The connections to one server. `target` is that server, or the Sentinels that name it.
 
-    The pool refers weakly to borrowed connections, so one that an exception has taken from its borrower is closed.
+    The pool refers weakly to borrowed connections. If an exception keeps a borrower from returning one, garbage
+    collection closes it.
     """
 
     borrow_for_wait: Callable[..., Any]
@@ -80,10 +79,13 @@ class PoolState(Generic[C]):
         self._master: Address | None = None
         self._idle: deque[C] = deque()
         self._all: set[weakref.ref[C]] = set()
-        self._takers: deque[Callable[[], object]] = deque()  # wake the calls that wait for an idle connection
+        self._idle_callbacks: deque[Callable[[], object]] = deque()
+        """Each wakes one call that waits for an idle connection."""
         self._full_until = 0.0
+        """Until when waits open no connection, because one was refused. 0 if none ever was."""
         self._closed = False
         self.term = 0
+        """Grows with each `leave`. Only connections of the present term are reused."""
         self.latency = 0.0
         """Seconds that the last call took."""
         self.may_use_resp3 = True
@@ -96,7 +98,7 @@ class PoolState(Generic[C]):
         return MasterIdentity(self.term, self._master)
 
     def timeout(self, until: float, *, is_reused: bool = False) -> float:
-        """Return the seconds to wait for one reply. On a connection that `is_reused`, time is left for another try."""
+        """Return the seconds to wait for one reply. With `is_reused`, leave time for another try before `until`."""
         left = until - boottime()
         if is_reused and (shorter := reuse_timeout(left, self.latency)) < left:
             left = shorter
@@ -113,8 +115,8 @@ class PoolState(Generic[C]):
         return self.borrow_idle() if len(self._all) == 2 else None
 
     def release(self, connection: C) -> None:
-        """Take back a connection on which no reply is due."""
-        is_spare = self._full_until and len(self._idle) >= KEPT_WHEN_FULL
+        """Take back a connection on which no reply is due. Keep it as idle, or close it if it is outdated or spare."""
+        is_spare = self._full_until and len(self._idle) >= MAX_IDLE_WHEN_FULL
         if connection.is_waiting and self._idle and isinstance(self._target, SentinelList):
             is_spare = True  # behind Sentinels each wait opens a new connection, so these would pile up
         if self._closed or connection.term != self.term or connection.is_withdrawn or is_spare:
@@ -122,8 +124,8 @@ class PoolState(Generic[C]):
             return
         connection.is_waiting, connection.has_served = False, True
         self._idle.append(connection)
-        if self._takers:
-            self._takers.popleft()()
+        if self._idle_callbacks:
+            self._idle_callbacks.popleft()()
 
     def drop(self, connection: C) -> None:
         """Close a borrowed connection."""
@@ -131,17 +133,17 @@ class PoolState(Generic[C]):
         connection.close()
 
     def give_up(self, connection: C, sent: float) -> None:
-        """Close a borrowed connection on which a reply is due to a command that was sent at `sent`.
+        """Close a borrowed connection that has not answered the command sent at the moment `sent`.
 
-        If the server or the path to it has vanished, all connections are as silent as this one. To find that out one by
-        one would take longer than a lease lasts.
+        After a long silence, close the idle connections too. If the server or the path to it has vanished, all are as
+        silent as this one. To find that out one by one would take longer than a lease lasts.
         """
         self.drop(connection)
-        if boottime() > sent + SILENCE:
+        if boottime() > sent + DISTRUST_IDLE_AFTER:
             self.disconnect()
 
     def leave(self, term: int) -> None:
-        """Use no more connections of `term`: the server is no master any more, or may not be."""
+        """Stop reusing the connections of `term`, because their server is no master any more, or may not be."""
         if term == self.term:
             self.term = term + 1
             self.disconnect()
@@ -160,7 +162,7 @@ class PoolState(Generic[C]):
         self.leave(self.term)
 
     def follow(self, master: Address | None) -> None:
-        """Note the master that Sentinels name. If it is a new one, or none, end all other connections, even in use."""
+        """Record the master that Sentinels name. If it has changed, end all connections elsewhere, even if in use."""
         former, self._master = self._master, master
         if former not in {None, master}:
             self.leave(self.term)
@@ -184,7 +186,10 @@ class PoolState(Generic[C]):
         )
 
     def _withdraw(self, *, spare_listeners: bool) -> bool:
-        """End the connection of one wait, or else that of a listener; return whether there was any."""
+        """End the connection of one wait, to make room for a call. Return whether there was one.
+
+        A listener's connection serves many waits, so it comes last, and never with `spare_listeners`.
+        """
         for connection in sorted(self._connections(), key=lambda connection: connection.is_shared):
             if connection.is_waiting and not (connection.is_shared and spare_listeners):
                 connection.is_waiting, connection.is_withdrawn = False, True
@@ -205,7 +210,7 @@ class PoolState(Generic[C]):
 
 
 class Borrowed(Generic[C]):
-    """A connection that a wait has borrowed, and the `master_identity` that it leads to."""
+    """A connection that a wait has borrowed, with the identity of the master that it leads to."""
 
     def __init__(self, pool: PoolState[C], connection: C) -> None:
         self.pool = pool

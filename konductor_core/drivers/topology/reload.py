@@ -1,4 +1,4 @@
-"""Follow the connection of a container to another server, or to other options, while the program runs."""
+"""Moves a running client to another server, or to other options, when its mounted connection Secret changes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ __all__ = ["ConnectionReloader"]
 
 
 class ConnectionReloader:
-    """Watches the mounted Secret. `adopt` takes new settings, and returns the options and the target of a pool."""
+    """Applies changes of the mounted Secret to a pool.
+
+    `adopt` takes the new settings, and returns the pool's new options and target.
+    """
 
     def __init__(self, settings: Settings, adopt: Callable[[Settings], tuple[Options, Any]]) -> None:
         self._files = ConnectionFiles(settings)

@@ -1,4 +1,4 @@
-"""What a client knows of its Sentinels: which one to ask first, and what their replies and announcements say."""
+"""Interprets the replies and announcements of Sentinels, and decides which one to ask first. Does no I/O."""
 
 from __future__ import annotations
 
@@ -15,15 +15,16 @@ if TYPE_CHECKING:
 
 __all__ = ["SentinelList"]
 
-FAILOVER: Final = 15.0
+FAILOVER_TIMEOUT: Final = 15.0
 """Seconds for which calls are retried while a failover may be in progress."""
-TIMEOUT: Final = 2.0
+SENTINEL_TIMEOUT: Final = 2.0
 """Seconds after which the next Sentinel is asked."""
-_PROMOTED: Final = ("reconf_slaves", "update_config")
+_PROMOTED_STATES: Final = ("reconf_slaves", "update_config")
 """The states of a failover in which a replica is the master already, while SENTINEL MASTERS names the former one."""
 
 
 def _fields(reply: list[Any]) -> dict[str, Any]:
+    """Return a reply of alternating names and values as a dict."""
     return dict(zip(reply[::2], reply[1::2], strict=True))
 
 
@@ -33,7 +34,8 @@ class SentinelList:
     def __init__(self, hosts: Sequence[Address], service: str, options: Options) -> None:
         if not options.route:  # a port-forward is slow
             options = options._replace(
-                connect_timeout=min(TIMEOUT, options.connect_timeout), timeout=min(TIMEOUT, options.timeout)
+                connect_timeout=min(SENTINEL_TIMEOUT, options.connect_timeout),
+                timeout=min(SENTINEL_TIMEOUT, options.timeout),
             )
         self.hosts = list(hosts)
         self.service = service
@@ -41,10 +43,12 @@ class SentinelList:
         """Seconds for which to retry a call: none until a Sentinel has known the service."""
         self._options = options
         self._switched: dict[Address, Address] = {}
+        """The former master -> the new one, from the last `+switch-master`. It counts until `_switched_until`."""
         self._switched_until = 0.0
-        self._named: Address | None = None
+        self._last_master: Address | None = None
         """The master that was named last; None once it is known to be replaced."""
         self._promoted_epoch = 0
+        """The `config-epoch` of the last promotion that a Sentinel has shown."""
         self._promoted_until = 0.0
         """Until when to pass over Sentinels with an earlier epoch. Not for ever: new Sentinels begin at 0."""
 
@@ -63,7 +67,7 @@ class SentinelList:
             self.rotate()
             raise redis.ConnectionError("the Sentinels name a replica as the master")
 
-    def _hear(self, host: Address, reply: list[str]) -> bool:
+    def _note_announcement(self, host: Address, reply: list[str]) -> bool:
         """Note a message of a subscription, and return whether it announces a new master of the service."""
         if reply[0] != "message":
             return False
@@ -71,12 +75,12 @@ class SentinelList:
         if channel == "+promoted-slave":  # slave NAME HOST PORT @ SERVICE HOST PORT
             if words[5:6] != [self.service]:
                 return False
-        elif len(words) == 5 and words[0] == self.service:
+        elif len(words) == 5 and words[0] == self.service:  # +switch-master: SERVICE OLD-HOST PORT NEW-HOST PORT
             self._switched = {(words[1], int(words[2])): (words[3], int(words[4]))}
-            self._switched_until = boottime() + FAILOVER
+            self._switched_until = boottime() + FAILOVER_TIMEOUT
         else:
             return False
-        self.hosts = sorted(self.hosts, key=host.__ne__)
+        self.hosts = sorted(self.hosts, key=host.__ne__)  # ask this Sentinel first
         return True
 
     def _service_in(self, reply: list[list[Any]]) -> dict[str, Any] | None:
@@ -88,25 +92,25 @@ class SentinelList:
         if not self.service and len(services) == 1:
             [self.service] = services
         if self.service in services:
-            self.failover_timeout = FAILOVER
+            self.failover_timeout = FAILOVER_TIMEOUT
         return services.get(self.service)
 
     def _note_promotion(self, reply: list[list[Any]]) -> bool:
         """Return whether a reply to SENTINEL MASTERS names a master that its Sentinel has replaced, and note that."""
         service = self._service_in(reply)
-        if service is None or service.get("failover-state") not in _PROMOTED:
+        if service is None or service.get("failover-state") not in _PROMOTED_STATES:
             return False
-        self._promoted_epoch, self._promoted_until = int(service["config-epoch"]), boottime() + FAILOVER
+        self._promoted_epoch, self._promoted_until = int(service["config-epoch"]), boottime() + FAILOVER_TIMEOUT
         self._switched = {}  # this failover may undo the one that was announced before
-        if self._named == self._address(service["ip"], service["port"]):
-            self._named = None
+        if self._last_master == self._address(service["ip"], service["port"]):
+            self._last_master = None
         return True
 
     def _master_in(self, host: Address, reply: list[list[Any]], promoted: Address | None) -> Address | None:
-        """Return the healthy master in a Sentinel's reply to SENTINEL MASTERS, or its successor.
+        """Return the healthy master in a Sentinel's reply to SENTINEL MASTERS, or its successor, or None.
 
-        The successor is the replica that this Sentinel has `promoted`, or the one that another has announced: Sentinels
-        switch one after the other.
+        The successor is `promoted`, the replica that this Sentinel has promoted. It may also be the one that another
+        Sentinel has announced, because Sentinels switch one after the other.
         """
         service = self._service_in(reply)
         if service is None or int(service["num-other-sentinels"]) < self._options.min_other_sentinels:
@@ -116,11 +120,11 @@ class SentinelList:
         is_down = {"s_down", "o_down"}.intersection(service["flags"].split(","))
         if is_down and not promoted:
             return None
-        self.hosts = sorted(self.hosts, key=host.__ne__)
+        self.hosts = sorted(self.hosts, key=host.__ne__)  # ask this Sentinel first
         master = promoted or self._address(service["ip"], service["port"])
         if boottime() < self._switched_until:
             master = self._switched.get(master, master)
-        self._named = master
+        self._last_master = master
         return master
 
     def _address(self, ip: str, port: str) -> Address:

@@ -21,7 +21,7 @@ __all__ = ["NOT_SERVED", "SLOTS", "UNKNOWN_HOST", "SlotMap"]
 
 SLOTS: Final = Command(("CLUSTER", "SLOTS"))
 UNKNOWN_HOST: Final = ("", "?", None)
-"""In place of its own host, if a server does not know it. The client then uses the host that it asked."""
+"""What a server announces as its host if it does not know that. The client then uses the host that it asked."""
 
 NOT_SERVED: Final = "CLUSTERDOWN Hash slot not served"
 """The error of servers and clients for a slot without a master."""
@@ -30,7 +30,11 @@ S = TypeVar("S")
 
 
 class SlotMap(Generic[S]):
-    """The masters of a cluster and their slots. `make` returns a server; `remap` translates announced addresses."""
+    """The masters of a cluster and their slots.
+
+    `seeds` are the addresses in the URL. `make` returns the server object for an address, and `remap` translates the
+    addresses that the cluster announces.
+    """
 
     def __init__(self, seeds: tuple[Address, ...], make: Callable[[Address], S], remap: Remap | None) -> None:
         self._remap = remap
@@ -38,9 +42,11 @@ class SlotMap(Generic[S]):
         self._make = make
         self._servers: dict[Address, S] = {}
         self._owners: list[Address | None] = [None] * REDIS_CLUSTER_HASH_SLOTS
-        self._doubted: set[Address] = set()  # those that were lost, or asked for the map, since the last map
+        self._doubted: set[Address] = set()
+        """The servers to ask last, because they have failed or were already asked since the last map."""
         self._closed = False
         self.stale = True
+        """True if the map must be loaded before the next call."""
 
     def close(self) -> list[S]:
         """Use no more servers. Return those that were used, for the caller to close."""
@@ -66,15 +72,15 @@ class SlotMap(Generic[S]):
         return [self.at(address) for address in dict.fromkeys(self._owners) if address]
 
     def lose(self, server: S) -> None:
-        """Ask for a new map before the next call, and this server last."""
-        self._doubted.update([address for address, each in list(self._servers.items()) if each is server])
+        """Record that a server has failed: load a new map before the next call, and ask this server last."""
+        self._doubted.update([address for address, candidate in list(self._servers.items()) if candidate is server])
         self.stale = True
 
     def learn(self, rows: list[Any], asked: Address) -> None:
         """Replace the map by a reply of CLUSTER SLOTS: rows of first slot, last slot, master and replicas."""
         owners: list[Address | None] = [None] * len(self._owners)
         for first, last, master, *_ in rows:
-            address = self._reached(master[0], master[1], asked)
+            address = self._reachable_address(master[0], master[1], asked)
             owners[int(first) : int(last) + 1] = [address] * (int(last) + 1 - int(first))
         self._owners = owners
         self._doubted = set()
@@ -82,8 +88,8 @@ class SlotMap(Generic[S]):
 
     def follow(self, error: MovedError, server: S) -> S:
         """Return the new owner of the slot that a MOVED from `server` names, and remember it."""
-        asked = next(address for address, each in list(self._servers.items()) if each is server)
-        address = self._reached(error.host, error.port, asked)
+        asked = next(address for address, candidate in list(self._servers.items()) if candidate is server)
+        address = self._reachable_address(error.host, error.port, asked)
         self._owners[error.slot_id] = address
         return self.at(address)
 
@@ -99,7 +105,7 @@ class SlotMap(Generic[S]):
             self._doubted.add(address)
             yield address
 
-    def _reached(self, host: str | None, port: int, asked: Address) -> Address:
+    def _reachable_address(self, host: str | None, port: int, asked: Address) -> Address:
         """Return the address at which this process reaches a node that the server at `asked` has announced."""
         address = (asked[0] if host in UNKNOWN_HOST else str(host), int(port))
         host, port = self._remap(address) if self._remap else address
