@@ -32,7 +32,8 @@ def nudges(driver: Driver, channel: str, interval: float) -> Generator[tuple[Kin
 
     Yield None after each new subscription, when changes may have been missed, and after `interval` quiet seconds.
     """
-    session, retry_budget = Session(driver.servers, driver.call_timeout, call=driver.call), RetryBudget(driver.retries)
+    session = Session(driver.servers, driver.call_timeout, call=driver.call)
+    retry_budget = RetryBudget(driver.retries)
     quiet_at = boottime() + interval
     try:
         while True:

@@ -69,13 +69,16 @@ class ClientDescription(NamedTuple):
 
     def options(self, settings: Settings, provider: CredentialProvider | None) -> Options:
         """Return the options of connections. `settings` supplies the timeouts that the client does not set."""
-        arguments, provider = self.arguments, provider or self.provider
+        arguments = self.arguments
+        provider = provider or self.provider
         kind = type("Connection", self.bases, {})
         is_fake = any(base.__module__.partition(".")[0] == "fakeredis" for base in kind.__mro__)
+        if provider:
+            login = credentials.provided(provider)
+        else:
+            login = credentials.fixed(arguments.get("username"), arguments.get("password"))
         options = Options(
-            credentials.provided(provider)
-            if provider
-            else credentials.fixed(arguments.get("username"), arguments.get("password")),
+            login,
             arguments.get("socket_connect_timeout") or settings.connect_timeout_ms / 1000,
             arguments.get("socket_timeout") or settings.socket_timeout_ms / 1000,
             arguments,
@@ -94,7 +97,8 @@ def describe(client: Any, wanted: _Classes) -> ClientDescription:  # noqa: ANN40
     if not _is_client_of(client, wanted):
         name = f"{type(client).__module__}.{type(client).__name__}"
         raise InvalidInput(f"a {name} is neither a URL nor a Redis client that this class takes", hint=_remedy(client))
-    if _is_client_of(client, wanted[1:]):
+    _, cluster_class = wanted
+    if _is_client_of(client, (cluster_class,)):
         return _describe_cluster(client)
     pool = client.connection_pool
     arguments = pool.connection_kwargs
@@ -145,9 +149,11 @@ def _describe_pool(pool: Any, rest_of_url: str) -> ClientDescription:  # noqa: A
 
     A connection class that Konductor cannot use is replaced by its mixins and base classes.
     """
-    given, classes = pool.connection_kwargs, pool.connection_class.__mro__
-    usable = [base for base in map(_in_redis_py, classes) if base and not issubclass(base, _SENTINEL_MANAGED)]
-    bases = tuple(base for base in usable if not any(base in other.__mro__[1:] for other in usable))
+    given = pool.connection_kwargs
+    classes = pool.connection_class.__mro__
+    usable_classes = [base for base in map(_in_redis_py, classes) if base and not issubclass(base, _SENTINEL_MANAGED)]
+    # Keep only the most derived ones, which bring their own ancestors.
+    bases = tuple(base for base in usable_classes if not any(base in other.__mro__[1:] for other in usable_classes))
     is_tls = any(issubclass(base, _TLS) for base in bases)
     arguments = {
         name: value
@@ -159,7 +165,8 @@ def _describe_pool(pool: Any, rest_of_url: str) -> ClientDescription:  # noqa: A
     if _is_from_valkey(pool.connection_class):
         arguments.pop("client_class", None)
         arguments = {name: value for name, value in arguments.items() if value is not None}
-        arguments = {"ssl_check_hostname": False, **arguments} if is_tls else arguments  # the default of valkey-py
+        if is_tls:
+            arguments = {"ssl_check_hostname": False, **arguments}  # the default of valkey-py
     scheme = "rediss" if is_tls else "redis"
     return ClientDescription(scheme + rest_of_url, bases, arguments, given.get("credential_provider"))
 

@@ -46,7 +46,9 @@ class _FromSettings:
             username, password = self._get()
         except KonductorError as error:
             raise NoCredentialsError(error.message) from None
-        return (username, password or "") if username else (password,) if password else ()
+        if username:
+            return (username, password or "")
+        return (password,) if password else ()
 
     async def read_async(self) -> tuple[str, ...]:
         """Return the arguments of AUTH, as `read` does."""
@@ -72,7 +74,8 @@ class _Provided:
     async def read_async(self) -> tuple[str, ...]:
         """Return what the provider returns. A provider without an async method runs in a thread."""
         method = getattr(type(self._provider), "get_credentials_async", None)
-        if method in {None, getattr(credentials.CredentialProvider, "get_credentials_async", None)}:  # that would block
+        blocking_default = getattr(credentials.CredentialProvider, "get_credentials_async", None)
+        if method in {None, blocking_default}:
             return await asyncio.to_thread(self.read)
         try:
             auth_arguments: tuple[str, ...] = await method(self._provider)
@@ -106,7 +109,9 @@ def of_server(settings: Settings) -> Credentials:
 
     def get() -> tuple[str | None, str | None]:
         url = settings.redis  # reads the password file
-        return url.username, url.password if settings.redis_password_file else password() or url.password
+        if settings.redis_password_file:
+            return url.username, url.password
+        return url.username, password() or url.password
 
     return _FromSettings(get)
 

@@ -82,7 +82,9 @@ def normalized(error: Exception, server: tuple[str, int] | str | None, *, is_new
     error of a connection, or that redis-py has turned into one.
     """
     reraise_interruption(error)
-    text, cause = str(error), error.__context__
+    text = str(error)
+    cause = error.__context__
+    # If redis-py has wrapped an `OSError`, and quotes its text, go by that original.
     if is_lost(error) and isinstance(cause, OSError) and cause.args and repr(cause.args[-1])[1:-1] in repr(text):
         error = cause
     result: RedisError
@@ -289,7 +291,8 @@ def translate(error: Exception, url: RedisUrl, *, managed: bool = False) -> Kond
     if refusal := _refusal(text):
         return refusal
     guest = (url.username or "").removeprefix(USER_PREFIX)
-    if isinstance(error, NoPermissionError) and guest != (url.username or "") and _DENIED_KEY.search(text):
+    is_namespace_user = guest != (url.username or "")
+    if isinstance(error, NoPermissionError) and is_namespace_user and _DENIED_KEY.search(text):
         return NotShared(
             f"{_server_phrase(error, url)} does not allow this user to do that: it is that of namespace {guest}",
             hint=f"to use another namespace, have an administrator add {guest} to its annotation {SHARED_WITH}",
@@ -330,7 +333,8 @@ def _failed_address(error: Exception, url: RedisUrl) -> str:
     server = getattr(error, "server", None)
     if url.topology not in {"cluster", "sentinel"} or server is None or (server,) == url.hosts:
         return ""
-    return f"[{server[0]}]:{server[1]}" if ":" in server[0] else f"{server[0]}:{server[1]}"
+    host, port = server[0], server[1]
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 def _server_phrase(error: Exception, url: RedisUrl) -> str:
@@ -347,23 +351,23 @@ def _diagnose(error: Exception, text: str, url: RedisUrl) -> _Diagnosis | None:
         return _Diagnosis("is one node of a cluster", "use redis+cluster:// instead of redis://")
     if "unknown command" in text and "SENTINEL" in text.upper():
         return _Diagnosis("is not a Sentinel", "use redis:// for it, or name the Sentinels")
-    if not isinstance(error, NoPermissionError) and is_unsupported(error) and (unknown := _NEEDED_COMMAND.search(text)):
-        command = unknown[1].upper()
+    is_unknown_command = not isinstance(error, NoPermissionError) and is_unsupported(error)
+    needed_command = _NEEDED_COMMAND.search(text) if is_unknown_command else None
+    if needed_command:
+        command = needed_command[1].upper()
         what = f"does not know {command}, which Konductor needs"
         return _NO_CLUSTER if command == "CLUSTER" else _Diagnosis(f"{what}: {_SERVERS}", _NO_FUNCTIONS)
     if denied := _DENIED_COMMAND.search(text):
-        return (
-            _LACKS_FUNCTIONS
-            if cannot_load(error)
-            else _RIGHTS._replace(what=f"does not allow this user to run {denied[1].upper()}")
-        )
+        what = f"does not allow this user to run {denied[1].upper()}"
+        return _LACKS_FUNCTIONS if cannot_load(error) else _RIGHTS._replace(what=what)
     if isinstance(error, InvalidResponse) and _TLS_ALERT in text:
         return _Diagnosis("speaks TLS on this port", "use rediss:// instead of redis://")
     if isinstance(error, NoCredentialsError):
         return _Diagnosis(f"cannot be asked for anything: {text}")
     if isinstance(error, NoMasterError):
         return _no_master(error.problems, url)
-    return next((diagnosis for part, diagnosis in _BY_TEXT if part in text), None) or _BY_CODE.get(code)
+    by_text = next((diagnosis for part, diagnosis in _BY_TEXT if part in text), None)
+    return by_text or _BY_CODE.get(code)
 
 
 def _no_master(problems: list[RedisError], url: RedisUrl) -> _Diagnosis:

@@ -73,10 +73,11 @@ class RetryBudget:
         """
         self._failed += 1
         self._unanswered += isinstance(error, exceptions.TimeoutError | UnacknowledgedError)
-        may_pass = isinstance(failure, Unavailable) and (failure.is_transient or (failure.forgotten and known))
+        may_end_soon = isinstance(failure, Unavailable) and (failure.is_transient or (failure.forgotten and known))
         is_spent = (self._failed > self._retries or self._unanswered > 1) and boottime() >= self._failover_until
         backoff = min(LONGEST_PAUSE, FIRST_PAUSE * 2 ** (self._failed - 1)) * (0.25 + JITTER.random() / 2)
         pause = 0.0 if self._failed == 1 else backoff
-        if not (may_pass and is_transient(error)) or is_spent or boottime() + pause >= until:
+        is_retryable = may_end_soon and is_transient(error)
+        if not is_retryable or is_spent or boottime() + pause >= until:
             raise failure from None
         return pause

@@ -35,9 +35,11 @@ class SharedContext:
 
     def get(self) -> ssl.SSLContext | None:
         """Return the context, or None if the caller must create one."""
-        if (version := self._present_version()) != self._version:
+        version = self._present_version()
+        if version != self._version:
             with suppress(InvalidInput):  # a certificate was replaced, and its key not yet
-                self._context, self._version = self._create() if self._create else None, version
+                new_context = self._create() if self._create else None
+                self._context, self._version = new_context, version
         return self._context
 
     def share(self, created: ssl.SSLContext) -> None:

@@ -85,7 +85,9 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
         Behind Sentinels the connection is new, because an idle one may still lead to a former master. Elsewhere it is
         the idle one that has answered last, since a wait would not notice that its connection has died.
         """
-        connection = None if self.sentinels or len(self._idle) <= 1 else self.borrow_idle(newest=True)
+        connection = None
+        if not self.sentinels and len(self._idle) > 1:  # the last idle one stays for calls
+            connection = self.borrow_idle(newest=True)
         if connection is None:
             if boottime() < self._full_until:
                 raise redis.ConnectionError("Too many connections")
@@ -103,7 +105,8 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
             connection = await self._confirm_accepted(await self.borrow_for_wait(until))
         except RedisError as error:
             has_single_wait = any(other.is_waiting and not other.is_shared for other in self._connections())
-            if not (is_needed and is_full(error) and (has_single_wait or self._count_for_calls() > 1)):
+            may_take_over = is_needed and is_full(error) and (has_single_wait or self._count_for_calls() > 1)
+            if not may_take_over:
                 raise
             connection = await self.take_over(error, until)
         connection.is_waiting = connection.is_shared = True
@@ -157,8 +160,10 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
         target: Target = self._target  # type: ignore[assignment]
         if sentinels := self.sentinels:
             sentinels.listen(self.follow)
-            self.follow(target := await sentinels.master())
-        connection, timeout = AsyncConnection(self.options, target), min(seconds, self.options.timeout)
+            target = await sentinels.master()
+            self.follow(target)
+        connection = AsyncConnection(self.options, target)
+        timeout = min(seconds, self.options.timeout)
         try:
             self._add(connection)
             is_assured = len(self._all) <= assured

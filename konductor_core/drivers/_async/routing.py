@@ -33,7 +33,8 @@ class AsyncSingle:
     @property
     def failover_timeout(self) -> float:
         """Seconds for which to retry a call, because a failover may be in progress."""
-        return sentinels.failover_timeout if (sentinels := self._server.pool.sentinels) else 0.0
+        sentinels = self._server.pool.sentinels
+        return sentinels.failover_timeout if sentinels else 0.0
 
     async def owner(self, _key: str, _until: float = inf) -> AsyncServer:
         """Return the only server, after applying any change of the mounted connection Secret."""
@@ -105,8 +106,9 @@ class AsyncCluster:
         last_error: RedisError = ResponseError(NOT_SERVED)
         for address in self._map.candidates():
             try:
-                if rows := (await self._map.at(address).perform(SLOTS, (boottime() + until) / 2)).reply:
-                    self._map.learn(rows, address)
+                answer = await self._map.at(address).perform(SLOTS, (boottime() + until) / 2)
+                if answer.reply:
+                    self._map.learn(answer.reply, address)
                     return
             except RedisError as error:
                 reraise_interruption(error)

@@ -58,7 +58,8 @@ class AsyncSentinels(SentinelList):
         A caller with a deadline may give up on a silent Sentinel, so the next caller begins with another one. Pass
         `is_patient` if the caller has no deadline: the order then stays.
         """
-        hosts, problems = self.hosts, []
+        hosts = self.hosts  # in the order before the rotation
+        problems = []
         if not is_patient:
             self.rotate()
         for host in hosts:
@@ -111,7 +112,8 @@ class AsyncSentinels(SentinelList):
         """Stay subscribed to one Sentinel, and change to the next after an error."""
         pause = FIRST_PAUSE
         while not await self._closed.wait(pause) and follow():
-            host, pause = self.hosts[0], PAUSE
+            host = self.hosts[0]
+            pause = PAUSE
             self._subscription = connection = AsyncConnection(self._options, host)
             poll_connection: AsyncConnection | None = None
             try:
@@ -148,7 +150,10 @@ class AsyncSentinels(SentinelList):
 
     async def _report_master(self, follow: weakref.WeakMethod[Callable[[Address | None], None]]) -> None:
         """Ask for the master, and pass it to `follow`. Pass None if the last one was replaced and none is named."""
-        if self._closed.is_set() or not (method := follow()):
+        if self._closed.is_set():
+            return
+        method = follow()
+        if not method:  # its object was garbage-collected
             return
         try:
             method(await self.master(is_patient=True))

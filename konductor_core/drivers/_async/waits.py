@@ -132,17 +132,20 @@ class AsyncSession:
 
     async def _wait(self, step: Block | Subscribe | Listen, connect_until: float) -> str | None:
         """Block, subscribe or listen at the server that has the step's key now. Return the message, if any."""
-        server = await self._servers.owner(step.keys[0] if isinstance(step, Block) else step.channel, connect_until)
+        key = step.keys[0] if isinstance(step, Block) else step.channel
+        server = await self._servers.owner(key, connect_until)
         borrowed = self._borrowed
         if isinstance(step, Listen) and not (borrowed and borrowed.carries_calls):
             await server.probe(step.channel, max(step.seconds, MIN_CALL_TIMEOUT))
+        # Give up a connection that leads to a former server, or that a new subscription replaces.
         if borrowed and (
             server is not self._server
             or borrowed.master_identity != server.pool.master_identity
             or isinstance(step, Subscribe)
         ):
             self.close()
-        self._server, borrowed = server, self._borrowed
+        self._server = server
+        borrowed = self._borrowed
         if isinstance(step, Block):
             return await self._block(server, step, connect_until)
         if borrowed is None or isinstance(borrowed, _Blocker) or isinstance(step, Subscribe):
@@ -184,7 +187,8 @@ class AsyncSession:
 
         Return None if there is no such connection, if sending fails, or if replicas must acknowledge calls.
         """
-        if isinstance(borrowed := self._borrowed, _Blocker) and not borrowed.pool.options.replicas:
+        borrowed = self._borrowed
+        if isinstance(borrowed, _Blocker) and not borrowed.pool.options.replicas:
             with tolerate(RedisError):
                 await borrowed.send(call)
                 self._borrowed = None
@@ -194,9 +198,11 @@ class AsyncSession:
 
     async def _pause(self, seconds: float) -> bool:
         """Wait for `seconds` of the boot clock; return whether the flow was told to stop."""
-        end, stop = boottime() + seconds, self._stop or AsyncFlag()
-        while (left := end - boottime()) > 0 and not await stop.wait(min(left, LOOK)):
-            pass
+        end = boottime() + seconds
+        stop = self._stop or AsyncFlag()
+        while (seconds_left := end - boottime()) > 0:
+            if await stop.wait(min(seconds_left, LOOK)):
+                break
         return stop.is_set()
 
     def _lost(self, error: RedisError) -> None:
@@ -228,7 +234,8 @@ class _Blocker(Borrowed[AsyncConnection]):
 
     def __init__(self, server: AsyncServer, connection: AsyncConnection, reservation: _ConnectionReservation) -> None:
         super().__init__(server.pool, connection)
-        self._dedicated_waits, self._reservation = server.multiplexer.dedicated_waits, reservation
+        self._dedicated_waits = server.multiplexer.dedicated_waits
+        self._reservation = reservation
 
     @classmethod
     async def open(cls, server: AsyncServer, until: float) -> _Blocker | None:

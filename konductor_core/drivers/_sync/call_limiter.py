@@ -55,7 +55,8 @@ class CallLimiter:
         if not self._queued and len(self.running) < CALLS_AT_ONCE:
             self.running[ticket] = until
             return until
-        admitted, allowed_seconds = Flag(), until - boottime()
+        admitted = Flag()
+        allowed_seconds = until - boottime()
         self._queued[ticket] = admitted, allowed_seconds
         slack = SLACK_SECONDS * max(0, len(self._lanes[lane]) - MAX_PUNCTUAL_CALLS)
         while (seconds_left := max(until, self.answered_at + allowed_seconds) - boottime()) > 0:

@@ -181,18 +181,21 @@ class Driver:
 
     def call(self, step: Call | Command, share: float = 1.0) -> Answer:
         """Call a function or run a plain command, within a `share` of the call timeout. Raises `KonductorError`."""
-        servers, began = self._local.get(), boottime()
+        servers = self._local.get()
+        began = boottime()
         seconds = self.call_timeout * share
         if NO_FAILOVER < step.seconds < seconds:
             seconds = step.seconds
-        server, until = None, began + seconds
+        server = None
+        until = began + seconds
         try:
             server = servers.owner(step.key, until)
             if step.only_reads:
                 server.probe(step.key, seconds / 2)
             return server.perform(step, until, has_retry=self.retries > 0)
         except RedisError as error:
-            if self._awaits_failovers and share > UNDO_SHARE and step.seconds != NO_FAILOVER:
+            may_await_failover = self._awaits_failovers and share > UNDO_SHARE and step.seconds != NO_FAILOVER
+            if may_await_failover:
                 until = max(until, began + min(servers.failover_timeout, step.seconds))
             return self._retry(step, until, server, error)
 
@@ -201,19 +204,23 @@ class Driver:
 
         `server` is the one that failed, or None if none was found. Raises `KonductorError` when no retry is left.
         """
-        servers, redirections = self.servers, 0
+        servers = self.servers
+        redirections = 0
         retry_budget = RetryBudget(self.retries, servers.failover_timeout)
         while True:
             reraise_interruption(error)
             try:
                 is_redirected = isinstance(error, MovedError) and redirections < MAX_REDIRECTIONS
-                if server and is_redirected and (owner := servers.follow(error, server)):  # type: ignore[arg-type]
-                    server, redirections = owner, redirections + 1
+                owner = servers.follow(error, server) if server and is_redirected else None  # type: ignore[arg-type]
+                if owner:
+                    server = owner
+                    redirections += 1
                 else:
                     failure = self.failure(error)
                     if server and isinstance(failure, Unavailable) and not is_moving(error) and not is_full(error):
                         servers.lost(server)
-                    sleep(retry_budget.pause(error, failure, until, known=bool(server and server.pool.known)))
+                    has_connected_before = bool(server and server.pool.known)
+                    sleep(retry_budget.pause(error, failure, until, known=has_connected_before))
                     server = None  # if the lookup fails, its error is not that of the previous server
                     server = servers.owner(step.key, until)
                 return server.perform(step, until)

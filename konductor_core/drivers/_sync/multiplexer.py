@@ -69,7 +69,8 @@ class WaitMultiplexer:
     """Decides which waits at one server get a connection of their own, and has the listeners for the others."""
 
     def __init__(self, pool: ConnectionPool, call_limiter: CallLimiter) -> None:
-        self.pool, self.call_limiter = pool, call_limiter
+        self.pool = pool
+        self.call_limiter = call_limiter
         self.dedicated_waits: WeakSet[object] = WeakSet()
         """The waits with a connection of their own. Weak, so that a wait drops out if an exception skips its
         `close`."""
@@ -118,8 +119,13 @@ class Mailbox:
 
     def __init__(self, listener: _NamespaceListener, step: Block) -> None:
         self._listener = listener
-        self.request, self.keys = step.request, step.keys
-        self.is_closed = self.is_in_front = self._has_joined = False
+        self.request = step.request
+        self.keys = step.keys
+        """The waiter's lists. The first is its own, and the others belong to the objects that it waits for."""
+        self.is_closed = False
+        self.is_in_front = False
+        """True once the mailbox has moved to a front group."""
+        self._has_joined = False
         self.is_kept = False
         """True while the listener sends this waiter's heartbeats, which keep its place in the queue."""
         self._call: Call | None = None
@@ -133,7 +139,8 @@ class Mailbox:
 
         After `RESUBSCRIBED` no more messages come, and some may have been lost.
         """
-        listener, until = self._listener, boottime() + seconds
+        listener = self._listener
+        until = boottime() + seconds
         self._arrived = Flag()  # before the checks, or another thread's message could come unnoticed
         has_moved = listener.pool is not pool or listener.master_identity != pool.master_identity
         if has_moved and not listener.has_ended:
@@ -144,7 +151,8 @@ class Mailbox:
         if not self._messages and not listener.has_ended:
             self._arrived.wait(seconds)
         if self._messages:
-            return self._messages.popleft()[1]
+            _key, text = self._messages.popleft()
+            return text
         if not listener.has_ended:
             return None
         Flag().wait(min(until, listener.ask_at) - boottime())
@@ -218,15 +226,17 @@ class _NamespaceListener:
     """Pops the messages for many waiters of one namespace, and sends their heartbeats."""
 
     def __init__(self, multiplexer: WaitMultiplexer, namespace: str, call: Callable[[Call], Any]) -> None:
-        self._multiplexer, self.namespace, self._call = multiplexer, namespace, call
-        self.pool, self.master_identity, self.call_limiter = (
-            multiplexer.pool,
-            multiplexer.pool.master_identity,
-            multiplexer.call_limiter,
-        )
+        self._multiplexer = multiplexer
+        self.namespace = namespace
+        self._call = call
+        self.pool = multiplexer.pool
+        self.master_identity = multiplexer.pool.master_identity
+        self.call_limiter = multiplexer.call_limiter
         self.mailboxes: dict[Mailbox, None] = {}
         self.has_ended = self._has_started = self._is_subscribed = False
-        self.ask_at, self._began = 0.0, boottime()
+        self.ask_at = 0.0
+        """The moment from which the waiters may ask Redis again, once the listener has ended."""
+        self._began = boottime()
         self._id = new_request_id()
         self._groups: list[_Group] = []
         self._front_groups: list[_Group] = []

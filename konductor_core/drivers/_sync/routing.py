@@ -34,7 +34,8 @@ class Single:
     @property
     def failover_timeout(self) -> float:
         """Seconds for which to retry a call, because a failover may be in progress."""
-        return sentinels.failover_timeout if (sentinels := self._server.pool.sentinels) else 0.0
+        sentinels = self._server.pool.sentinels
+        return sentinels.failover_timeout if sentinels else 0.0
 
     def owner(self, _key: str, _until: float = inf) -> Server:
         """Return the only server, after applying any change of the mounted connection Secret."""
@@ -106,8 +107,9 @@ class Cluster:
         last_error: RedisError = ResponseError(NOT_SERVED)
         for address in self._map.candidates():
             try:
-                if rows := (self._map.at(address).perform(SLOTS, (boottime() + until) / 2)).reply:
-                    self._map.learn(rows, address)
+                answer = self._map.at(address).perform(SLOTS, (boottime() + until) / 2)
+                if answer.reply:
+                    self._map.learn(answer.reply, address)
                     return
             except RedisError as error:
                 reraise_interruption(error)

@@ -59,7 +59,8 @@ class Sentinels(SentinelList):
         A caller with a deadline may give up on a silent Sentinel, so the next caller begins with another one. Pass
         `is_patient` if the caller has no deadline: the order then stays.
         """
-        hosts, problems = self.hosts, []
+        hosts = self.hosts  # in the order before the rotation
+        problems = []
         if not is_patient:
             self.rotate()
         for host in hosts:
@@ -112,7 +113,8 @@ class Sentinels(SentinelList):
         """Stay subscribed to one Sentinel, and change to the next after an error."""
         pause = FIRST_PAUSE
         while not self._closed.wait(pause) and follow():
-            host, pause = self.hosts[0], PAUSE
+            host = self.hosts[0]
+            pause = PAUSE
             self._subscription = connection = Connection(self._options, host)
             poll_connection: Connection | None = None
             try:
@@ -147,7 +149,10 @@ class Sentinels(SentinelList):
 
     def _report_master(self, follow: weakref.WeakMethod[Callable[[Address | None], None]]) -> None:
         """Ask for the master, and pass it to `follow`. Pass None if the last one was replaced and none is named."""
-        if self._closed.is_set() or not (method := follow()):
+        if self._closed.is_set():
+            return
+        method = follow()
+        if not method:  # its object was garbage-collected
             return
         try:
             method(self.master(is_patient=True))

@@ -71,10 +71,13 @@ class Server:
         if now < self._probed_at + PROBE_INTERVAL:
             return
         self._probed_at = now
-        step, timeout, term = Command(("PERSIST", f"{key}:probe")), min(seconds / 2, PROBE_TIMEOUT), self.pool.term
+        step = Command(("PERSIST", f"{key}:probe"))
+        timeout = min(seconds / 2, PROBE_TIMEOUT)
+        term = self.pool.term
         with tolerate(RedisError):
             # A busy client has no idle connection. To leave the server for that would disconnect all its waiters.
-            if connection := self.pool.next_idle(now + timeout / 2 if self._call_limiter.running else now):
+            idle_until = now + timeout / 2 if self._call_limiter.running else now
+            if connection := self.pool.next_idle(idle_until):
                 self._perform(connection, step, now + timeout)
                 return
         self.pool.leave(term)
@@ -85,14 +88,16 @@ class Server:
         self, connection: Connection, step: Call | Command, until: float, *, is_reused: bool = False
     ) -> Answer:
         """Run a step on a borrowed connection, and then return that to the pool or close it."""
-        pool, sent = self.pool, boottime()
+        pool = self.pool
+        sent = boottime()
         try:
             try:
                 reply = connection.exchange(step.words, pool.timeout(until, is_reused=is_reused))
             except ResponseError as error:
                 reraise_interruption(error)
                 reply = self._repair(connection, step, error, until)
-            acks, wanted_acks = 0, pool.options.replicas  # as of now: the deployment may change during a wait
+            acks = 0
+            wanted_acks = pool.options.replicas  # as of now: the deployment may change during a wait
             if wanted_acks and type(step) is Call and step.replicas:
                 acks = self._wait_for_replicas(connection, step, until)
         except BaseException as error:

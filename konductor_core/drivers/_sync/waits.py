@@ -133,17 +133,20 @@ class Session:
 
     def _wait(self, step: Block | Subscribe | Listen, connect_until: float) -> str | None:
         """Block, subscribe or listen at the server that has the step's key now. Return the message, if any."""
-        server = self._servers.owner(step.keys[0] if isinstance(step, Block) else step.channel, connect_until)
+        key = step.keys[0] if isinstance(step, Block) else step.channel
+        server = self._servers.owner(key, connect_until)
         borrowed = self._borrowed
         if isinstance(step, Listen) and not (borrowed and borrowed.carries_calls):
             server.probe(step.channel, max(step.seconds, MIN_CALL_TIMEOUT))
+        # Give up a connection that leads to a former server, or that a new subscription replaces.
         if borrowed and (
             server is not self._server
             or borrowed.master_identity != server.pool.master_identity
             or isinstance(step, Subscribe)
         ):
             self.close()
-        self._server, borrowed = server, self._borrowed
+        self._server = server
+        borrowed = self._borrowed
         if isinstance(step, Block):
             return self._block(server, step, connect_until)
         if borrowed is None or isinstance(borrowed, _Blocker) or isinstance(step, Subscribe):
@@ -183,7 +186,8 @@ class Session:
 
         Return None if there is no such connection, if sending fails, or if replicas must acknowledge calls.
         """
-        if isinstance(borrowed := self._borrowed, _Blocker) and not borrowed.pool.options.replicas:
+        borrowed = self._borrowed
+        if isinstance(borrowed, _Blocker) and not borrowed.pool.options.replicas:
             with tolerate(RedisError):
                 borrowed.send(call)
                 self._borrowed = None
@@ -193,9 +197,11 @@ class Session:
 
     def _pause(self, seconds: float) -> bool:
         """Wait for `seconds` of the boot clock; return whether the flow was told to stop."""
-        end, stop = boottime() + seconds, self._stop or Flag()
-        while (left := end - boottime()) > 0 and not stop.wait(min(left, LOOK)):
-            pass
+        end = boottime() + seconds
+        stop = self._stop or Flag()
+        while (seconds_left := end - boottime()) > 0:
+            if stop.wait(min(seconds_left, LOOK)):
+                break
         return stop.is_set()
 
     def _lost(self, error: RedisError) -> None:
@@ -227,7 +233,8 @@ class _Blocker(Borrowed[Connection]):
 
     def __init__(self, server: Server, connection: Connection, reservation: _ConnectionReservation) -> None:
         super().__init__(server.pool, connection)
-        self._dedicated_waits, self._reservation = server.multiplexer.dedicated_waits, reservation
+        self._dedicated_waits = server.multiplexer.dedicated_waits
+        self._reservation = reservation
 
     @classmethod
     def open(cls, server: Server, until: float) -> _Blocker | None:

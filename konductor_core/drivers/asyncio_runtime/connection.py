@@ -51,7 +51,9 @@ class AsyncConnection(Pooled):
     def __init__(self, options: Options, target: Target) -> None:
         self.options = options
         self.target = target
-        self._is_new, self._ended = True, False
+        self._is_new = True
+        """True until the first command is sent."""
+        self._ended = False
 
     async def open(self, seconds: float) -> None:
         """Connect, and log in. Each of the two may take `seconds`."""

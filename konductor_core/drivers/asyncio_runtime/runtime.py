@@ -174,7 +174,8 @@ class AsyncLocal(Generic[T]):
 
         async def close() -> None:
             await sleep(0)  # a task that was cancelled just now begins its clean-up
-            if cleanups := [task for task in list(_CLEANUPS) if task.get_loop() is asyncio.get_running_loop()]:
+            cleanups = [task for task in list(_CLEANUPS) if task.get_loop() is asyncio.get_running_loop()]
+            if cleanups:
                 await asyncio.wait(cleanups)
             await self._close(value)
 

@@ -51,7 +51,8 @@ class AsyncSubscription:
         """
         if not self._messages:
             loop = asyncio.get_running_loop()
-            self._wakeup, timer = loop.create_future(), loop.call_later(seconds, self._wake)
+            self._wakeup = loop.create_future()
+            timer = loop.call_later(seconds, self._wake)
             try:
                 await self._wakeup
             finally:
@@ -98,13 +99,16 @@ class _Hub:
     def leave(self, subscription: AsyncSubscription) -> None:
         """Remove a subscription, and unsubscribe if it was the last one of its channel."""
         channel = subscription.channel
-        if subscription in (others := self._subscriptions.get(channel, set())):
-            others.remove(subscription)
-            if not others:
-                del self._subscriptions[channel]
-                confirmation = self._confirmations.pop(channel)
-                if not confirmation.done() or confirmation.result():
-                    self._commands.put_nowait(("UNSUBSCRIBE", channel))
+        subscribers = self._subscriptions.get(channel, set())
+        if subscription not in subscribers:
+            return
+        subscribers.remove(subscription)
+        if not subscribers:
+            del self._subscriptions[channel]
+            confirmation = self._confirmations.pop(channel)
+            was_refused = confirmation.done() and not confirmation.result()
+            if not was_refused:
+                self._commands.put_nowait(("UNSUBSCRIBE", channel))
 
     def fail(self, error: RedisError) -> None:
         """End the hub for good, and pass `error` to every subscription. Only the first error counts."""
@@ -139,15 +143,17 @@ class _Hub:
             try:
                 kind, channel, text = await connection.read(inf)
             except RedisError as error:
-                if isinstance(error, NoPermissionError) and self._unconfirmed and "'unsubscribe'" not in str(error):
-                    self._unconfirmed.popleft().set_result(False)
+                is_denied = isinstance(error, NoPermissionError)
+                if is_denied and self._unconfirmed and "'unsubscribe'" not in str(error):
+                    self._unconfirmed.popleft().set_result(False)  # the error answers the oldest SUBSCRIBE
                 else:
-                    self.fail(redis.ConnectionError(error) if isinstance(error, NoPermissionError) else error)
+                    self.fail(redis.ConnectionError(error) if is_denied else error)
                 continue
             if kind == "subscribe":
                 self._unconfirmed.popleft().set_result(True)
-            for subscription in self._subscriptions.get(channel, ()) if kind == "message" else ():
-                subscription.deliver(text)
+            elif kind == "message":
+                for subscription in self._subscriptions.get(channel, ()):
+                    subscription.deliver(text)
 
 
 class AsyncSubscriptions:
@@ -174,5 +180,6 @@ class AsyncSubscriptions:
         except BaseException:
             subscription.close()
             raise
-        subscription.master_identity, subscription.is_denied = hub.master_identity, not confirmation.result()
+        subscription.master_identity = hub.master_identity
+        subscription.is_denied = not confirmation.result()
         return subscription

@@ -38,8 +38,11 @@ class _TcpConnection(redis.Connection):
 
     def __init__(self, tls: ssl.SSLContext | None, tls_name: str | None, route: Route | None, **arguments: Any) -> None:  # noqa: ANN401 - redis-py's
         super().__init__(**arguments)
-        self._tls, self._tls_name = tls, tls_name or certified_name(self.host)
-        self._route, self._address = route, (self.host, self.port)
+        self._tls = tls
+        self._tls_name = tls_name or certified_name(self.host)
+        self._route = route
+        self._address = (self.host, self.port)
+        """The server's own address. With a route, `host` and `port` change to where the route begins."""
 
     def connect(self) -> None:
         """Connect and log in. If the route has led nowhere, renew it and try once more."""
@@ -77,7 +80,9 @@ class Connection(Pooled):
     def __init__(self, options: Options, target: Target) -> None:
         self.options = options
         self.target = target
-        self._is_new, self._ended = True, False
+        self._is_new = True
+        """True until the first command is sent."""
+        self._ended = False
 
     def open(self, seconds: float) -> None:
         """Connect, and log in. Each reply may take `seconds`."""

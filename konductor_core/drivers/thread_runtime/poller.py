@@ -41,13 +41,15 @@ class _Poller:
     def run(self) -> None:
         checks: list[Check] = []
         while True:
+            # Reset both before taking the new checks, so that a check that is added from now on ends the sleep below.
             self._wake, self._wakes_at = Flag(), inf
             if self._is_ending:
                 break
             while self._new:
                 checks.append(self._new.popleft())
             due_times = {check: due for check in checks if (due := check()) is not None}
-            had_checks, checks = bool(checks), list(due_times)
+            had_checks = bool(checks)
+            checks = list(due_times)
             if had_checks:  # a program that takes one lease after the other need not wake this thread for each
                 self._wakes_at = min([boottime() + POLL_INTERVAL, *due_times.values()])
             self._wake.wait(self._wakes_at - boottime())

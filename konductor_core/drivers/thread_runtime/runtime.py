@@ -128,7 +128,8 @@ class Background:
             return work()
         results: list[T] = []
         errors: list[BaseException] = []
-        done, context = Flag(), contextvars.copy_context()
+        done = Flag()
+        context = contextvars.copy_context()
         decided = threading.Lock()  # taken by the thread when it has ended in time, else by the caller
 
         def run() -> None:
@@ -170,7 +171,9 @@ class Local(Generic[T]):
 
     def get(self) -> T:
         """Return the value of this process."""
-        if (value := self._values.get(key := scheduler())) is None:
+        key = scheduler()
+        value = self._values.get(key)
+        if value is None:
             value = self._values.setdefault(key, self._create())
             self._values = {key: value}
             if self._is_closed:

@@ -53,7 +53,8 @@ class Subscription(Borrowed["Connection"]):
         """Return the next message, or None after at most `seconds`. Raises `RedisError`."""
         if boottime() >= self._due:
             until = boottime() + min(max(seconds, MIN_CALL_TIMEOUT) / 2, PROBE_TIMEOUT)
-            if self._probe(until) if self.connection.has_pushes else self._merge(until):
+            may_have_missed_messages = self._probe(until) if self.connection.has_pushes else self._merge(until)
+            if may_have_missed_messages:
                 return RESUBSCRIBED
             seconds = max(0.0, seconds - PROBE_TIMEOUT)
         if self._messages:
@@ -91,7 +92,8 @@ class Subscription(Borrowed["Connection"]):
 
     def _merge(self, until: float) -> bool:
         """Move the subscription to the connection for calls, if the client has no third. Return whether it moved."""
-        pool, self._due = self.pool, inf
+        pool = self.pool
+        self._due = inf
         call_connection = pool.borrow_other() if pool.may_use_resp3 and self.connection.is_plain else None
         if call_connection is None:
             return False

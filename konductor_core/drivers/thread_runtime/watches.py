@@ -62,7 +62,10 @@ class Watch(Generic[T]):
     """Runs a flow until `stop` is set. If the flow ends before that, `done` gets its result."""
 
     def __init__(self, driver: Any, flow: Flow[T], done: Callable[[T], object], stop: Flag) -> None:  # noqa: ANN401 - the driver is a layer above
-        self._driver, self._flow, self._done, self._stop = driver, flow, done, stop
+        self._driver = driver
+        self._flow = flow
+        self._done = done
+        self._stop = stop
         self._workers = _WORKERS.setdefault(driver.servers, _Workers())
         self._wakes_at: float | None = boottime()
         """The end of the flow's sleep; None once the flow has ended."""
@@ -83,7 +86,8 @@ class Watch(Generic[T]):
         if now < wakes_at:
             return wakes_at
         if is_awake:
-            self._workers.start(MAX_WORKERS if now > wakes_at + POLL_INTERVAL else 1)
+            is_late = now > wakes_at + POLL_INTERVAL
+            self._workers.start(MAX_WORKERS if is_late else 1)
         else:
             self._is_awake, self._wakes_at = True, now
             self._workers.due.append(self._resume)

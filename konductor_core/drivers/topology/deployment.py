@@ -46,7 +46,7 @@ class Deployment:
 
     def failure(self, error: Exception) -> KonductorError:
         """Return the Konductor error to raise for an error of a connection or server."""
-        settings = self.given[0]
+        settings, _, _ = self.given
         failure = translate(error, present(settings).redis, managed=is_managed(settings))
         return for_client(failure, is_fake=self.options.is_fake) if self._client else failure
 
@@ -68,7 +68,8 @@ class Deployment:
             self._settings, self.url = settings, settings.redis
             return self.options, self.target(sentinels)
 
-        return ConnectionReloader(self.given[0], adopt) if self._reloads else None
+        given_settings, _, _ = self.given
+        return ConnectionReloader(given_settings, adopt) if self._reloads else None
 
     def _for_sentinels(self) -> Options:
         """Return the options of connections to Sentinels, which have users of their own, and no databases."""

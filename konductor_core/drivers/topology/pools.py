@@ -49,7 +49,14 @@ class Pooled:
     target: Target
     term = 0
     """The pool's term when the connection was opened. A connection of an earlier term is not reused."""
-    is_waiting = is_shared = is_withdrawn = has_served = False
+    is_waiting = False
+    """True while a wait has the connection, and a call may end it to make room."""
+    is_shared = False
+    """True if the connection serves many waits."""
+    is_withdrawn = False
+    """True once a call has ended the connection to make room."""
+    has_served = False
+    """True once the connection was returned to the pool, which shows that the server has accepted it."""
 
     def shut_down(self) -> None:
         """End the connection, which another thread or task uses."""
@@ -100,8 +107,10 @@ class PoolState(Generic[C]):
     def timeout(self, until: float, *, is_reused: bool = False) -> float:
         """Return the seconds to wait for one reply. With `is_reused`, leave time for another try before `until`."""
         left = until - boottime()
-        if is_reused and (shorter := reuse_timeout(left, self.latency)) < left:
-            left = shorter
+        if is_reused:
+            shorter = reuse_timeout(left, self.latency)
+            if shorter < left:  # noqa: PLR1730 - `min` is slower, and this is on the path of each call
+                left = shorter
         return self.options.timeout if self.options.timeout < left else left  # noqa: FURB136 - on the path of each call
 
     def borrow_idle(self, *, newest: bool = False) -> C | None:
