@@ -1,7 +1,7 @@
 """The protocol of every operation with Redis, as generators that yield steps. `protocol/steps.py` explains them.
 
 `acquisition/` has the flows of the kinds that grant permits, and `opening/` those of the kinds that open. `reading/`
-reads statuses, and `maintenance/` has the flows that only the controller and local runs need.
+reads statuses, and `maintenance/` has the upkeep that mostly the controller, the sidecar and local runs do.
 
 Modules are imported when they are first used, as in `flows.barriers.arrive`, because a program needs few of them.
 """

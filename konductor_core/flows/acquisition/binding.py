@@ -1,6 +1,7 @@
-"""The flows of *bound* leases, which belong to a pod without a sidecar.
+"""The flows of *bound* leases, which no timer ends, so that nothing has to renew them.
 
-No timer ends such a lease, so nothing has to renew it. The controller releases it when its pod ends.
+The controller releases such a lease when its pod ends. A pod without a sidecar has bound leases. A sidecar also binds
+those of a terminating pod in which an init container may still run.
 """
 
 from __future__ import annotations

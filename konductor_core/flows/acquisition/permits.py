@@ -88,7 +88,7 @@ LARGEST_SLEW_MS: Final = 128
 """NTP corrects at most so many milliseconds by changing the speed. For a larger error it sets the clock."""
 
 EARLY_CHECK: Final = 0.25
-"""If a waiter is told to check at another time within so many seconds of its planned check, it checks at once.
+"""A waiter whose planned check is at most so many seconds away checks at once when it is told of another time.
 
 The Redis Functions have noted the planned time, and treat a waiter that misses it as dead.
 """

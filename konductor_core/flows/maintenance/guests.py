@@ -49,7 +49,7 @@ def hosts(guest: str) -> Flow[list[str]]:
 
 
 def await_access(guest: str, host: str) -> Flow[None]:
-    """Wait up to `PATIENCE` until `host` lists `guest` among its guests.
+    """Wait up to `PATIENCE` until `host` lists `guest` among its guests. If `host` has no such list, do not wait.
 
     This raises nothing if the access stays missing or Redis is away: the caller's next call reports that.
     """

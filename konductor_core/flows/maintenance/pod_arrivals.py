@@ -90,7 +90,7 @@ class Expected(NamedTuple):
     name: str = ""
     failure: Failure | None = None
     pending_arrivals: int = 0
-    """The arrivals that the failed participant still owes."""
+    """The arrivals that are lost with the failure. Redis subtracts those that any attempt at this work has made."""
     is_final: bool = True
     """Only a final failure triggers `onFailure: Fail`."""
     is_listed: bool = True
@@ -128,8 +128,8 @@ def report(
 
     `unlisted` is the number of further participants at work that `expected` does not name.
 
-    Return the number of arrivals that the object still needs to open, apart from those of superseded work. Return None
-    if the object does not exist or has another `epoch`.
+    If failures keep the object from opening, return the number of arrivals that they have cost, apart from those of
+    superseded work. Otherwise return 0, or None if the object does not exist or has another `epoch`.
     """
     # Only `EXPECTED` rows are sent, so the failures come first, and then those at work.
     rows = sorted(expected, key=lambda participant: (participant.failure is None, not participant.is_listed))

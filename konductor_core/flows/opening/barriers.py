@@ -166,7 +166,7 @@ def arrive_and_wait(
             return None
         if on_leave and arrived:
             on_leave(arrived)
-        # Without a reply we cannot know whether the arrival counted, so Redis withdraws only what this request made.
+        # Without a reply, the arrival may still be on its way. Naming its request keeps it from counting later.
         about = about_participant(participant, request=request if arrived is None else "")
         return Call(WITHDRAW, keys.meta, (participant.id, *about), seconds=CLEANUP_TIMEOUT)
 

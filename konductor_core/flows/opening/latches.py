@@ -4,8 +4,8 @@ A waiter asks Redis for the state, subscribes to the object's channel, and asks 
 before the subscription began. Then it listens: each later change reaches it as a message with all that it needs, so a
 thousand waiters do not all ask after every arrival.
 
-It asks again only when its connection was lost, when the object changes by itself (a deadline passes), and every 25
-seconds, as its heartbeat.
+It asks again when its connection was lost, when the object changes by itself (a deadline passes), when a message calls
+for that (as after a reset), and every 25 seconds, as its heartbeat.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ LEAVE: Final = FUNCTIONS["latch_leave"]
 PROGRESS_INTERVAL: Final = 1.05
 """Seconds after a progress message at which the one waiter that it names asks again.
 
-Redis sends at most one progress message a second. That waiter's call makes it send the changes that it held back.
+Redis holds progress back for a second after each such message. That waiter's call makes it send what it held back.
 """
 
 Result = TypeVar("Result")
@@ -243,7 +243,10 @@ class LatchWait(ABC, Generic[Result]):
         return reply
 
     def _report_missing(self, deadline: WaitDeadline, *, must_exist: bool) -> Flow[int]:
-        """Report that the object does not exist, or raise if that ends the wait. Return the ms to the next report."""
+        """Report that the object does not exist, or raise if that ends the wait.
+
+        Return the ms until the warning about that is due, or -1.
+        """
         if self.epoch:
             raise Replaced(f"{self.keys.id} was deleted while this arrival waited")
         if must_exist:

@@ -253,7 +253,10 @@ class Subscribe:
 
 
 class Listen:
-    """Wait up to `seconds` for a message on the subscribed channel: text, `RESUBSCRIBED`, or None."""
+    """Wait up to `seconds` for a message on the subscribed channel: text, `RESUBSCRIBED`, or None.
+
+    Opening a connection for it may take `connect_timeout` seconds.
+    """
 
     __slots__ = ("channel", "connect_timeout", "seconds")
 
