@@ -68,8 +68,8 @@ function hold_pods.update(hold)
   write(hold, pods)
 end
 
--- Lists the pod of a request with a state. A pod that is listed already keeps its line. Returns true if that is a
--- change.
+-- Lists the pod of a request with a state. A pod that is listed already keeps its position. Returns true if that is
+-- a change.
 function hold_pods.put(hold, request, state)
   local before, pods, at = hold.pods, read(hold), 1
   while pods[at] and pods[at].uid ~= request.uid do

@@ -4,8 +4,9 @@
 --
 -- - The lists may lag: a key stays in `keys` after Redis has expired it, and in `busy` after its use has ended by
 --   itself, until `make_room` or `sweep` removes it.
--- - At the limit, an idle key makes room, but never one with a live lease, a waiter or a pause. The parent's `token` is
---   then at least that key's last token, and every new key continues above the parent's token.
+-- - At the limit, an idle key with permits makes room, but never one with a live lease, a waiter or a pause, or a Once
+--   that is done or has failed. The parent's `token` is then at least that key's last token, and every new key
+--   continues above the parent's token. Keys of latches never make room.
 
 --@import journal: drop_past, set
 --@import names: acquire_keys, meta_of, waiters_key

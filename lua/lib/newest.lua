@@ -12,8 +12,8 @@
 local newest = {}
 
 do
-  -- Returns the `time`, `work` and `holder` of the newest request, and its token as `stops`. Without one, the time is
-  -- 0.
+  -- Returns the `time`, `work` and `holder` of the newest request, and as `stops` the token of the lease that is to
+  -- stop. Without a newest request, the time is 0.
   function newest.of(object)
     if not object.newest then
       local note = weigh({call('HGET', object.meta, 'latest')})[1]

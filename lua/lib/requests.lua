@@ -134,7 +134,8 @@ local function may_read_late(id)
 end
 
 -- Returns the moment from which an unread message proves that its waiter is gone: math.huge if it never will, and nil
--- if no message of an earlier call is unread. `told` is when the waiter got the message before.
+-- for the caller, for a waiter that this call has woken, and if no message is unread. `told` is when the waiter got the
+-- message before.
 -- Redis serves a blocked client as soon as the function that woke it has ended. So a message that a later function
 -- still finds shows that the waiter's connection is gone, unless the waiter is just about to block.
 local function gone_from(id, told)
