@@ -91,7 +91,7 @@ async def test_a_namespace_that_refuses_events_delays_nothing(any_server: Server
 
 
 @pytest.mark.parametrize(
-    ("holders", "wanted"),
+    "holders, wanted",
     [
         ([None, None], "2 times: it was reset."),
         (["a", None], "2 times: it was reset."),

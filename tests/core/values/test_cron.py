@@ -9,7 +9,7 @@ from konductor_core.values.cron import Schedule
 
 
 @pytest.mark.parametrize(
-    ("schedule", "zone", "step", "wanted"),
+    "schedule, zone, step, wanted",
     [
         ("@daily", "", 1, ["10-25 00:00", "10-26 00:00", "10-27 00:00"]),
         ("@daily", "", -1, ["10-24 00:00", "10-23 00:00", "10-22 00:00"]),
