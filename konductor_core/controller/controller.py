@@ -110,6 +110,7 @@ class Controller:
 
     def __init__(self, settings: ControllerSettings, configuration: Configuration) -> None:
         self._settings = settings
+        # Standby replicas wait for the election's semaphore on purpose, which must not count as a stall.
         self.stalls = StallDetector(standby=ObjectRef(Kind.SEMAPHORE, settings.redis.namespace, CONTROLLER))
         self.metrics = Metrics(settings.metrics_objects, self.stalls)
         self.cache = ClusterCache()
@@ -147,8 +148,8 @@ class Controller:
             UsageReader(self.redis_users),
             self.metrics,
             has_users=settings.tenancy == "isolated",
-            evicts=self._report_eviction,
-            may_write=lambda: self.ownership.stands,
+            on_eviction_change=self._report_eviction,
+            may_write=lambda: self.ownership.stands,  # while Redis belongs to this installation
         )
         self.api_check = ApiCheck(api, settings.redis.namespace)
         self.error_reporter = ErrorReporter(recorder, self.metrics)
@@ -202,6 +203,7 @@ class Controller:
         cache, api, store, recorder = self.cache, self.api, self.store, self._recorder
         self.reclaim = LeaseReclaimer(cache, api, store, self.error_reporter)
         self.ready_pods = ReadinessRecorder(cache, api, recorder)
+        # Counts the pods and Jobs that have succeeded at their barriers and wait groups.
         self.arrivals = ArrivalReporter(
             self.attempt_cache, api, store, recorder, BlockedLatches(cache, store, recorder, self.metrics)
         )
@@ -217,6 +219,7 @@ class Controller:
             cache, api, store, recorder, self.metrics.gated, nodes=self._nodes, conditions=self.conditions
         )
         self.unstarted_holders = UnstartedHolderChecker(cache, api, store, recorder)
+        # These two must know the leases of a pod without a sidecar before its scheduling gate is removed.
         self.scheduling_gates.binding += [self.bound_leases.note, self.unstarted_holders.note]
         self.redis_outage = RedisOutageReporter(cache, recorder, self._is_redis_down)
         self.long_waits = LongWaitReporter(
@@ -226,18 +229,18 @@ class Controller:
         self.lease_audit = LeaseAuditor(cache, store, self.lost_leases)
         self.obstacles = ObstacleReporter(cache, api, store, recorder, self.stalls, nodes=self._nodes)
         self.idle_reports = IdleWorkReporter(cache, self.attempt_cache.living, store)
-        self.named_keys = KeyRenewer(cache, store)
+        self.named_keys = KeyRenewer(cache, store)  # keeps the keys that pods name, such as a run's, from expiring
         self.open_barriers = OpenBarrierReporter(cache, self.attempt_cache.living, api, store, recorder)
 
     def _create_tenant_parts(self) -> None:
         """Create the parts that give each namespace its access to Redis, and limit its use of Redis."""
         settings, cache, api, store, recorder = self._settings, self.cache, self.api, self.store, self._recorder
         usage, policy = UsageReader(self.redis_users), RedisPolicy(api, settings.redis.namespace, settings.redis_policy)
-        disabled = UserSuspender(cache, self.redis_users, policy, recorder=recorder, metrics=self.metrics)
-        self.quotas = QuotaEnforcer(api, usage, disabled, settings)
+        suspender = UserSuspender(cache, self.redis_users, policy, recorder=recorder, metrics=self.metrics)
+        self.quotas = QuotaEnforcer(api, usage, suspender, settings)
         users = self.redis_users if settings.tenancy == "isolated" else None
         guests = GuestAccessManager(
-            cache, api, store, users, disabled=disabled, error_reporter=self.error_reporter, recorder=recorder
+            cache, api, store, users, disabled=suspender, error_reporter=self.error_reporter, recorder=recorder
         )
         self.connection_secrets = ConnectionSecretManager(
             cache,
@@ -249,7 +252,8 @@ class Controller:
             guests=guests,
             clear=usage.clear,
             await_move=self.heartbeat.await_move,
-            adopted=self.check_all,  # the namespace's objects of koncli need mirrors
+            # An adopted namespace may have objects that were made with koncli. The sweep creates resources for them.
+            adopted=self.check_all,
             recorder=recorder,
             settings=settings.redis,
             tenancy=settings.tenancy,
@@ -308,8 +312,9 @@ class Controller:
         await self._pods.synced.wait()
         while not self.cache.synced:
             used_kinds = await retry(partial(kinds_in_use, self.api), "looking for the objects of the cluster")
-            if await self.watch.hears(used_kinds):
+            if await self.watch.hears(used_kinds):  # an event of each kind proves that its watch runs
                 await retry(partial(refresh, self.cache, self.api), "listing the objects of the cluster")
+                # The list may have found a further kind, whose watch has not sent an event yet. Then begin again.
                 self.cache.synced = self.cache.kinds() <= self.watch.heard
 
     # ---------------------------------------------------------------------------------------- the active replica
@@ -372,19 +377,19 @@ class Controller:
             raise
 
     async def _announce_election(self) -> None:
-        """Store in Redis in which namespace the controllers elect their leader."""
+        """Store the controllers' namespace in Redis, so that `koncli explain` can see whether any of them leads."""
         await self.store.run(election.announce(self._settings.redis.namespace))
 
     async def _follow_redis(self) -> None:
         """Queue the objects that change in Redis, as its Pub/Sub messages announce them, until cancelled."""
         async for key in self.store.nudges():
-            if key is None:
+            if key is None:  # the subscription has begun, or begun again, so messages may have been missed
                 await self._catch_up_with_redis()
-            elif key.kind == "Pod":  # news of the request that the controller has made for this pod
+            elif key.kind == "Pod":  # news, such as a grant, of the permits that we have requested for a gated pod
                 self.scheduling_gates.permits.hear(key.namespace, key.name)
             else:
                 self.metrics.nudges.inc()
-                # In a crowded namespace, an object without a resource is left for the next sweep.
+                # If the namespace has a long backlog, an object without a resource is left for the next sweep.
                 if self.cache.resource(key) is not None or not self.queue.is_crowded(key.namespace):
                     self.queue.add(key)
 

@@ -56,7 +56,10 @@ class LeaseStep(Enum):
 
 
 class Plan(NamedTuple):
-    """The steps of a pod: it passes its scheduling gate, runs its init containers and its app, and then arrives."""
+    """The steps of a pod: it passes its scheduling gate, runs its init containers and its app, and then *arrives*.
+
+    To arrive is to be counted at a barrier or wait group.
+    """
 
     requested: ParsedAnnotations
     scheduling_gate: SchedulingGateSteps
@@ -79,12 +82,13 @@ class Plan(NamedTuple):
     def of(cls, requested: ParsedAnnotations, init_containers: Sequence[Json] = (), *, is_gated: bool = False) -> Self:
         """Return the plan of a pod that has these init containers of its own.
 
-        `is_gated` says that the pod was admitted with Konductor's scheduling gate. Without conditions, it got the gate
-        for its waits and acquires. An edit of its `wait-mode` must not let it pass, because it has no container that
-        would wait.
+        `is_gated` says that the webhook gave the pod Konductor's scheduling gate. If such a pod has no `wait-for`
+        conditions, it had `wait-mode: schedule` then, and so got no init containers that wait or acquire. Its waits and
+        acquires must stay behind the gate, even if someone has edited that annotation since.
         """
         # What happens behind the scheduling gate.
         scheduling_gate = SchedulingGateSteps(requested.conditions)
+        # `is_unscheduled` means `wait-mode: schedule`: the waits and acquires also come before the pod is scheduled.
         if requested.is_unscheduled or (is_gated and not requested.conditions):
             scheduling_gate = SchedulingGateSteps(requested.conditions, requested.waits, requested.acquires)
 
@@ -102,6 +106,7 @@ class Plan(NamedTuple):
 
         # Konductor's steps around those containers.
         covered_steps: list[LeaseStep | Json] = [*ordinary[start:stop]]
+        # The keeper, if the pod has one, must learn when the covered init containers have ended. Sidecars never end.
         if requested.keeper and not all(is_sidecar(container) for container in ordinary[start:stop]):
             covered_steps.append(LeaseStep.END_INIT)
         if custody in {Custody.KEEPER, Custody.PARKED}:
@@ -137,7 +142,7 @@ def is_sidecar(init_container: Json) -> bool:
 def _custody(requested: ParsedAnnotations) -> Custody | None:
     if not requested.acquires:
         return None
-    if not requested.sidecar:
+    if not requested.sidecar:  # the annotation `sidecar: "false"`
         return Custody.BOUND
     return Custody.PARKED if requested.is_unscheduled else Custody.KEEPER
 

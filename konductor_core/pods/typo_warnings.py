@@ -1,6 +1,9 @@
 """Warns of annotations that are valid, but probably not what the user meant. Does no I/O.
 
 An example is `wait-for: service/db:5432`, which waits for 5432 endpoints and not for a port.
+
+A *run* names one execution of a pipeline or one release. A pod with the annotation `run` waits only for the Jobs, and
+the keys of barriers and gates, of that same run.
 """
 
 from __future__ import annotations
@@ -50,7 +53,9 @@ def selector_warnings(written: Mapping[str, str]) -> list[str]:
 
     `written` are the annotations before their variables are replaced.
     """
-    if Annotation.RUN in written or Annotation.STATUS in written:  # a pod with a status has lost its variables
+    # The webhook adds the annotation `status` when it replaces the variables. In such a pod, a selector that had
+    # `$(label:version)` would look like a constant one.
+    if Annotation.RUN in written or Annotation.STATUS in written:
         return []
     parts = split_at_commas(str(written.get(Annotation.WAIT_FOR, "")))
     lines = (line for part in parts for line in part.split("\n"))
@@ -58,16 +63,22 @@ def selector_warnings(written: Mapping[str, str]) -> list[str]:
         f"annotation {Annotation.WAIT_FOR}: the Jobs of the last run would also meet {line.strip()}; give the pod and "
         f"the Jobs the same {Annotation.RUN}, or select a version as in version=$(label:version)"
         for line in lines
+        # A selector is written as in `jobs[app=shop]`.
         if ends_in_selector(line.partition("]")[0]) and "$(" not in line
     ]
 
 
 def run_warnings(app: ParsedAnnotations, variables: TemplateVariables) -> list[str]:
-    """Return a warning if a long-running app has a run and waits for a workload, but for nothing of that run."""
-    if not app.run or app.waits or any(_may_have_run(condition) for condition in app.conditions):
+    """Return a warning if the `run` of an app has no effect on what the app waits for.
+
+    The caller passes the pod of a Deployment or the like. If that only has `wait-for: deployment/api`, the user may
+    expect it to wait for the `api` of the same release. But workloads have no run, so the former release meets the
+    condition.
+    """
+    if not app.run or app.waits or any(_can_depend_on_run(condition) for condition in app.conditions):
         return []
     for condition in filter(_is_workload, app.conditions):
-        # A variable can make the condition differ from release to release.
+        # A variable can make the condition differ from release to release, so look at the text as it was written.
         if "$(" not in variables.restored(f"{condition}={condition.wanted}"):
             text = (
                 f"{Annotation.RUN} does not apply to {condition}, so the last release can meet that condition: if "
@@ -77,8 +88,8 @@ def run_warnings(app: ParsedAnnotations, variables: TemplateVariables) -> list[s
     return []
 
 
-def _may_have_run(condition: Condition) -> bool:
-    """Return whether a condition names Jobs, or a resource that may be keyed by the run."""
+def _can_depend_on_run(condition: Condition) -> bool:
+    """Return whether a condition names Jobs, a key, or a barrier, gate or the like, which may have a key per run."""
     if is_in_redis(condition):
         return bool(condition.key) or Kind(condition.type).opens
     return condition.type == "Job"
@@ -99,7 +110,11 @@ def kind_doubt(condition: Condition) -> str:
 
 
 def _warnings_about(annotation: Annotation, values: AnnotationValues) -> Iterator[str]:
-    """Yield the warnings about one annotation, among empty texts for the entries that are fine."""
+    """Yield the warnings about one annotation, among empty texts for the entries that are fine.
+
+    An entry is `name/key:timeout` for a wait, and `name/key=amount` for a lock. `key_doubt` and `amount_doubt` return a
+    warning if the key or the `=` is probably not read as the user meant it.
+    """
     if annotation in WAITS.values():
         yield from (key_doubt(split_timeout(entry)[0]) for entry in values.words(annotation))
     elif annotation is Annotation.WAIT_FOR:

@@ -112,8 +112,9 @@ class FunctionLoader:
         """
         errors = await self._try_to_load(name)
         if name == RESERVE:
-            return ""
+            return ""  # it only occupies memory, so nothing needs it, and nothing is freed for it
         for freeing_command in (("FUNCTION", "DELETE", RESERVE), ("SCRIPT", "FLUSH")):
+            # A `problem` is left from the last attempt, so freeing has been tried and has not helped.
             if not self.problem and any(isinstance(error, OutOfMemoryError) for error in errors):
                 await self._redis_servers.run(*freeing_command, masters=True)
                 errors = await self._try_to_load(name)

@@ -4,6 +4,9 @@ An *object* is a lock, barrier or the like in Redis, and its *resource* is the c
 call compares the present states of the two, so repeating a call changes nothing. A variable named `status` holds a
 *snapshot*, the object's state as read from Redis.
 
+A *keyed* object has many independent copies, its *keys*, such as one barrier for each night's run. They share one
+resource. A variable named `keys` holds their snapshots, whereas `key` is a key of the work queue: an object's name.
+
 An object that koncli or the library has created gets a *mirror*: a resource with the label `konductor.io/mirror=true`
 that follows the object. Deleting the mirror deletes the object. Redis records the mirror's UID, so that a deletion is
 noticed even if no controller was running.
@@ -203,7 +206,7 @@ class Reconciler:
         if status is None:
             return None
 
-        await self._store.run(self._hold_times.follow(status))
+        await self._store.run(self._hold_times.follow(status))  # for the metric of how long leases were held
         next_events_in = await self._events.write(resource, status)
         next_change_in = _seconds_to_next_change(status, keys)
         return min((seconds for seconds in (next_change_in, next_events_in) if seconds is not None), default=None)
@@ -221,12 +224,14 @@ class Reconciler:
     ) -> dict[str, Any]:
         """Return the new status of a resource whose object has the snapshot `status`."""
         problem = problem or self._problem(status)
-        room = self._sizes.room(resource.key, resource.status)
+        room = self._sizes.room(resource.key, resource.status)  # the bytes that each list of the status may have
         new_status = project(
             status, resource.status, resource.generation, problem, keys, room=room, eviction=self._eviction()
         )
+        # Record how far the history was reported in Events, so that the next leader repeats none.
         new_status |= self._events.cursor(resource)
         if isinstance(status, GateStatus):
+            # Record for which conditions and cluster the gate's verdict holds, in case it is restored from here.
             new_status |= verdict_scope(status.spec, resource.key.namespace, self._cache.installation)
         return new_status
 
@@ -288,7 +293,8 @@ class Reconciler:
         if status is None and mirror is not None:
             await self._restore(key.namespace)
             status = await self._store.read(key)
-        # A mirror from a backup that has no state in its status cannot be restored, so its spec defines the object.
+        # A backup tool such as Velero may bring a mirror back without its status, which always has an `epoch`. There is
+        # then no state to write back to Redis, so the object is created anew from the mirror's spec.
         if status is None and mirror is not None and mirror.restored and "epoch" not in mirror.status:
             status = await self._define_restored(mirror)
         if status is None:
@@ -394,10 +400,11 @@ def _seconds_to_next_change(status: Status, keys: KeysStatus | None) -> float | 
 
 
 def _with_phase_of_newest_run(keys: KeysStatus | None, status: Status | None) -> Status | None:
-    """Return a snapshot for the metrics: a keyed barrier gets the phase of its newest key, on which its alert depends.
+    """Return a snapshot for the metrics, in which a keyed barrier has the phase of its newest key.
 
-    Each key is one run. Superseded runs and past failures do not count, and the timeout of the keyed barrier itself
-    means nothing. Any other snapshot is returned as it is.
+    Each key is one run of a pipeline, and the alert for a failed barrier should follow the latest. Two sorts of runs do
+    not count: one that was skipped for a newer one (*superseded*), and a failed one after which a later run has
+    succeeded. The timeout of the keyed barrier itself means nothing. Any other snapshot is returned as it is.
     """
     if keys is None or not isinstance(status, BarrierStatus):
         return status

@@ -53,14 +53,14 @@ class RedisCheck:
         metrics: Metrics,
         *,
         has_users: bool,
-        evicts: Callable[[], Awaitable[None]],
+        on_eviction_change: Callable[[], Awaitable[None]],
         may_write: Callable[[], bool],
     ) -> None:
         self._may_write = may_write
         """Returns whether Redis belongs to this installation. If it does not, the check only reads."""
         self._has_users = has_users
         """True if each namespace has its own Redis user, so that the commands for users are needed."""
-        self._on_eviction_change = evicts
+        self._on_eviction_change = on_eviction_change
         """Awaited after `eviction` has changed."""
         self._next_trials_at = 0.0
         self.eviction = ""
@@ -142,6 +142,7 @@ class RedisCheck:
                 server = await self._store.driver.servers.owner(key)
                 await server.perform(Command(trial.words))
             except ResponseError as error:
+                # `loss` names the feature that needs the command. Some matter only if namespaces have their own users.
                 is_needed = self._has_users or trial.loss not in administration.OF_USERS
                 if is_unsupported(error) and is_needed:
                     missing.append(trial)

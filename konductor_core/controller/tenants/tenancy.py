@@ -1,5 +1,7 @@
 """Gives each namespace a Redis user that is confined to it, and a Secret with that user's URL for its pods.
 
+That is the tenancy `isolated`. With the tenancy `shared`, all Secrets have the controller's own user.
+
 A Secret that was deleted or edited is repaired. It stays as long as its namespace, even if nothing there uses Konductor
 any longer, because running pods may still have to release their leases. A Secret of that name that others have created
 is not touched.
@@ -75,7 +77,7 @@ USERS_INTERVAL: Final = 3.0
 SECRETS_INTERVAL: Final = 30.0
 """Seconds between checks of a namespace whose user or Secret has to change soon."""
 RARELY: Final = 20
-"""Other namespaces are checked so many times less often, because a watch reports each change of their Secrets."""
+"""The factor by which that interval is longer for other namespaces. A watch reports each change of their Secrets."""
 OWNER_LABEL: Final = "app.kubernetes.io/managed-by"
 """The label by which the controller knows its own Secrets."""
 SHORTEST_PASSWORD: Final = 32
@@ -189,16 +191,20 @@ class ConnectionSecretManager:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(watch.run())
                 await watch.synced.wait()  # the Secrets list the guests whose users must keep their access
-                self._guests.adopt()
+                self._guests.adopt()  # trust the guests that the former leader has listed there
                 self._uids = await self._store.run(namespace_markers.users(self._store.system))
                 await self._guests.inherit({namespace for namespace, uid in self._uids.items() if uid == INHERITED})
                 tasks.create_task(self._guests.run())
-                await self._keep_up()
+                await self._run_queue_and_checks()
         finally:
             watch.forget()
 
-    async def _keep_up(self) -> None:
-        """Queue all namespaces, and work on the queue. Also look for lost users and a new certificate authority."""
+    async def _run_queue_and_checks(self) -> None:
+        """Queue all namespaces, and work on the queue.
+
+        Every few seconds, also look for users that Redis has lost and for a new certificate authority, and update the
+        network policy that lets the namespaces reach Redis.
+        """
         self._reported.clear()
         self._logins.clear()  # another replica may have created others meanwhile
         with suppress(NoRights):  # `_work` reports that
@@ -233,6 +239,7 @@ class ConnectionSecretManager:
             self._queue.add(key.namespace)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, _after: Pod | None) -> None:
+        """Queue a namespace without a user if it has a *standalone* pod: one that uses Konductor, but no resource."""
         if before is None and key.namespace in self._cache.pods.standalone and key.namespace not in self._logins:
             self._queue.add(key.namespace)
 
@@ -259,9 +266,9 @@ class ConnectionSecretManager:
         uid = "" if cached is None else cached.uid
 
         # The namespace that had the user was deleted, and perhaps created again.
-        recorded_uid = self._uids.get(namespace, uid)
+        recorded_uid = self._uids.get(namespace, uid)  # one that never had a user has nothing to delete
         if recorded_uid not in {uid, INHERITED}:
-            await self._forget(namespace)
+            await self._delete_namespace_data(namespace)
         if cached is None:
             self._queue.forget(namespace)
             return None
@@ -288,12 +295,13 @@ class ConnectionSecretManager:
         # Come back when the former passwords end, or else for a routine check.
         login = self._logins.get(namespace)
         if login is None or not login.former_until_ms:
+            # While pods from before the switch to TLS are left, an annotation of the Secret must follow them.
             is_settled = login is not None and not self._tls.waits_for(namespace)
             return RARELY * SECRETS_INTERVAL if is_settled else SECRETS_INTERVAL
         seconds_left = (login.former_until_ms - await self._store.now_ms()) / SECOND
         return min(SECRETS_INTERVAL, max(0.0, seconds_left) + END_MARGIN)
 
-    async def _forget(self, namespace: str) -> None:
+    async def _delete_namespace_data(self, namespace: str) -> None:
         """Delete the user and the objects of a deleted namespace. A new namespace of the same name may exist already.
 
         If the namespace was shared, its guests keep their leases, as they do when a custom resource is replaced.
@@ -302,12 +310,13 @@ class ConnectionSecretManager:
         if self._isolated:
             await self._users.delete(namespace)
         self._logins.pop(namespace, None)
-        await self._store.run(namespace_markers.note_user(self._store.system, namespace, ""))
+        await self._store.run(namespace_markers.note_user(self._store.system, namespace, ""))  # no uid: no entry
         uid = self._uids.pop(namespace)
         await self._policy.admit(self._uids)
         if uid == UNRECORDED or namespace == self._store.system:  # a reinstall keeps the records and the election
             return
         for key in await self._store.objects(namespace):
+            # A deletion must name the object's owner, which is stored with its epoch (its present life).
             epoch = await self._store.run(object_metadata.epoch_of(keys_of(key)))
             with suppress(Owned):  # a resource of the new namespace has taken the object over
                 await self._store.delete(key, epoch.owner if epoch else "")
@@ -322,7 +331,7 @@ class ConnectionSecretManager:
             text = f"{CONNECTION_SECRET} was not created by Konductor and is not touched: delete it to get a new one"
             await self._report(namespace, "SecretNotOurs", text, secret["metadata"]["uid"])
             if self._uids.get(namespace) == INHERITED:
-                await self._record(namespace, uid)
+                await self._record(namespace, uid)  # it uses Konductor here, so it is adopted even without our Secret
             return
 
         # The user and the network access come first, so that the URL in the Secret works as soon as pods can read it.
@@ -344,6 +353,7 @@ class ConnectionSecretManager:
         # Carry out what the Secret's annotations ask for. The patch removes those requests, by setting them to None.
         present = _decoded(secret)
         annotations = _annotations(secret)
+        # The time since which new pods use TLS. It stays in the Secret while older pods are left.
         tls_since = await self._tls.since(namespace, present.get(URL_KEY, ""), annotations.get(TLS_SINCE, ""))
         desired_annotations = {FORMER_UNTIL: former_until, ROTATE: None, CLEAR: None, TLS_SINCE: tls_since}
         if annotations.get(CLEAR) in TRUE:
@@ -394,8 +404,9 @@ class ConnectionSecretManager:
 
     async def _sends_scripts(self, namespace: str) -> bool:
         """Return whether a namespace's user may send scripts. Nothing that its owner can write affects that."""
-        if not (self._isolated and self._scripts.keep):
+        if not (self._isolated and self._scripts.keep):  # the administrator has named the namespaces, or all or none
             return self._scripts.grants(namespace)
+        # With `--script-rights=keep`, each user keeps what it has: as we last wrote it, or else as Redis reports it.
         known = self._logins.get(namespace)
         return known.scripts if known else await self._users.sends_scripts(namespace)
 

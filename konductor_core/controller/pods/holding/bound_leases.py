@@ -67,16 +67,18 @@ class BoundLeaseRestorer:
         return records
 
     def _record(self, pod: Pod, ref: ObjectRef, permits: int, grant: BoundLease) -> Record:
+        """Return one bound lease as the fields that Redis stores for it."""
         return {
             "object": keys_of(ref).id,
-            "holder": pod.names[ref.namespace],
+            "holder": pod.names[ref.namespace],  # the pod's holder name in the object's namespace
             "pod": pod.key.name,
             "uid": pod.uid,
             "permits": permits,
             "token": grant.token,
             "since": grant.since_ms,
-            "slots": " ".join(grant.slots),
+            "slots": " ".join(grant.slots),  # the names of its permits, if they have any
             "ttl": 0,
+            # If the pod vanishes without its kubelet's report, it may still run. The lease then lasts this much longer.
             "grace": max(pod.grace_ms, SHORTEST_GRACE),
             "installation": self._cache.installation,
         }

@@ -4,10 +4,11 @@ A pod with a sidecar (its *keeper*) is compared:
 
 - when this replica becomes the leader, because the loss may have happened while no replica was active;
 - when its app starts after a restart of the keeper, because a kubelet can skip the acquire container after a reboot;
-- when its keeper reports the loss of a lease that no snapshot has shown.
+- when its keeper reports the loss of a lease that the controller has never seen in Redis.
 
-A pod without a sidecar reports nothing. A new leader compares it too. It is also compared when its scheduling gate is
-removed, every few minutes, and after each break in the connection to Redis, which may have been a failover.
+A pod without a sidecar has *bound* leases, and reports nothing. A new leader compares it too. It is also compared when
+its scheduling gate is removed, every few minutes, and after each break in the connection to Redis, which may have been
+a failover.
 """
 
 from __future__ import annotations
@@ -79,7 +80,8 @@ class LeaseAuditor:
             self._queue.forget(pod_ref)
             self._suspects.pop(pod_ref, None)
             return
-        # After a reboot, the app may have started without its acquire container.
+        # After a reboot, the app may have started without its acquire container. So may an init container that needs
+        # the leases, which `lease_use` shows.
         has_changed = before is not None and (
             before.containers != after.containers or before.lease_use != after.lease_use
         )
@@ -101,14 +103,17 @@ class LeaseAuditor:
         # Find the leases that are missing without an explanation in the history.
         missing_leases = []
         for ref in pod.acquires:
+            # A namespace's marker is missing after data loss, until the restore has brought its leases back.
             has_data = await self._store.run(namespace_markers.is_marked(ref.namespace))
             if not has_data:
+                # Only a namespace that uses Konductor will be restored.
                 return RESTORE_RETRY_S if self._cache.is_in_use(ref.namespace, ENABLED_LABEL) else None
             if not await self._account_for(pod, ref):
                 missing_leases.append(ref)
 
         # A pod with a sidecar may lack its leases for a good reason.
         if not pod.is_bound:
+            # The app can release through the sidecar's local API.
             may_release_itself = pod.requested.api or pod.requested.early_release
             if not missing_leases or may_release_itself or not _runs_under_leases(pod):
                 return None

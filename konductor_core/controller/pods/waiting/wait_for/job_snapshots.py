@@ -3,6 +3,9 @@
 A *snapshot* has the existing and deleted Jobs of one *target* (a Job's name, or a selector) for one run, at one moment.
 A snapshot from the watches may lag, so it can only hold a pod back. Only a *fresh* snapshot, from the API, can let a
 pod start.
+
+A *run* names one execution of a pipeline, such as a date. Jobs that repeat the same work, such as two of one name, are
+its *attempts*. The last state of a deleted Job is its *outcome*, which the controller stores in a WaitRecord.
 """
 
 import asyncio
@@ -68,7 +71,9 @@ class JobSnapshot:
     def proven(self, proofs: Collection[Proof], created_ms: int) -> frozenset[str]:
         """Return the uids of the deleted Jobs whose outcomes count for a pod that was created at `created_ms`.
 
-        An outcome counts if the Job ended after the pod's creation, or if one of the pod's `proofs` covers it.
+        An outcome counts if the Job ended after the pod's creation. An older one needs a *proof*: a WaitRecord that
+        says that the outcome counts for the pod, its revision or its workload, as for a replica that is added a week
+        after its migration.
         """
         return frozenset(
             outcome.job.uid
@@ -79,7 +84,9 @@ class JobSnapshot:
     def judge(self, condition: Condition, home: str, pod: PodContext) -> tuple[list[Unmet], bool]:
         """Judge a condition for a pod of the namespace `home`.
 
-        Return a list with the `Unmet` if there is one, and whether the verdict may change without a watch event.
+        Return two things: a list that is empty if the condition is met, and else says why not; and whether the verdict
+        is provisional. No watch event may tell us when a provisional verdict changes, so the caller must ask again
+        later.
         """
         arguments = condition, home, pod
         if arguments not in self._verdicts:
@@ -150,7 +157,8 @@ class JobSnapshotReader:
         is_deleting_by_uid = dict(uids_and_deleting)
         job_snapshot = await self._make_snapshot(target, run, is_deleting_by_uid)
         if any(outcome.job.observed_state.is_final for outcome in job_snapshot.outcomes):
-            # The watches may lag behind a newer attempt that has come and gone, and that another replica has stored.
+            # The snapshot relies on a deleted Job. But a newer attempt may have failed and been deleted since, and
+            # another replica may have stored that outcome. Our watch of WaitRecords may lag, so read them from the API.
             is_one_name = not is_selector(target.name) and not any(
                 outcome.job.cron_job for outcome in job_snapshot.outcomes
             )
@@ -162,7 +170,10 @@ class JobSnapshotReader:
         return job_snapshot
 
     def sweep(self) -> None:
-        """Forget the snapshots from the watches, and the queue's backoff for selections without an open request."""
+        """Forget the cached snapshots, and the queue's backoff for selections without an open request.
+
+        The caller does this regularly, so that memory does not grow with every run that a pod has ever waited for.
+        """
         self._watched.clear()
         for selection in self._served - self._requests.keys():
             self._queue.forget(selection)
@@ -190,9 +201,11 @@ class JobSnapshotReader:
         """
         entries = await self._jobs.matching(target)
         is_named = not is_selector(target.name)
-        # Drop the Jobs of other runs. A Job without a run stays: it is not selected, but it can void an outcome.
+        # Drop the Jobs of other runs. A Job without a run stays, which `is_selected=False` achieves. It cannot meet the
+        # selector, but if it is a newer attempt at a deleted Job, then that Job's success no longer counts.
         if not is_named:
             entries = [entry for entry in entries if is_of_run(entry.job.observed_state.run, run, is_selected=False)]
+        # Check the Jobs' states against their pods. An unfinished Job is checked only by name, in a fresh snapshot.
         jobs = await self._jobs.verify(target.namespace, entries, with_unfinished=is_named and listed is not None)
         job_snapshot = JobSnapshot(target, now())
         for entry, job in zip(entries, jobs, strict=True):
@@ -202,6 +215,7 @@ class JobSnapshotReader:
                 job_snapshot.jobs[job.uid] = job._replace(
                     is_deleted=True, is_terminating=is_terminating, is_recent=entry.is_recent
                 )
+                # The workloads and pods for which the stored outcome counts.
                 dependent_ids = entry.stored.dependent_ids if entry.stored else frozenset()
                 job_snapshot.outcomes.append(JobOutcome(job, dependent_ids))
         return job_snapshot
