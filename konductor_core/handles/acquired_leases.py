@@ -1,4 +1,4 @@
-"""The leases that were acquired through one handle, so that `unlock()` finds what `lock()` has taken."""
+"""Remembers the leases that were acquired through one handle, so that `unlock()` finds the lease of `lock()`."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ __all__ = ["AcquiredLeases", "warn_ended_before", "warn_nothing_released", "warn
 
 H = TypeVar("H", bound="LeaseBase")
 
-SWEEP_SIZE: Final = 64
-"""Leases from which on those are forgotten that have ended without a release."""
+MIN_LEASES_FOR_SWEEP: Final = 64
+"""With so many leases, `add` forgets those that have ended without a release."""
 
 _log: Final = logging.getLogger("konductor_core")
 
@@ -25,23 +25,26 @@ class AcquiredLeases(Generic[H]):
 
     def __init__(self) -> None:
         self._leases: dict[H, None] = {}
-        self._sweep_size = SWEEP_SIZE
+        self._sweep_size = MIN_LEASES_FOR_SWEEP
 
     def __reduce__(self) -> tuple[type, tuple[()]]:
-        return AcquiredLeases, ()  # a copy has taken nothing
+        return AcquiredLeases, ()  # a pickled copy has acquired nothing
 
     def add(self, lease: H) -> None:
-        """Note a new lease."""
+        """Add a new lease. Whenever the number of leases has about doubled, forget those that have ended."""
         if len(self._leases) >= self._sweep_size:
             for earlier in list(self._leases):
                 if not earlier.expires_in:
                     self._leases.pop(earlier, None)
-            self._sweep_size = SWEEP_SIZE + 2 * len(self._leases)
+            self._sweep_size = MIN_LEASES_FOR_SWEEP + 2 * len(self._leases)
         lease._listed_in = self._leases  # noqa: SLF001 - our own
         self._leases[lease] = None
 
     def own(self, token: int | None) -> H | None:
-        """Return the newest lease of the running thread or task, else of the asking one; or the one with `token`."""
+        """Return the newest lease of the running thread or task, or None. With a `token`, only that lease counts.
+
+        If the running task has none, try the task that made the call: `shield` and `wait_for` run it in another one.
+        """
         for caller in (current_thread_or_task(), asking_thread_or_task()):
             for lease in reversed(list(self._leases)):
                 if lease._taker is caller and lease.is_ours and token in {None, lease.token}:  # noqa: SLF001 - our own

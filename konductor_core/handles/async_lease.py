@@ -1,4 +1,7 @@
-"""Leases for asyncio, with optional renewal in the background."""
+"""Leases for asyncio, with optional renewal in the background, and the guards that hold one during a block.
+
+`lease.py` has the same for threads, and `lease_base.py` what both share.
+"""
 
 from __future__ import annotations
 
@@ -87,7 +90,7 @@ def even_if_interrupted(
 
 
 def confirms_itself(*, renewing: bool) -> bool:
-    """Return whether a lease confirms its own grant, so that the caller can begin before that."""
+    """Return whether a lease confirms its grant in the background, so that the acquire can return before that."""
     del renewing  # a task can do it in any case
     return True
 
@@ -99,12 +102,14 @@ class AsyncLease(LeaseBase):
     """
 
     _driver: AsyncDriver
-    _renewal: _Renewal | None = None
+    _renewal: _LeaseTask | None = None
     _timer: asyncio.TimerHandle | None = None
+    """Calls `_watch_deadline` when the deadline must be checked next."""
     _watchdog: leases.Watchdog | None = None
     _is_lost_used = False
-    _limit_watch: _Renewal | None = None
-    _rivalry: _Renewal | None = None
+    """True once the program has read `lost`. The deadline is then watched even without renewals."""
+    _max_hold_watch: _LeaseTask | None = None
+    _superseded_watch: _LeaseTask | None = None
 
     def __init__(
         self,
@@ -127,9 +132,9 @@ class AsyncLease(LeaseBase):
         if renewing or state.confirmation:
             self._start_renewal(at_once=at_once)
         if state.may_be_replaced:
-            self._watch_rivals()
+            self._watch_superseded()
         if state.is_limited:
-            self._watch_limit()
+            self._watch_max_hold()
 
     @property
     def superseded(self) -> asyncio.Event:
@@ -138,18 +143,19 @@ class AsyncLease(LeaseBase):
         The lease is held until it is released, and only then the other request is granted.
         """
         self._state.check_process()
-        return self._watch_rivals()
+        return self._watch_superseded()
 
-    def _watch_rivals(self) -> asyncio.Event:
+    def _watch_superseded(self) -> asyncio.Event:
+        """Return the event `superseded`. Start the task that sets it, if that is needed and has not been done."""
         event: asyncio.Event = self.__dict__.setdefault("_superseded", asyncio.Event())
 
-        async def watch(task: _Renewal) -> None:
+        async def watch(task: _LeaseTask) -> None:
             self._note_winner(await self._driver.run(conflicts.await_winner(self._state), stop=task.stopped), event)
 
-        if self._rivalry is None and self._may_be_superseded:
+        if self._superseded_watch is None and self._may_be_superseded:
             with suppress(RuntimeError):  # no event loop runs in this thread
                 asyncio.get_running_loop()
-                self._rivalry = _Renewal(watch, self._state.keys.name)
+                self._superseded_watch = _LeaseTask(watch, self._state.keys.name)
         return event
 
     @property
@@ -159,18 +165,19 @@ class AsyncLease(LeaseBase):
         A minute later, Redis refuses its renewals. The end of its block raises `LeaseLost`.
         """
         self._state.check_process()
-        return self._watch_limit()
+        return self._watch_max_hold()
 
-    def _watch_limit(self) -> asyncio.Event:
+    def _watch_max_hold(self) -> asyncio.Event:
+        """Return the event `overdue`. Start the task that sets it, if that is needed and has not been done."""
         event: asyncio.Event = self.__dict__.setdefault("_overdue", asyncio.Event())
 
-        async def watch(task: _Renewal) -> None:
+        async def watch(task: _LeaseTask) -> None:
             self._note_overdue(await self._driver.run(max_hold.await_overdue(self._state), stop=task.stopped), event)
 
-        if self._limit_watch is None and not self._is_given_up and not self.is_start and self.is_ours:
+        if self._max_hold_watch is None and not self._is_given_up and not self.is_start and self.is_ours:
             with suppress(RuntimeError):  # no event loop runs in this thread
                 asyncio.get_running_loop()
-                self._limit_watch = _Renewal(watch, self._state.keys.name)
+                self._max_hold_watch = _LeaseTask(watch, self._state.keys.name)
         return event
 
     @property
@@ -183,7 +190,7 @@ class AsyncLease(LeaseBase):
             if self._state.has_expired(boottime()):
                 self._expire()
             elif not was_used and self._timer is None:
-                self._watch()
+                self._watch_deadline()
         return self._lost
 
     async def renew(self, ttl: Duration | None = None) -> Self:
@@ -219,14 +226,15 @@ class AsyncLease(LeaseBase):
         return await self._release(whole_client=not self._released and not self._retry)
 
     async def _release(self, *, whole_client: bool) -> Released:
+        """Release this acquire, or with `whole_client` all acquires of its client under the same holder."""
         state = self._state
         self._give_up()
         # If the program repeats a release that has failed, the retry may have ended the lease. That is no loss.
         answer = await self._driver.run(self._retry.attempt(self.limit)) if self._retry else None
         if answer is None:
             answer = await self._leave(whole_client=whole_client)
-        outcome = self._noted(permits.released(answer))
-        if len(answer.reply) > 2:
+        outcome = self._record_release(permits.released(answer))
+        if len(answer.reply) > 2:  # the reply names another client that keeps the lease
             return await self._driver.run(permits.release_others(state, answer.reply[2], self.limit))
         return outcome
 
@@ -257,34 +265,44 @@ class AsyncLease(LeaseBase):
         self._driver.servers.background.spawn(run)
 
     async def _end_block(self) -> None:
-        """End a block of the library itself, unless that has been done: a signal's exception can skip `__exit__`."""
+        """End a `with` block that the library has opened, unless its release has begun.
+
+        A signal's exception can skip `__aexit__`.
+        """
         if not self._is_given_up:
             with suppress(KonductorError):  # the release goes on in the background
                 await self.__aexit__(*sys.exc_info())
 
     def _give_up(self) -> None:
-        """Stop renewing in the background."""
+        """Stop renewing and watching the lease, for good. Raises `NotHolder` in another process."""
         self._state.check_process()
         self._is_given_up, self._renewing = True, False
-        if self._limit_watch is not None:
-            self._limit_watch.stop()
-        if self._rivalry is not None:
-            self._rivalry.stop()
+        if self._max_hold_watch is not None:
+            self._max_hold_watch.stop()
+        if self._superseded_watch is not None:
+            self._superseded_watch.stop()
         if self._renewal is not None:
             self._renewal.stop()
         if self._timer is not None:
             self._timer.cancel()
 
     def _start_renewal(self, *, at_once: bool = False) -> None:
+        """Start the task that renews the lease or confirms its grant. If neither is needed, only watch the deadline."""
         if (self._renewing or self._state.confirmation) and self._state.ttl_ms and not self._state.reason:
-            self._renewal = _Renewal(lambda renewal: self._keep(renewal, at_once=at_once), self._state.keys.name)
+            self._renewal = _LeaseTask(
+                lambda renewal: self._keep_renewed(renewal, at_once=at_once), self._state.keys.name
+            )
             self._watchdog = leases.Watchdog(self._state, self._early)
             self._watchdog.check(boottime())  # the task sets the timer: most leases are released before it begins
         else:
-            self._watch()
+            self._watch_deadline()
 
-    def _watch(self) -> None:
-        """Check the deadline now and by a timer, for as long as anyone can learn of a loss."""
+    def _watch_deadline(self) -> None:
+        """Check the deadline, and set a timer for the next check.
+
+        Does neither if nobody could learn of a loss: the lease is not renewed, it is confirmed, and `lost` was never
+        read.
+        """
         state, now = self._state, boottime()
         if self._timer is not None:
             self._timer.cancel()
@@ -295,20 +313,21 @@ class AsyncLease(LeaseBase):
             if (due := self._watchdog.check(now)) is None:
                 self._expire()
             else:
-                self._timer = asyncio.get_running_loop().call_later(due - now, self._watch)
+                self._timer = asyncio.get_running_loop().call_later(due - now, self._watch_deadline)
 
     async def _end_renewal(self) -> None:
-        """Stop the background renewal and wait for its call: with another TTL it could arrive last."""
+        """Stop the background renewal, and wait for its call. If that arrived later, it would restore the old TTL."""
         if self._renewal is not None:
             self._renewal.stop()
             await self._renewal.join()
 
-    async def _keep(self, renewal: _Renewal, *, at_once: bool) -> None:
+    async def _keep_renewed(self, renewal: _LeaseTask, *, at_once: bool) -> None:
+        """Renew until told to stop, or just confirm the grant. Mark the lease as lost if that fails."""
         if self._is_given_up and not self._state.confirmation:
             return
         reason = "the task that renewed it has failed"
         try:
-            self._watch()
+            self._watch_deadline()
             flow = leases.keep_renewed(self._state, at_once=at_once, once=not self._renewing)
             reason = await self._driver.run(flow, stop=renewal.stopped)
         finally:
@@ -325,6 +344,7 @@ class AsyncLease(LeaseBase):
         self._set_lost()
 
     def _lose_from_any_thread(self, reason: str) -> None:
+        """Mark the lease as lost in its own event loop, which may run in another thread."""
         if self._loop is None or self._loop is asyncio.get_running_loop():
             self._lose(reason, tell=True)
             return
@@ -354,20 +374,20 @@ class AsyncLease(LeaseBase):
             self._warn_if_taken_again()
             return
         try:
-            lost = (await self._release(whole_client=False)).was_lost
+            was_lost = (await self._release(whole_client=False)).was_lost
             self._released_early = False
         except Unavailable:
             if kind is None:
                 raise
             return  # the block's own error matters more, and the release goes on in the background
         if kind is None:
-            self._check_outcome(was_lost=lost)
+            self._check_outcome(was_lost=was_lost)
 
 
-class _Renewal:
+class _LeaseTask:
     """A task that renews or watches a lease until it is told to stop or the lease is lost."""
 
-    def __init__(self, keep: Callable[[_Renewal], Coroutine[Any, Any, None]], name: str) -> None:
+    def __init__(self, keep: Callable[[_LeaseTask], Coroutine[Any, Any, None]], name: str) -> None:
         self.stopped = AsyncFlag()
         self._task = asyncio.create_task(keep(self), name=f"konductor-renew-{name}")
 
@@ -383,11 +403,11 @@ class _Renewal:
 
 async def serve_until_lost(serve: Callable[[AsyncLease], Awaitable[T]], lease: AsyncLease) -> T | None:
     """Await `serve` with the lease, and cancel it once the lease is lost; return its result, or None if it has none."""
-    task, lost = asyncio.ensure_future(serve(lease)), asyncio.create_task(lease.lost.wait())
+    task, loss_task = asyncio.ensure_future(serve(lease)), asyncio.create_task(lease.lost.wait())
     try:
-        await asyncio.wait({task, lost}, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait({task, loss_task}, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        lost.cancel()
+        loss_task.cancel()
         task.cancel()
         if cancellation := await outlast(task):  # the lease is released only when `serve` has ended
             raise cancellation
@@ -462,6 +482,7 @@ class AsyncGuarded:
 
     @property
     def _blocks(self) -> Blocks[AsyncLease]:
+        """The open blocks. They are created at first use, with `setdefault` so that all threads get the same."""
         blocks: Blocks[AsyncLease] | None = self.__dict__.get("_open_blocks")
         return blocks or self.__dict__.setdefault("_open_blocks", Blocks())
 
@@ -498,11 +519,13 @@ class AsyncGuard(AsyncGuarded):
         Raises `TypeError` for other functions, since they cannot wait for the lease.
         """
         body: Callable[P, Any] = function
+        # The function may also be a callable object, or be wrapped by another decorator.
         forms = (function, type(function).__call__, inspect.unwrap(function))
 
         @wraps(function)
         async def generate(*args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[Any, Any]:
             async with await self._take(self._acquire), aclosing(body(*args, **kwargs)) as values:
+                # Pass values and exceptions both ways, since async generators have no `yield from`.
                 with suppress(StopAsyncIteration):
                     value = await anext(values)
                     while True:

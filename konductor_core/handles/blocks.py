@@ -1,8 +1,10 @@
-"""Which lease the end of a `with` block releases, where several blocks have entered one handle or guard.
+"""Finds the lease to release at the end of a `with` block, when several blocks have entered one handle or guard.
 
-Python does not tell `__exit__` which block ends, and a generator's block may end in another thread or task than it
-began in. The block is known if the caller of `__exit__` is the `with` statement, the `ExitStack` or the context manager
-that has called `__enter__`. Otherwise its lease is released late.
+Two threads may both be inside `with mutex:` on the same handle, each with its own lease. Python does not tell
+`__exit__` which block ends, and a generator's block may end in another thread or task than it began in.
+
+So a block is identified by what calls `__enter__` and `__exit__`: the same `with` statement, `ExitStack` or context
+manager. If an end cannot be identified, the lease is released late.
 """
 
 from __future__ import annotations
@@ -22,19 +24,22 @@ _METHODS_OF_MANAGERS: Final = frozenset(
 )
 
 
-class _Caller(NamedTuple):
-    """What calls `__enter__` or `__exit__`: another context manager, or else an instruction in a `line` of a frame.
+class _CallSite(NamedTuple):
+    """What calls `__enter__` or `__exit__`: another context manager, or else an instruction in a frame.
 
     The frame itself is not kept, because that would keep its variables alive.
     """
 
     manager: object = None
+    """The context manager or `ExitStack` whose method makes the call, or None."""
     line: tuple[object, ...] = ()
+    """The frame's ID, its code and the line number. Both calls of a `with` statement have the same."""
     instruction: int = 0
+    """The offset of the calling instruction in the bytecode."""
 
     @classmethod
-    def of(cls, frame: FrameType | None) -> _Caller:
-        """Return the caller that runs in a frame."""
+    def of(cls, frame: FrameType | None) -> _CallSite:
+        """Return the call site at which `frame` is now."""
         if frame is None:
             return cls()
         code = frame.f_code
@@ -46,13 +51,16 @@ class _Caller(NamedTuple):
 class Blocks(Generic[H]):
     """The leases of the open blocks of one handle or guard.
 
-    An unknown end may be that of any open block. Their leases are released when each of those blocks has ended.
+    An end that cannot be identified may be that of any block that is open then. The leases of all those blocks are kept
+    until each has ended.
     """
 
     def __init__(self) -> None:
-        self._open: dict[H, _Caller] = {}
-        self._doubted: set[H] = set()
+        self._open: dict[H, _CallSite] = {}
+        self._maybe_ended: set[H] = set()
+        """The leases whose blocks were open at an unidentified end."""
         self._unknown_ends = 0
+        """The number of unidentified ends whose leases are not released yet."""
         self._lock = threading.RLock()
 
     def __reduce__(self) -> tuple[type, tuple[()]]:
@@ -60,7 +68,7 @@ class Blocks(Generic[H]):
 
     def enter(self, lease: H, frame: FrameType | None) -> H:
         """Note the lease of a block that a frame begins, and return it."""
-        self._open[lease] = _Caller.of(frame)
+        self._open[lease] = _CallSite.of(frame)
         return lease
 
     def ending(self, frame: FrameType | None) -> H | None:
@@ -68,18 +76,18 @@ class Blocks(Generic[H]):
         blocks = self._open.copy()
         if len(blocks) == 1:
             return next(iter(blocks))
-        caller = _Caller.of(frame)
-        if caller.manager is not None:
-            own = [lease for lease, began in blocks.items() if began.manager is caller.manager]
-            return own[0] if len(own) == 1 else None
-        for lease, began in reversed(blocks.items()):
+        exit_site = _CallSite.of(frame)
+        if exit_site.manager is not None:
+            managers_leases = [lease for lease, enter_site in blocks.items() if enter_site.manager is exit_site.manager]
+            return managers_leases[0] if len(managers_leases) == 1 else None
+        for lease, enter_site in reversed(blocks.items()):
             # A worker thread or an event loop makes all of its calls by the same instruction. A `with` never does.
-            if began.line == caller.line and began.instruction != caller.instruction:
+            if enter_site.line == exit_site.line and enter_site.instruction != exit_site.instruction:
                 return lease
         return None
 
     def end(self, lease: H | None) -> list[H]:
-        """Note the end of the block that `ending` has named. Return the other leases that no block needs now."""
+        """Record the end of a block. `lease` is what `ending` has returned. Return further leases to release now."""
         if lease is not None:
             self._open.pop(lease, None)
             if not self._unknown_ends:
@@ -88,10 +96,10 @@ class Blocks(Generic[H]):
             if lease is None:
                 if not self._open:
                     raise RuntimeError("a block has ended that was not entered")
-                self._doubted.update(self._open.copy())
+                self._maybe_ended.update(self._open.copy())
                 self._unknown_ends += 1
-            doubted = [each for each in self._doubted if each in self._open]
-            if len(doubted) > self._unknown_ends:
+            candidates = [candidate for candidate in self._maybe_ended if candidate in self._open]
+            if len(candidates) > self._unknown_ends:  # one of these blocks still runs
                 return []
-            self._doubted, self._unknown_ends = set(), 0
-            return [each for each in doubted if self._open.pop(each, None) is not None]
+            self._maybe_ended, self._unknown_ends = set(), 0
+            return [candidate for candidate in candidates if self._open.pop(candidate, None) is not None]

@@ -31,28 +31,31 @@ __all__ = ["Caller", "keying", "lease_ttl_ms", "warn_uncounted"]
 
 
 class Caller(NamedTuple):
-    """The pod of this process and its default holder.
+    """Who calls the library: the pod of this process, and its default names.
 
-    `holder` is the holder given to the client, or None. `base` is the default without a suffix. All processes of a host
-    have the same `base` if it is `shared`. `home` is the namespace of the pod, where known.
-
-    Under a holder with a name, each acquire of a `client` is a member of its own, and `sharing` says how it treats
-    other clients. Without the two, the caller acts for its pod or host. With `is_hold`, its leases outlast the pod.
-
-    `task` names the task of a tool such as Airflow. It replaces `base` in the names of waiters and of made-up holders.
+    A *member* is one of the parties that keep a lease under the same holder. Under a named holder, each acquire of a
+    client is a member of its own. A caller without `client` and `sharing` acts as one member for its whole pod or host.
     """
 
     base: str
+    """The default holder, without any suffix for a process or a request."""
     holder: str | None
+    """The holder that was given to the client, or None."""
     owner: Owner
     shared: bool
+    """True if all processes of the host have the same `base`, as outside pods."""
     home: str = ""
+    """The namespace of the pod, or empty if that is unknown."""
     client: str = ""
+    """The random ID of the client. Empty if the caller acts for its pod or host."""
     job: JobStamp = JobStamp()
     is_hold: bool = False
+    """True if the leases outlast the pod, as with `hold-until`."""
     sharing: SharingPolicy | None = None
+    """How the client treats other clients that have a lease under the same holder."""
     role: PodRole = PodRole()
     task: str = ""
+    """The task of a tool such as Airflow. It replaces `base` in the names of waiters and of generated holders."""
 
     @classmethod
     def of(cls, settings: Settings, holder: str | None) -> Caller:
@@ -67,23 +70,24 @@ class Caller(NamedTuple):
 
     @property
     def member(self) -> str | None:
-        """The member for which it renews and releases a lease by the holder's name; None stands for all."""
+        """The member for which to renew or release a lease by its holder's name. None stands for all members."""
         return None if self.client else member_name(self.owner)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return _unpickle, tuple(self)
 
     def exec_holder(self, keys: ObjectKeys) -> str | None:
-        """Return the made-up holder of a `koncli exec` above this process, if that is the default at an object."""
+        """Return the generated holder of a `koncli exec` above this process, if it is the default for this object."""
         if self.holder or not self.shared:
             return None
         return ExecHolders.read(os.environ).of(keys.namespace, keys.id)
 
     def holder_of(self, keys: ObjectKeys, holder: str | None = None) -> str:
-        """Return the holder of leases that another call acquired: as given, else the pod, or outside pods this process.
+        """Return the holder for a call that refers to an earlier acquire, such as a release.
 
-        That is also the default holder of a koncli that this process calls. Within `koncli exec`, the default for the
-        objects of that exec is its holder.
+        That is `holder`, else the client's holder, else the pod, or outside pods this process. A koncli that this
+        process calls has the same default. Within `koncli exec`, the default for the objects of that exec is the exec's
+        holder.
         """
         name = (self.holder or self.base) if holder is None else check_holder(holder)
         if holder is None and self.shared and not self.holder:
@@ -94,38 +98,44 @@ class Caller(NamedTuple):
         """Return the arrival ID: as given, else the pod's, or outside pods that of this thread or task."""
         if arrival is not None:
             return check_holder(arrival, "arrival id")
-        own = self.holder or self.base
+        default_id = self.holder or self.base
         if self.shared and not self.holder:
-            own = f"{self.base}/{callers.thread_or_task()}"
-        return process.arrival_id(os.environ, own)
+            default_id = f"{self.base}/{callers.thread_or_task()}"
+        return process.arrival_id(os.environ, default_id)
 
     def is_anonymous(self, arrival: str | None) -> bool:
-        """Tell if the arrival ID is that of this thread or task, which no retry elsewhere can repeat."""
+        """Return whether the arrival ID is that of this thread or task, which no retry elsewhere can repeat."""
         return arrival is None and self.shared and not self.holder and not process.arrival_id(os.environ, "")
 
     def participant(self, arrival: str, name: str | None = None) -> Participant:
-        """Return the participant with an ID, or for an empty one this Job's members without a name.
+        """Return the participant with the ID `arrival`. An empty ID stands for this Job's members without a name.
 
-        Raises `Denied` in a copy of a pod, unless the ID is another than the pod's.
+        Raises `Denied` in a copy of a pod, unless `arrival` names other work than the pod's.
         """
-        own = Participant.from_env(os.environ)
-        if os.environ.get(COPY) and arrival in {"", own.id}:
+        pod_participant = Participant.from_env(os.environ)
+        if os.environ.get(COPY) and arrival in {"", pod_participant.id}:
             raise Denied(
                 "this pod is a copy of another one, and does not count in its place",
                 hint="if the work is done, give its ID, which koncli status -o wide shows",
             )
-        shown = process.arrival_name(os.environ, arrival) if name is None else check_holder(name, "name")
-        if arrival == own.id:
-            return own._replace(name=shown)
-        if not arrival and own.attempt and own.id not in {self.owner.pod, own.attempt}:
-            return Participant("", shown, own.attempt, own.pool or f"#{own.id}")
-        return Participant(arrival, shown)
+        shown_name = process.arrival_name(os.environ, arrival) if name is None else check_holder(name, "name")
+        if arrival == pod_participant.id:
+            return pod_participant._replace(name=shown_name)
+        if (
+            not arrival
+            and pod_participant.attempt
+            and pod_participant.id not in {self.owner.pod, pod_participant.attempt}
+        ):
+            return Participant(
+                "", shown_name, pod_participant.attempt, pod_participant.pool or f"#{pod_participant.id}"
+            )
+        return Participant(arrival, shown_name)
 
     def waiter(self, namespace: str, holder: str | None = None, name: str | None = None) -> str:
         """Return the name under which `explain` and `status` show a waiter of an object in a namespace."""
-        shown = name or (process.arrival_name(os.environ, holder) if holder else "") or holder
+        shown_name = name or (process.arrival_name(os.environ, holder) if holder else "") or holder
         return flows.latches.waiter_name(
-            holder_in(namespace, self.home, shown or self.holder or self.task or self.base), self.owner.place
+            holder_in(namespace, self.home, shown_name or self.holder or self.task or self.base), self.owner.place
         )
 
     def signature(self, namespace: str) -> str:
@@ -144,21 +154,21 @@ class Caller(NamedTuple):
         force: bool,
         for_block: bool = False,
     ) -> AcquireRequest:
-        """Return a request for so many permits of each object, all or nothing. Raises `InvalidInput`."""
-        for each in permits:
-            check_count(each, "permits", 1)
+        """Return a request for all `objects` together, with `permits` of each. Raises `InvalidInput`."""
+        for count in permits:
+            check_count(count, "permits", 1)
         holder = self.holder if holder is None else check_holder(holder)
-        request = process.new_request_id()
-        name = holder_in(objects[0].namespace, self.home, holder or f"{self.task or self.base}/{request[:10]}")
+        request_id = process.new_request_id()
+        name = holder_in(objects[0].namespace, self.home, holder or f"{self.task or self.base}/{request_id[:10]}")
         ttl_ms = None if ttl is None else self.ttl_ms(ttl, force=force)
-        endless = force or bool(self.owner.uid)
+        may_be_endless = force or bool(self.owner.uid)
         client = ""
         # Redis records the process of a task's block, so that the task's retry can prove that the block has ended.
         if self.client and (holder or (self.task and for_block)):
-            client = acquire_name(self.client, request)
+            client = acquire_name(self.client, request_id)
         return flows.permits.AcquireRequest(
-            objects, permits, name, self.owner, ttl_ms, endless, check_priority(priority), request, boottime(), client,
-            self.job, self.is_hold, self.role, self.sharing,
+            objects, permits, name, self.owner, ttl_ms, may_be_endless, check_priority(priority), request_id,
+            boottime(), client, self.job, self.is_hold, self.role, self.sharing,
         )  # fmt: skip
 
     def ttl_ms(self, ttl: Duration, *, force: bool = False) -> int:
@@ -199,17 +209,17 @@ def lease_ttl_ms(ttl: Duration, *, endless: bool) -> int:
 
 
 def keying(*, keyed: bool, key_ttl: Duration | None) -> dict[str, Any]:
-    """Return the fields of a spec that say if an object is keyed, and when it forgets a key."""
+    """Return the fields of a spec that say whether an object is keyed, and when it forgets a key."""
     return {"keyed": keyed, "key_ttl_ms": timeout_ms(key_ttl, "key ttl")}
 
 
 def _unpickle(*values: Any) -> Caller:  # noqa: ANN401 - the fields of a caller
     """Return the caller of a handle that was pickled in another process, perhaps in another pod."""
-    caller, here = Caller(*values), process.owner(os.environ)
+    caller, present_owner = Caller(*values), process.owner(os.environ)
     caller = caller._replace(client=process.random_suffix(), job=JobStamp.parse(os.environ.get(JOB_STAMP)))
-    if caller.owner == here:
+    if caller.owner == present_owner:
         return caller
     env = ExecHolders.read(os.environ).hide(os.environ)
     base, home = process.base_holder(env), process.pod_namespace(env, USER_PREFIX + caller.home)
-    sharing = caller.sharing and caller.sharing._replace(pod_uid=here.uid)
-    return caller._replace(owner=here, base=base, shared=process.is_shared(env), home=home, sharing=sharing)
+    sharing = caller.sharing and caller.sharing._replace(pod_uid=present_owner.uid)
+    return caller._replace(owner=present_owner, base=base, shared=process.is_shared(env), home=home, sharing=sharing)

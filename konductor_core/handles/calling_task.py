@@ -1,4 +1,8 @@
-"""Binds a call of an asyncio handle to the task that makes it. `shield` and `wait_for` run the call in another task."""
+"""Binds a call of an asyncio handle to the task that makes it.
+
+`mutex.unlock()` releases the lease of the calling task. But `shield` and `wait_for` may run the call in another task,
+which has no lease.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,11 @@ def for_calling_task(method: F) -> F:
 
 
 class _ForCallingTask(partial[Any]):
-    """The body of an `async def` starts too late to see its caller. A `partial` counts as a coroutine function."""
+    """Wraps a method, and records the calling task when the coroutine is created.
+
+    The body of an `async def` would start too late to see its caller. This is a `partial`, because that still counts as
+    a coroutine function.
+    """
 
     def __get__(self, handle: object, _owner: type | None = None) -> object:
         return self if handle is None else MethodType(self, handle)

@@ -1,4 +1,8 @@
-"""Leases for threads, with optional renewal in the background."""
+"""Leases for threads, with optional renewal in the background, and the guards that hold one during a block.
+
+`async_lease.py` has the same for asyncio, and `lease_base.py` what both share. Events and locks are created at first
+use, with `__dict__.setdefault`, so that two threads get the same one without a lock.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +48,7 @@ __all__ = [
 ]
 
 HEADSTART: Final = 0.5
-"""Seconds before the first renewal of a lease at which its thread starts, at the latest a poll later."""
+"""Seconds by which a lease's renewal thread starts before the first renewal. The start may be one poll late."""
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -74,7 +78,7 @@ def even_if_interrupted(method: Callable[Concatenate[L, P], T]) -> Callable[Conc
 
 
 def confirms_itself(*, renewing: bool) -> bool:
-    """Return whether a lease confirms its own grant, so that the caller can begin before that."""
+    """Return whether a lease confirms its grant in the background, so that the acquire can return before that."""
     return renewing
 
 
@@ -88,7 +92,9 @@ class Lease(LeaseBase):
     _driver: Driver
     _renewal: _Renewal | None = None
     _limit_watch: tuple[threading.Event, Flag] | None = None
+    """The event `overdue`, and the flag that stops its watch."""
     _rivalry: tuple[threading.Event, Flag] | None = None
+    """The event `superseded`, and the flag that stops its watch."""
 
     def __init__(
         self,
@@ -110,9 +116,9 @@ class Lease(LeaseBase):
         if renewing:
             self._start_renewal(at_once=at_once)
         if state.may_be_replaced:
-            self._watch_rivals()
+            self._watch_superseded()
         if state.is_limited:
-            self._watch_limit()
+            self._watch_max_hold()
 
     @property
     def superseded(self) -> threading.Event:
@@ -121,12 +127,13 @@ class Lease(LeaseBase):
         The lease is held until it is released, and only then the other request is granted.
         """
         self._state.check_process()
-        return self._watch_rivals()
+        return self._watch_superseded()
 
-    def _watch_rivals(self) -> threading.Event:
-        new = threading.Event(), Flag()
-        event, stop = rivalry = self.__dict__.setdefault("_rivalry", new)
-        if rivalry is new and self._may_be_superseded:
+    def _watch_superseded(self) -> threading.Event:
+        """Return the event `superseded`. The first call starts the watch that sets it, if one is needed."""
+        new_watch = threading.Event(), Flag()
+        event, stop = watch = self.__dict__.setdefault("_rivalry", new_watch)
+        if watch is new_watch and self._may_be_superseded:
             Watch(
                 self._driver, conflicts.await_winner(self._state), partial(self._note_winner, event=event), stop
             ).start()
@@ -139,12 +146,13 @@ class Lease(LeaseBase):
         A minute later, Redis refuses its renewals. The end of its block raises `LeaseLost`.
         """
         self._state.check_process()
-        return self._watch_limit()
+        return self._watch_max_hold()
 
-    def _watch_limit(self) -> threading.Event:
-        new = threading.Event(), Flag()
-        event, stop = watch = self.__dict__.setdefault("_limit_watch", new)
-        if watch is new and not self._is_given_up and not self.is_start and self.is_ours:
+    def _watch_max_hold(self) -> threading.Event:
+        """Return the event `overdue`. The first call starts the watch that sets it, if one is needed."""
+        new_watch = threading.Event(), Flag()
+        event, stop = watch = self.__dict__.setdefault("_limit_watch", new_watch)
+        if watch is new_watch and not self._is_given_up and not self.is_start and self.is_ours:
             Watch(
                 self._driver, max_hold.await_overdue(self._state), partial(self._note_overdue, event=event), stop
             ).start()
@@ -159,10 +167,10 @@ class Lease(LeaseBase):
         elif self._renewal is None:
             with tolerate(RuntimeError):  # no thread can start
                 self._start_renewal()
-        return self._event
+        return self._lost_event
 
     @property
-    def _event(self) -> threading.Event:
+    def _lost_event(self) -> threading.Event:
         event: threading.Event | None = self.__dict__.get("_lost")
         return event or self.__dict__.setdefault("_lost", threading.Event())
 
@@ -177,14 +185,14 @@ class Lease(LeaseBase):
             try:
                 try:
                     if self._renewal is not None:
-                        self._renewal.pause()  # with another TTL, its call could arrive last
+                        self._renewal.pause()  # if its call arrived later, it would restore the old TTL
                     self._driver.run(leases.prolong(self._state, ttl_ms))
                 except LeaseLost:
                     self._lose(leases.ENDED)
                     raise
                 if self._has_lapsed:
                     self._has_lapsed = False
-                    self._event.clear()
+                    self._lost_event.clear()
                 self._resume_renewal()
             except BaseException:
                 self._resume_renewal()
@@ -203,14 +211,15 @@ class Lease(LeaseBase):
         return self._release(whole_client=not self._released and not self._retry)
 
     def _release(self, *, whole_client: bool) -> Released:
+        """Release this acquire, or with `whole_client` all acquires of its client under the same holder."""
         state = self._state
         self._give_up()
         # If the program repeats a release that has failed, the retry may have ended the lease. That is no loss.
         answer = self._driver.run(self._retry.attempt(self.limit)) if self._retry else None
         if answer is None:
             answer = self._leave(whole_client=whole_client)
-        outcome = self._noted(permits.released(answer))
-        if len(answer.reply) > 2:
+        outcome = self._record_release(permits.released(answer))
+        if len(answer.reply) > 2:  # the reply names another client that keeps the lease
             return self._driver.run(permits.release_others(state, answer.reply[2], self.limit))
         return outcome
 
@@ -238,13 +247,16 @@ class Lease(LeaseBase):
         Watch(self._driver, flow, done, Flag()).start()
 
     def _end_block(self) -> None:
-        """End a block of the library itself, unless that has been done: a signal's exception can skip `__exit__`."""
+        """End a `with` block that the library has opened, unless its release has begun.
+
+        A signal's exception can skip `__exit__`.
+        """
         if not self._is_given_up:
             with suppress(KonductorError):  # the release goes on in the background
                 self.__exit__(*sys.exc_info())
 
     def _give_up(self) -> None:
-        """Stop renewing in the background."""
+        """Stop renewing and watching the lease, for good. Raises `NotHolder` in another process."""
         self._state.check_process()
         self._is_given_up, self._renewing = True, False
         if self._limit_watch is not None:
@@ -271,6 +283,7 @@ class Lease(LeaseBase):
 
     def _lose(self, reason: str, *, tell: bool = False) -> None:
         """Note the loss. With `tell`, call `on_lost` once, in a thread of its own."""
+        # One assignment, or two threads could both find the loss new, and call `on_lost` twice.
         is_new, self._state.reason, self._state.deadline = not self._state.reason, self._state.reason or reason, -inf
         if self._renewal is not None:
             self._renewal.stop()
@@ -279,14 +292,14 @@ class Lease(LeaseBase):
             self._call_on_lost()
 
     def _set_lost(self) -> None:
-        self._event.set()
+        self._lost_event.set()
         if self._group_lost is not None:
             self._group_lost.set()
 
     def _call_on_lost(self) -> None:
         try:
             if self._on_lost is not None and inspect.iscoroutine(result := self._on_lost(self)):
-                asyncio.run(result)  # a plain function has returned it, so it could not be refused
+                asyncio.run(result)  # `check_callback` cannot detect a plain function that returns a coroutine
         except Exception:  # noqa: BLE001 - the caller may be the thread that watches all leases
             sys.excepthook(*sys.exc_info())
 
@@ -302,21 +315,21 @@ class Lease(LeaseBase):
             self._warn_if_taken_again()
             return
         try:
-            lost = self._release(whole_client=False).was_lost
+            was_lost = self._release(whole_client=False).was_lost
             self._released_early = False
         except Unavailable:
             if kind is None:
                 raise
             return  # the block's own error matters more, and the release goes on in the background
         if kind is None:
-            self._check_outcome(was_lost=lost)
+            self._check_outcome(was_lost=was_lost)
 
 
 class _Renewal:
-    """Watches the deadline of a lease, and starts a thread that renews it until it is told to stop.
+    """Watches the deadline of a lease, and starts a thread that renews the lease until it is told to stop.
 
-    That thread starts shortly before the first renewal: most leases are released before that. The interpreter stops it
-    at exit.
+    The thread starts only shortly before the first renewal, because most leases are released earlier. The interpreter
+    stops the thread at exit.
     """
 
     def __init__(self, lease: Lease, *, at_once: bool) -> None:
@@ -325,13 +338,13 @@ class _Renewal:
         self._watchdog = leases.Watchdog(self._state, lease._early)  # noqa: SLF001
         self._is_over = False
         self._stopped, self.ended = Flag(), Flag()
-        self._begin = 0.0 if at_once else leases.first_renewal(self._state) - HEADSTART
+        self._thread_starts_at = 0.0 if at_once else leases.first_renewal(self._state) - HEADSTART
         self._needs_thread, self._has_thread = lease._renewing and self._state.ttl_ms > 0, False  # noqa: SLF001
 
     def start(self) -> None:
         """Begin to watch. Raises `RuntimeError` if no thread can start."""
         due = self._watchdog.check(boottime()) or 0.0
-        poll(self._check, min(due, self._begin) if self._needs_thread else due)
+        poll(self._check, min(due, self._thread_starts_at) if self._needs_thread else due)
 
     def stop(self) -> None:
         """Neither renew nor watch the lease any more."""
@@ -345,16 +358,18 @@ class _Renewal:
             self.ended.wait()
 
     def _check(self) -> float | None:
+        """Expire the lease or start its thread, if it is time. Return when the poller must call again, or None."""
         if self._is_over:
             return None
         now = boottime()
         if (due := self._watchdog.check(now)) is None:
             self._lease._expire()  # noqa: SLF001
-        elif self._needs_thread and now >= self._begin:
+        elif self._needs_thread and now >= self._thread_starts_at:
             self._needs_thread = not spawn(self._renew)
         return due
 
     def _renew(self) -> None:
+        """Renew until told to stop, in the lease's own thread. Mark the lease as lost if that fails."""
         self._has_thread = True  # before the flow looks at the flag that `pause` sets
         reason = "the thread that renewed it has failed"
         try:
@@ -406,13 +421,16 @@ class Guarded:
             self._leave(lease, kind, error, trace)
         except KonductorError:
             raise
-        except BaseException:  # a signal's exception; only the end of an unknown block must not be counted twice
+        except BaseException:
+            # After a signal's exception, end the block again. Not if it is an unidentified one (`ending` has returned
+            # None): its end would be counted twice.
             if lease is not None or not is_known:
                 with suppress(KonductorError):
                     self._leave(lease or self._blocks.ending(sys._getframe().f_back), kind, error, trace)  # noqa: SLF001
             raise
 
     def _leave(self, lease: Lease | None, kind: type[BaseException] | None, *error: object) -> None:
+        """End the block of `lease`, or an unidentified block for None. Release the leases that no block needs now."""
         try:
             if lease is not None:
                 lease.__exit__(kind, *error)
@@ -457,7 +475,7 @@ class Guard(Guarded):
             lease = self._take(self._acquire)
             try:
                 with lease:
-                    return _refuse_lazy(function, body(*args, **kwargs))
+                    return _refuse_lazy_result(function, body(*args, **kwargs))
             finally:
                 lease._end_block()  # noqa: SLF001 - our own
 
@@ -470,10 +488,10 @@ class Guard(Guarded):
         return Guard, (self._take, self._acquire)
 
 
-def _refuse_lazy(function: object, result: T) -> T:
+def _refuse_lazy_result(function: object, result: T) -> T:
     """Return the result of a guarded function, unless that is work which has not run yet."""
     if isinstance(result, Awaitable | Generator | AsyncGenerator):
-        getattr(result, "close", str)()
+        getattr(result, "close", str)()  # avoids the warning "never awaited"; `str` stands in for a missing `close`
         raise TypeError(
             f"{_name(function)} returned a {type(result).__name__}, which would run without the lease: "
             "use the guard as a block where that runs"

@@ -1,4 +1,4 @@
-"""The parts of leases that threads and asyncio share: their fields."""
+"""What the leases for threads and for asyncio share: their fields, and the logic that does not wait."""
 
 from __future__ import annotations
 
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 __all__ = ["LeaseBase", "LeasesBase", "Limited"]
 
 NO_PROCESS: Final = 0
+"""The process ID in the state of a pickled lease. No process has it, so none can renew or release the copy."""
 
 
 class Limited(Protocol):
@@ -49,13 +50,15 @@ class LeaseBase:
     _driver: Any
     _state: LeaseState
     _early = 0.0
+    """The fraction of the TTL that is still left when a lease that cannot be renewed counts as lost."""
     _renewing = False
+    """True while the lease is to be renewed in the background."""
     _is_given_up = False
     """True once the program has begun to release it. Nothing renews or watches it then."""
     _has_lapsed = False
     """True if `lost` was set because a lease without renewals has reached its deadline. It can still be renewed."""
     _group_lost: Any = None
-    """The event of the leases that were acquired together with this one."""
+    """The event `lost` of the leases that were acquired together with this one."""
     _group_superseded: Any = None
     superseded_by = ""
     """The holder that has asked it to stop, once `superseded` is set."""
@@ -63,9 +66,9 @@ class LeaseBase:
     exceeded_ms = 0
     """The `maxHold` in milliseconds that it has exceeded, once `overdue` is set."""
     _taker: Any = None
-    """The thread or task that has asked for it."""
+    """The thread or task that has acquired the lease."""
     _listed_in: dict[Any, None] | None = None
-    """The leases of its handle, until its release."""
+    """The leases of its handle, from which this one removes itself at its release."""
     _shares: Shares | None = None
     """Under a named holder, all acquires of its client."""
     _released = False
@@ -143,7 +146,11 @@ class LeaseBase:
         return lease_ttl_ms(ttl, endless=not self.ttl_ms or bool(process.owner(os.environ).uid))
 
     def _expire(self) -> None:
-        """Set `lost`, because the deadline has passed."""
+        """Set `lost`, because the deadline has passed.
+
+        The loss is final if the lease is renewed in the background, or its grant is not confirmed. Otherwise the
+        program may still try to renew it.
+        """
         if self._is_given_up or self._state.reason:
             return
         if self._renewing or self._state.is_claim:
@@ -153,6 +160,7 @@ class LeaseBase:
             self._set_lost()
 
     def _lose(self, reason: str, *, tell: bool = False) -> None:
+        """Mark the lease as lost for good. With `tell`, also call `on_lost`, once."""
         raise NotImplementedError
 
     def _lose_from_any_thread(self, reason: str) -> None:
@@ -166,12 +174,14 @@ class LeaseBase:
         return self._state.keys.kind is Kind.MUTEX and not self._is_given_up and self.is_ours
 
     def _note_winner(self, winner: str, event: Any) -> None:  # noqa: ANN401 - of threads or of asyncio
+        """Set `superseded`, which is `event`, here and in the lease's group. An empty `winner` does nothing."""
         if winner:
             self.superseded_by = winner
             for each in filter(None, (event, self._group_superseded)):
                 each.set()
 
     def _note_overdue(self, limit_ms: int, event: Any) -> None:  # noqa: ANN401 - of threads or of asyncio
+        """Set `overdue`, which is `event`, here and in the lease's group. A `limit_ms` of 0 does nothing."""
         if limit_ms:
             self.exceeded_ms = limit_ms
             for each in filter(None, (event, self._group_overdue)):
@@ -185,7 +195,7 @@ class LeaseBase:
             raise LeaseLost(f"{self.ref} was lost while held: {self._state.reason or ENDED}")
 
     def _unlist(self) -> None:
-        """Let its handle forget it."""
+        """Remove the lease from those that its handle remembers."""
         if self._listed_in:
             self._listed_in.pop(self, None)
 
@@ -196,8 +206,8 @@ class LeaseBase:
                 "%s was acquired again within its block, and stays held after the block: use a second block", self.ref
             )
 
-    def _noted(self, outcome: Released) -> Released:
-        """Note the answer to a release, and return it."""
+    def _record_release(self, outcome: Released) -> Released:
+        """Update the lease with the outcome of its release, and return that outcome."""
         self._unlist()
         if outcome.was_lost:
             self._state.deadline = -inf
@@ -259,15 +269,18 @@ class LeaseBase:
 
     def __reduce__(self) -> tuple[Any, ...]:
         state = copy(self._state)
-        state.process, state.confirmation = NO_PROCESS, None  # that has a connection
+        state.process, state.confirmation = NO_PROCESS, None  # a pending confirmation has a connection
         return _copy, (type(self), self._driver, state, boot_id())
 
 
-def _copy(lease: Callable[[Any, LeaseState], LeaseBase], driver: Any, state: LeaseState, boot: str) -> LeaseBase:  # noqa: ANN401
-    """Return a lease that can only be read. The boot clock of another machine says nothing about its deadline."""
+def _copy(lease_class: Callable[[Any, LeaseState], LeaseBase], driver: Any, state: LeaseState, boot: str) -> LeaseBase:  # noqa: ANN401
+    """Return an unpickled lease, which can only be read.
+
+    After a reboot, or on another machine, its deadline by the boot clock means nothing, so it counts as expired.
+    """
     if state.ttl_ms and boot != boot_id():
         state.deadline = -inf
-    return lease(driver, state)
+    return lease_class(driver, state)
 
 
 H = TypeVar("H", bound=LeaseBase)

@@ -1,4 +1,7 @@
-"""Errors that name Konductor's spelling for the habits of `threading`, `asyncio` and redis-py's `Lock`."""
+"""Errors for code that uses Konductor like `threading`, `asyncio` or redis-py's `Lock`. They say what to use instead.
+
+For example, `mutex.acquire()` raises an `AttributeError` that ends with "use lock()".
+"""
 
 from __future__ import annotations
 
@@ -32,6 +35,7 @@ _KEYWORDS: Final = {
     "token": "holder= to name the owner",
     "n": RELEASE_EACH,
 }
+"""Each keyword argument of those libraries -> what to use instead."""
 
 # Each table maps a foreign attribute to what to use instead.
 _EXTEND: Final = "renew(ttl=lease.expires_in + SECONDS), since renew replaces the time that is left"
@@ -69,6 +73,7 @@ _BLOCKS: Final = {
     Kind.ONCE: "begin(renew=True), or call run(function)",
     Kind.BARRIER: "arrive_and_wait() without a block",
 }
+"""What to use in place of a `with` block, for the kinds whose handles are no context managers."""
 
 
 def no_attribute(owner: object, name: str, spellings: Mapping[str, str]) -> AttributeError:
@@ -94,7 +99,7 @@ def no_block(kind: Kind) -> TypeError:
 
 
 def refuse_foreign_values(error: InvalidInput, permits: object, ttl: object, timeout: object) -> None:
-    """Raise `error` with our spelling, if it has refused `acquire(False)` or `acquire(timeout=-1)` of `threading`."""
+    """Raise `error` with a hint, if its cause is `acquire(False)` or `acquire(timeout=-1)` as in `threading`."""
     if isinstance(permits, bool) or isinstance(ttl, bool):
         raise InvalidInput(f"{error}; in place of `blocking`, use {_TRY}") from None
     if timeout == -1:

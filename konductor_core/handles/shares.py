@@ -1,6 +1,8 @@
-"""The acquires of one client that share a lease under a named holder.
+"""Tracks the acquires of one client that share a lease under a named holder. Each such acquire is a *share*.
 
-A release ends them all. Redis would tell the others only at their next renewal, while a rival has the lock already.
+Two threads that both call `mutex.lock(holder="etl")` get the same lease in Redis, and one `release()` ends it for both.
+Redis would tell the other thread only at its next renewal, when a rival may have the lock already. So the release sets
+`lost` on the other shares at once.
 """
 
 from __future__ import annotations
@@ -57,26 +59,26 @@ class Shares:
         self._keys, self._holder = keys, holder
         self._leases: set[weakref.ref[Share]] = set()
         self._last_release = (0, -inf)
-        """Its token, and its moment by the boot clock."""
+        """The greatest token that was released, and the moment of that release by the boot clock."""
 
     def join(self, lease: Share, asked_at: float) -> None:
-        """Note a new lease. It is lost already if a release has overtaken the reply to its request."""
+        """Add a lease that was requested at `asked_at`. It is lost if a release has overtaken its grant's reply."""
         if lease.is_start:
             return
         lease._shares = self  # noqa: SLF001 - our own
         self._leases.add(weakref.ref(lease, self._leases.discard))
         token, released_at = self._last_release
         if lease.token <= token and asked_at < released_at:
-            self._tell([lease])
+            self._mark_lost([lease])
 
     @property
     def newest_token(self) -> int:
         """The greatest token of the leases; 0 without any."""
-        return max((lease.token for lease in self._known()), default=0)
+        return max((lease.token for lease in self._live_leases()), default=0)
 
     def with_token(self, token: int) -> list[Share]:
-        """Return the leases with a token."""
-        return [lease for lease in self._known() if lease.token == token]
+        """Return the leases that have this token."""
+        return [lease for lease in self._live_leases() if lease.token == token]
 
     def end(self, token: int, *, spared: object = None) -> list[Share]:
         """Set `lost` on the leases with a token, except those of the thread or task `spared`.
@@ -86,7 +88,7 @@ class Shares:
         """
         self._last_release = max(self._last_release, (token, boottime()))
         ended = self.with_token(token)
-        self._tell(lease for lease in ended if lease._taker is not spared)  # noqa: SLF001 - our own
+        self._mark_lost(lease for lease in ended if lease._taker is not spared)  # noqa: SLF001 - our own
         return ended
 
     def end_in_doubt(self, token: int) -> None:
@@ -94,12 +96,13 @@ class Shares:
 
         Requests that still wait for Redis are spared: most are granted long after the release has given up.
         """
-        self._tell(self.with_token(token))
+        self._mark_lost(self.with_token(token))
 
-    def _known(self) -> list[Share]:
+    def _live_leases(self) -> list[Share]:
+        """Return the leases that have not been garbage-collected."""
         return [lease for reference in list(self._leases) if (lease := reference())]
 
-    def _tell(self, leases: Iterable[Share]) -> None:
+    def _mark_lost(self, leases: Iterable[Share]) -> None:
         """Set `lost` on the leases that are still in use, and warn once."""
         in_use = [lease for lease in leases if lease.expires_in and not lease._is_given_up]  # noqa: SLF001 - our own
         for lease in in_use:
@@ -130,6 +133,6 @@ os.register_at_fork(after_in_child=_REGISTRY.reset)
 
 
 def shares_of(client: str, keys: ObjectKeys, holder: str) -> Shares:
-    """Return the shares of a client, by its ID."""
+    """Return the shares that the client with this ID has of an object under a holder. Create them if needed."""
     with _REGISTRY.lock:
         return _REGISTRY.shares.setdefault((client, keys.meta, holder), Shares(keys, holder))

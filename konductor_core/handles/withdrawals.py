@@ -1,4 +1,7 @@
-"""The arrivals that threads and tasks of this process took back when their `arrive_and_wait` ended early."""
+"""Remembers the arrivals that threads and tasks took back when their `arrive_and_wait` timed out or was cancelled.
+
+If such a caller then calls `wait`, the barrier's handle finds the arrival here, and makes it again.
+"""
 
 from __future__ import annotations
 
@@ -9,15 +12,15 @@ if TYPE_CHECKING:
 
 __all__ = ["WITHDRAWN", "note_withdrawal"]
 
-KEPT: Final = 10_000
-"""Most callers never return, so the oldest are forgotten."""
+MAX_WITHDRAWALS: Final = 10_000
+"""Most callers never wait again, so beyond this number the oldest tenth is forgotten."""
 
 WITHDRAWN: Final[dict[tuple[str, str], Arrived]] = {}
 """The barrier's key in Redis and the arrival ID → the arrival."""
 
 
 def note_withdrawal(barrier: str, arrival: str, arrived: Arrived) -> None:
-    """Remember an arrival, in case that its caller waits on."""
+    """Remember an arrival that was taken back, in case its caller waits again."""
     WITHDRAWN[barrier, arrival] = arrived
-    for oldest in list(WITHDRAWN)[: KEPT // 10] if len(WITHDRAWN) > KEPT else ():
+    for oldest in list(WITHDRAWN)[: MAX_WITHDRAWALS // 10] if len(WITHDRAWN) > MAX_WITHDRAWALS else ():
         WITHDRAWN.pop(oldest, None)

@@ -30,7 +30,7 @@ __all__ = ["AsyncHandle"]
 T = TypeVar("T")
 
 KEYS_MAX: Final = 1_000
-"""Keys that one call reads at most."""
+"""The most keys of a keyed object that `keys` returns, and the most waiters that it lists for each."""
 
 
 class AsyncHandle:
@@ -46,7 +46,10 @@ class AsyncHandle:
         self._caller = caller
         self._keys = keys
         self._found: ObjectKeys | None = None
-        """The keys to use once it is known if the object is keyed, for a client with a run."""
+        """The Redis keys to use, once Redis has said whether the object is keyed.
+
+        Only for a client with a run: if the object is keyed and no key was named, that run is the key.
+        """
 
     def __repr__(self) -> str:
         keys, holder = self._keys, self._caller.holder_of(self._found or self._keys)
@@ -78,23 +81,24 @@ class AsyncHandle:
     async def keys(self, limit: int = 100, *, waiters: int = 0) -> KeysStatus:
         """Return up to `limit` keys of a keyed object with their states: those in use, and those used last.
 
-        Each lists up to so many `waiters`.
+        `waiters` is the most waiters to list for each key.
         """
-        busiest = check_count(limit, "limit", 1, KEYS_MAX) // 2
+        busiest_count = check_count(limit, "limit", 1, KEYS_MAX) // 2
         check_count(waiters, "waiters", 0, KEYS_MAX)
-        flow = flows.snapshots.read_keys(self._keys.parent, busiest, limit - busiest, waiters=waiters)
+        flow = flows.snapshots.read_keys(self._keys.parent, busiest_count, limit - busiest_count, waiters=waiters)
         return await self._driver.run(flow)
 
     async def _find(self, seconds: float = inf) -> ObjectKeys:
-        """Return the keys in Redis to use."""
+        """Return the Redis keys to use. If they depend on whether the object is keyed, ask Redis within `seconds`."""
         if self._found is None and self._keys.run:
             self._found = await self._driver.run(flows.objects.find(self._keys, seconds))
         return self._found or self._keys
 
     async def _use(self, call: Callable[[ObjectKeys], Awaitable[T]], wait_ms: int | None = 0) -> T:
-        """Call for this object, or for the client's run if the object is keyed and no key was named.
+        """Return `call(keys)` with this object's Redis keys, or those of the client's run if the object is keyed.
 
-        If Redis does not answer which of the two it is, a call that waits up to `wait_ms` finds out later.
+        `wait_ms` is how long `call` may wait, None for no limit. Unless it is 0, an outage during the lookup raises
+        nothing: `call` begins with the plain keys, and is repeated if the object turns out to be keyed.
         """
         seconds = inf if wait_ms == 0 else MIN_CALL_TIMEOUT
         while True:
@@ -108,20 +112,21 @@ class AsyncHandle:
                 return await call(keys)
             except KeyNeeded:
                 if not keys.run:
-                    raise  # else the object was created meanwhile
+                    raise
+                # The keyed object was created, or Redis has come back, since the lookup. Look up the keys again.
 
     async def _run(
         self, flow: Callable[[ObjectKeys], Flow[T]], on_progress: Notify | None = None, wait_ms: int | None = 0
     ) -> T:
-        """Run a flow that uses this object."""
+        """Run the flow that `flow` makes of the object's Redis keys. See `_use` for `wait_ms`."""
         return await self._use(lambda keys: self._driver.run(flow(keys), notify=on_progress), wait_ms)
 
     def _spec(self, spec: Spec | Mapping[str, object]) -> Spec:
         """Return a spec of this kind, which may be given as in a manifest. Raises `InvalidInput`."""
-        wanted = models.SPECS[self.kind]
-        if isinstance(spec, models.Spec) and not isinstance(spec, wanted):
-            raise InvalidInput(f"{self._keys.id} takes a {wanted.__name__}, not a {type(spec).__name__}")
-        return spec if isinstance(spec, wanted) else wanted.from_dict(spec)
+        spec_class = models.SPECS[self.kind]
+        if isinstance(spec, models.Spec) and not isinstance(spec, spec_class):
+            raise InvalidInput(f"{self._keys.id} takes a {spec_class.__name__}, not a {type(spec).__name__}")
+        return spec if isinstance(spec, spec_class) else spec_class.from_dict(spec)
 
     async def _define(self, spec: Spec | Mapping[str, object], labels: Mapping[str, str] | None, owner: str) -> Defined:
         return await self._driver.run(flows.objects.define(self._keys, self._spec(spec), labels, owner))

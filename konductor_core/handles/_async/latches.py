@@ -66,8 +66,8 @@ class AsyncBarrier(AsyncHandle):
         With `on_failure="Fail"` it fails as soon as failed Jobs keep it from opening.
         A `keyed` one has a state for each key, forgotten `key_ttl` after its last use. Raises `InvalidInput`, `Owned`.
         """
-        keys = keying(keyed=keyed, key_ttl=key_ttl)
-        spec = models.BarrierSpec(expected, quorum, timeout_ms(timeout), cyclic, on_failure=on_failure, **keys)
+        key_fields = keying(keyed=keyed, key_ttl=key_ttl)
+        spec = models.BarrierSpec(expected, quorum, timeout_ms(timeout), cyclic, on_failure=on_failure, **key_fields)
         return await self.define_spec(spec, labels, owner)
 
     async def define_spec(
@@ -100,7 +100,7 @@ class AsyncBarrier(AsyncHandle):
             pod=self._caller.owner.uid if gang else "",
         )
         arrived = await self._run(flow, on_progress)
-        WITHDRAWN.pop((self._where, arrival), None)
+        WITHDRAWN.pop((self._withdrawal_key, arrival), None)
         if arrived.repeated and holder is None:
             warn_uncounted(self._keys.id, arrival, "arrive(task_id)")
         return arrived
@@ -115,16 +115,18 @@ class AsyncBarrier(AsyncHandle):
         must_exist: bool = False,
         on_progress: Notify | None = None,
     ) -> Opened:
-        """Wait until the barrier is open. A cyclic one has to open `cycle`, else the holder's last, else the current.
+        """Wait until the barrier is open.
 
-        A `timeout` of None waits without end, 0 checks once. Raises `WaitTimeout`, `BarrierFailed`, `NotFound`.
+        For a cyclic barrier, wait for `cycle`. Its default is the cycle of the holder's last arrival, else the current
+        one. A `timeout` of None waits without end, 0 checks once. Raises `WaitTimeout`, `BarrierFailed`, `NotFound`.
         """
         arrival = self._caller.arrival(holder)
-        if withdrawn := WITHDRAWN.get((self._where, arrival)):
+        # If this caller's `arrive_and_wait` has ended early and taken its arrival back, arrive again first.
+        if withdrawn := WITHDRAWN.get((self._withdrawal_key, arrival)):
             participant = self._caller.participant(arrival)
             own_cycle = await self._run(lambda keys: flows.barriers.arrive_again(keys, participant, withdrawn))
             cycle = own_cycle if cycle is None else cycle
-            WITHDRAWN.pop((self._where, arrival), None)
+            WITHDRAWN.pop((self._withdrawal_key, arrival), None)
         flow = partial(
             flows.barriers.wait,
             holder=arrival,
@@ -154,19 +156,22 @@ class AsyncBarrier(AsyncHandle):
         arrives again. Raises what `arrive` and `wait` raise, and `Replaced` after a reset or a deletion.
         """
         arrival = self._caller.arrival(holder)
-        WITHDRAWN.pop((self._where, arrival), None)
+        WITHDRAWN.pop((self._withdrawal_key, arrival), None)
         flow = partial(
             flows.barriers.arrive_and_wait,
             arrival=self._caller.participant(arrival),
             timeout_ms=timeout_ms(timeout),
             exist_ms=_exist_ms(exist_timeout, patience),
-            on_leave=partial(note_withdrawal, self._where, arrival) if self._caller.is_anonymous(holder) else None,
+            on_leave=partial(note_withdrawal, self._withdrawal_key, arrival)
+            if self._caller.is_anonymous(holder)
+            else None,
             who=self._caller.waiter(self._keys.namespace, holder),
         )
         return await self._run(flow, on_progress)
 
     @property
-    def _where(self) -> str:
+    def _withdrawal_key(self) -> str:
+        """Identifies this barrier, with the client's run, in `WITHDRAWN`."""
         return f"{self._keys.meta} {self._keys.run}"
 
     async def fail(self, reason: str) -> Transition:
@@ -178,8 +183,8 @@ class AsyncBarrier(AsyncHandle):
 
         `timeout` counts from now, and is by default that of the spec. It also extends a barrier that still waits.
         """
-        limit, by = timeout_ms(timeout), self._caller.signature(self._keys.namespace)
-        return await self._run(lambda keys: flows.failing.reopen(keys, limit, by))
+        wait_ms, signature = timeout_ms(timeout), self._caller.signature(self._keys.namespace)
+        return await self._run(lambda keys: flows.failing.reopen(keys, wait_ms, signature))
 
     async def status(self) -> BarrierStatus:
         """Return a consistent snapshot. Raises `NotFound`."""
@@ -229,9 +234,9 @@ class AsyncWaitGroup(AsyncHandle):
         `NotFound`, `InvalidInput`.
         """
         member, count = _members(member, count)
-        who = self._caller.participant(member, name)
+        participant = self._caller.participant(member, name)
         exist_ms = _exist_ms(exist_timeout, patience)
-        flow = partial(flows.waitgroups.add, member=who, count=count, exist_ms=exist_ms)
+        flow = partial(flows.waitgroups.add, member=participant, count=count, exist_ms=exist_ms)
         return await self._run(flow, on_progress)
 
     async def done(
@@ -250,18 +255,18 @@ class AsyncWaitGroup(AsyncHandle):
         `BelowZero`, `NotFound`, `InvalidInput`.
         """
         member, count = _members(member, count)
-        who = self._caller.participant(member, name)
+        participant = self._caller.participant(member, name)
         exist_ms = _exist_ms(exist_timeout, patience)
         flow = partial(
             flows.waitgroups.done,
-            member=who,
+            member=participant,
             count=count,
             exist_ms=exist_ms,
         )
-        done = await self._run(flow, on_progress)
-        if not done.counted and not member:
+        result = await self._run(flow, on_progress)
+        if not result.counted and not member:
             warn_uncounted(self._keys.id, "an earlier attempt of this Job", "done(task_id)")
-        return done
+        return result
 
     async def wait(
         self,
@@ -290,8 +295,8 @@ class AsyncWaitGroup(AsyncHandle):
 
     async def reopen(self) -> Transition:
         """Let a failed wait group wait again, with its members. Raises `NotFound`."""
-        by = self._caller.signature(self._keys.namespace)
-        return await self._run(lambda keys: flows.failing.reopen(keys, None, by))
+        signature = self._caller.signature(self._keys.namespace)
+        return await self._run(lambda keys: flows.failing.reopen(keys, None, signature))
 
     async def status(self) -> WaitGroupStatus:
         """Return a consistent snapshot. Raises `NotFound`."""
@@ -320,8 +325,8 @@ class AsyncGate(AsyncHandle):
         """
         if isinstance(conditions, str | Mapping):
             raise InvalidInput(f"conditions {conditions!r} is one condition: put it into a list")
-        keys = keying(keyed=keyed, key_ttl=key_ttl)
-        spec = models.GateSpec(tuple(map(_condition, conditions)), timeout_ms(timeout), **keys)
+        key_fields = keying(keyed=keyed, key_ttl=key_ttl)
+        spec = models.GateSpec(tuple(map(_condition, conditions)), timeout_ms(timeout), **key_fields)
         return await self.define_spec(spec, labels, owner)
 
     async def define_spec(
@@ -356,8 +361,8 @@ class AsyncGate(AsyncHandle):
 
         Raises `WaitTimeout`, `GateFailed`, `NotFound`.
         """
-        who, limit = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
-        flow = partial(flows.gates.wait, timeout_ms=limit, must_exist=must_exist, who=who)
+        waiter_name, wait_ms = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
+        flow = partial(flows.gates.wait, timeout_ms=wait_ms, must_exist=must_exist, who=waiter_name)
         return await self._run(flow, on_progress, timeout_ms(timeout))
 
     async def status(self) -> GateStatus:
@@ -382,7 +387,7 @@ def _exist_ms(exist_timeout: Duration, patience: Duration | None) -> int:
 
 
 def _members(member: str | None, count: int) -> tuple[str, int]:
-    """Return the arguments of the scripts: a name, or an empty one and a number."""
+    """Check the arguments, and return them for Redis: a member's name and 1, or an empty name and `count`."""
     check_count(count, "count", 1)
     if member is None:
         return "", count

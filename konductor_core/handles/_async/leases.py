@@ -39,9 +39,9 @@ class AsyncLeases(LeasesBase[AsyncLease]):
         *,
         renewing: bool,
         on_lost: Callable[[AsyncLease], object] | None,
-        scoped: bool = False,  # noqa: ARG003 - a release has had it
+        scoped: bool = False,  # noqa: ARG003 - earlier releases have it, so callers may pass it
     ) -> Self:
-        """Return the leases of these holds, with `renewing` renewed in the background. `scoped` is ignored."""
+        """Return a lease for each state in `holds`, renewed in the background if `renewing`. `scoped` is ignored."""
         leases = cls([AsyncLease(driver, state, renewing=renewing, on_lost=on_lost) for state in holds])
         for lease in leases:
             lease._group_lost = leases._lost  # noqa: SLF001 - our own
@@ -82,11 +82,11 @@ class AsyncLeases(LeasesBase[AsyncLease]):
                 await lease.renew(ttl)
             except KonductorError as error:
                 errors.append(error)
-        lost = [error for error in errors if isinstance(error, LeaseLost)]
-        if lost:
+        losses = [error for error in errors if isinstance(error, LeaseLost)]
+        if losses:
             self._lost.set()
         if errors:
-            raise (lost or errors)[0]
+            raise (losses or errors)[0]
         return self
 
     @even_if_interrupted
@@ -110,8 +110,9 @@ class AsyncLeases(LeasesBase[AsyncLease]):
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        ends = AsyncExitStack()
+        # End the leases as nested blocks would, so that each is released even if another raises.
+        exit_stack = AsyncExitStack()
         for lease in self:
             lease.limit = min(lease.limit, self.limit)
-            ends.push_async_exit(lease)
-        await ends.__aexit__(kind, error, trace)
+            exit_stack.push_async_exit(lease)
+        await exit_stack.__aexit__(kind, error, trace)

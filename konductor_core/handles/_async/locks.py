@@ -31,20 +31,20 @@ __all__ = ["AsyncLockHandle", "AsyncMutex", "AsyncNamedLease", "AsyncRWMutex"]
 
 T = TypeVar("T")
 
-EARLY: Final = 0.25
+LEADER_STOP_FRACTION: Final = 0.25
 """The fraction of the TTL that a leader has left to stop in when its lease cannot be renewed."""
 
 
-def _limits(ttl: Duration | None, max_bypass: Duration | None, max_hold: Duration | None) -> dict[str, Any]:
-    """Return the fields of a spec for those of the three that are given."""
-    given = {}
+def _duration_fields(ttl: Duration | None, max_bypass: Duration | None, max_hold: Duration | None) -> dict[str, Any]:
+    """Return the fields of a spec, in milliseconds, for the arguments that are not None."""
+    fields = {}
     if ttl is not None:
-        given["ttl_ms"] = lease_ttl_ms(ttl, endless=True)
+        fields["ttl_ms"] = lease_ttl_ms(ttl, endless=True)
     if max_bypass is not None:
-        given["max_bypass_ms"] = limit_ms(max_bypass, what="max bypass")
+        fields["max_bypass_ms"] = limit_ms(max_bypass, what="max bypass")
     if max_hold is not None:
-        given["max_hold_ms"] = to_ms(max_hold, what="max hold")
-    return given
+        fields["max_hold_ms"] = to_ms(max_hold, what="max hold")
+    return fields
 
 
 class AsyncLockHandle(AsyncPermitHandle):
@@ -67,9 +67,9 @@ class AsyncLockHandle(AsyncPermitHandle):
         """
         if max_hold is not None and self.kind is Kind.ONCE:
             raise InvalidInput("a once has no max_hold", hint="let its task hold a mutex that has one")
-        spec = cast("type[LockSpec]", models.SPECS[self.kind])
-        given = _limits(ttl, max_bypass, max_hold) | keying(keyed=keyed, key_ttl=key_ttl)
-        return await self.define_spec(spec(**given), labels, owner)
+        spec_class = cast("type[LockSpec]", models.SPECS[self.kind])
+        fields = _duration_fields(ttl, max_bypass, max_hold) | keying(keyed=keyed, key_ttl=key_ttl)
+        return await self.define_spec(spec_class(**fields), labels, owner)
 
     async def define_spec(
         self, spec: LockSpec | Mapping[str, object], labels: Mapping[str, str] | None = None, owner: str = "cli"
@@ -100,8 +100,8 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
         `on_conflict` is what a request does that finds it held: with `Skip` it ends at once, with `KeepNewest` it ends
         older waiters, and with `Replace` it also asks the holder to stop.
         """
-        given = _limits(ttl, max_bypass, max_hold) | keying(keyed=keyed, key_ttl=key_ttl)
-        return await self.define_spec(models.MutexSpec(on_conflict=on_conflict, **given), labels, owner)
+        fields = _duration_fields(ttl, max_bypass, max_hold) | keying(keyed=keyed, key_ttl=key_ttl)
+        return await self.define_spec(models.MutexSpec(on_conflict=on_conflict, **fields), labels, owner)
 
     @acquiring
     async def lock(
@@ -207,7 +207,14 @@ class AsyncNamedLease(AsyncLockHandle, AsyncGuardedHandle):
         """
         while True:
             lease = await self.take(
-                1, ttl, timeout, priority, holder=holder, renew=True, on_progress=on_progress, early=EARLY
+                1,
+                ttl,
+                timeout,
+                priority,
+                holder=holder,
+                renew=True,
+                on_progress=on_progress,
+                early=LEADER_STOP_FRACTION,
             )
             try:
                 result = await serve_until_lost(serve, lease)
@@ -215,7 +222,7 @@ class AsyncNamedLease(AsyncLockHandle, AsyncGuardedHandle):
                 try:
                     await lease._end_block()  # noqa: SLF001 - our own
                 finally:
-                    await lease._end_block()  # noqa: SLF001 - a signal's exception may have come before that began
+                    await lease._end_block()  # noqa: SLF001 - a signal's exception may have skipped the first call
             if not lease.lost.is_set():
                 return cast("T", result)
 

@@ -76,9 +76,10 @@ class Konductor:
             flags = {"redis_url": client.url if client else url, "namespace": namespace}
             settings = Settings.load(flags, ignore=CONNECTION_SETTINGS if client else ())
         if client:
-            unset: Any = {name: None for name in Settings._fields if name.startswith(CONNECTION_SETTINGS)}
-            unset |= {"redis_url": client.url, "redis_username": client.arguments.get("username")}
-            settings = settings._replace(**unset, url_from="the client")
+            # Only the user's client says how to connect, so clear the connection's settings.
+            connection_fields: Any = {name: None for name in Settings._fields if name.startswith(CONNECTION_SETTINGS)}
+            connection_fields |= {"redis_url": client.url, "redis_username": client.arguments.get("username")}
+            settings = settings._replace(**connection_fields, url_from="the client")
         if call_timeout is not None:
             if not (call_timeout_ms := to_ms(call_timeout, what="call timeout")):
                 raise InvalidInput("a call timeout of 0 allows no call: give it at least 1ms")
@@ -113,9 +114,10 @@ class Konductor:
         return other
 
     def as_pod(self, **terms: Any) -> Self:  # noqa: ANN401 - fields of `Caller`
-        """Return a client that is one member of its leases with all others of this pod or host that are like it.
+        """Return a client that acts for this pod or host: all such clients there count as one member of a lease.
 
-        That is for Konductor's own programs, which hold a lease from one process to the next.
+        This is for Konductor's own programs, which hold a lease from one process to the next. `terms` replace fields of
+        `Caller`.
         """
         other = copy(self)
         other._caller = self._caller._replace(client="", sharing=None, **terms)  # noqa: SLF001 - our own
@@ -125,6 +127,7 @@ class Konductor:
         return handle(self.driver, self._caller, self._keys(handle.kind, check_name(name), key))
 
     def _keys(self, kind: Kind, name: str, key: str | int | None) -> ObjectKeys:
+        """Return an object's Redis keys. Without a `key`, kinds that open get the client's run, if they are keyed."""
         if key is not None:
             return ObjectKeys(self.namespace, kind, name, _key(key, "key"))
         return ObjectKeys(self.namespace, kind, name, run=(self.settings.run or "") if kind.opens else "")
@@ -203,11 +206,13 @@ class Konductor:
             raise InvalidInput(f"an object is named twice in {', '.join(sorted(amounts))}: name each once")
         objects, counts = tuple(permits), tuple(permits.values())
         request = self._caller.request(objects, counts, ttl, priority, holder, force=force)
-        shared = [shares_of(self._caller.client, keys, request.holder) for keys in objects] if request.client else []
+        shares_per_object = (
+            [shares_of(self._caller.client, keys, request.holder) for keys in objects] if request.client else []
+        )
 
-        def make_leases(holds: list[LeaseState]) -> Leases:
-            leases = handles.leases.Leases.of(self.driver, holds, renewing=renew, on_lost=on_lost)
-            for shares, lease in zip(shared, leases, strict=False):
+        def make_leases(states: list[LeaseState]) -> Leases:
+            leases = handles.leases.Leases.of(self.driver, states, renewing=renew, on_lost=on_lost)
+            for shares, lease in zip(shares_per_object, leases, strict=False):
                 shares.join(lease, request.began)
             return leases
 

@@ -40,9 +40,9 @@ class Leases(LeasesBase[Lease]):
         *,
         renewing: bool,
         on_lost: Callable[[Lease], object] | None,
-        scoped: bool = False,  # noqa: ARG003 - a release has had it
+        scoped: bool = False,  # noqa: ARG003 - earlier releases have it, so callers may pass it
     ) -> Self:
-        """Return the leases of these holds, with `renewing` renewed in the background. `scoped` is ignored."""
+        """Return a lease for each state in `holds`, renewed in the background if `renewing`. `scoped` is ignored."""
         leases = cls([Lease(driver, state, renewing=renewing, on_lost=on_lost) for state in holds])
         for lease in leases:
             lease._group_lost = leases._lost  # noqa: SLF001 - our own
@@ -83,11 +83,11 @@ class Leases(LeasesBase[Lease]):
                 lease.renew(ttl)
             except KonductorError as error:
                 errors.append(error)
-        lost = [error for error in errors if isinstance(error, LeaseLost)]
-        if lost:
+        losses = [error for error in errors if isinstance(error, LeaseLost)]
+        if losses:
             self._lost.set()
         if errors:
-            raise (lost or errors)[0]
+            raise (losses or errors)[0]
         return self
 
     @even_if_interrupted
@@ -111,8 +111,9 @@ class Leases(LeasesBase[Lease]):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        ends = ExitStack()
+        # End the leases as nested blocks would, so that each is released even if another raises.
+        exit_stack = ExitStack()
         for lease in self:
             lease.limit = min(lease.limit, self.limit)
-            ends.push(lease)
-        ends.__exit__(kind, error, trace)
+            exit_stack.push(lease)
+        exit_stack.__exit__(kind, error, trace)

@@ -46,10 +46,12 @@ class Run(Lease):
         self._give_up()
         self._has_succeeded = True
         state = self._state
-        done = self._driver.run(flows.onces.complete(state.keys, state.holder, state.token, result, seconds=self.limit))
+        completed = self._driver.run(
+            flows.onces.complete(state.keys, state.holder, state.token, result, seconds=self.limit)
+        )
         self._released = True
         self._unlist()
-        return done
+        return completed
 
     @even_if_interrupted
     def fail(self, reason: str = "") -> None:
@@ -129,10 +131,10 @@ class Once(LockHandle):
                 run.complete(value[:TEXT_MAX] if isinstance(value, str) else "")
                 return value
         except AlreadyDone:
-            if run is not None:
+            if run is not None:  # raised after `begin`, so `function` was called
                 raise
         finally:
-            if run is not None:
+            if run is not None:  # a signal's exception may have come before the block began, or skipped its end
                 run._end_block()  # noqa: SLF001 - our own
         return None
 
@@ -156,14 +158,14 @@ class Once(LockHandle):
             self._run(lambda keys: flows.onces.fail(keys, self.holder_name(holder), token, text))
         except (LeaseLost, NotHolder):
             # The program may be repeating a call that got no answer. If the retry has ended its run, that is no loss.
-            ended = self._own(holder, token)
-            if ended is None or not ended._retry or not ended._released:  # noqa: SLF001 - our own
+            own_lease = self._own_lease(holder, token)
+            if own_lease is None or not own_lease._retry or not own_lease._released:  # noqa: SLF001 - our own
                 raise
-            ended._unlist()  # noqa: SLF001 - our own
+            own_lease._unlist()  # noqa: SLF001 - our own
 
     def _own_run(self, holder: str | None, token: int | None) -> Run | None:
-        """Return the caller's run while it lasts. A once has one runner, so no other holder can be meant then."""
-        run = self._own(holder, token)
+        """Return the caller's run unless it has ended. A Once has one runner, so no other holder can be meant then."""
+        run = self._own_lease(holder, token)
         return run if isinstance(run, Run) and run.expires_in else None
 
     def wait(
@@ -177,9 +179,9 @@ class Once(LockHandle):
 
         Raises `WaitTimeout`, `NotFound`.
         """
-        who, limit = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
-        flow = partial(flows.onces.wait, timeout_ms=limit, must_exist=must_exist, who=who)
-        return self._run(flow, on_progress, limit)
+        waiter_name, wait_ms = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
+        flow = partial(flows.onces.wait, timeout_ms=wait_ms, must_exist=must_exist, who=waiter_name)
+        return self._run(flow, on_progress, wait_ms)
 
     def status(self) -> OnceStatus:
         """Return a consistent snapshot. Raises `NotFound`."""

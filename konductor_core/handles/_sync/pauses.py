@@ -48,4 +48,5 @@ class Pausable(Handle):
 
     @property
     def _actor(self) -> str:
+        """Who pauses or resumes, as Redis records it: a holder, a pod, or a user on a host."""
         return self._caller.signature(self._keys.namespace).removeprefix("by ")

@@ -82,9 +82,11 @@ class PermitHandle(Handle):
     """An object that grants permits under leases."""
 
     _lease: ClassVar[type[Lease]] = Lease
+    """The class of the leases that this handle returns."""
     _claims: ClassVar[bool] = True
-    """True if a caller may begin before its grant is confirmed."""
+    """True if an acquire may return before Redis has confirmed the lease's full TTL."""
     _acquired: AcquiredLeases[Lease] | None = None
+    """The leases that were acquired through this handle. The first acquire creates it."""
 
     def take(
         self,
@@ -105,18 +107,21 @@ class PermitHandle(Handle):
 
         A lease that cannot be renewed counts as lost when the fraction `early` of its TTL is left.
         """
-        flow, lease = self._acquisition(
+        flow, make_lease = self._acquisition(
             permits, ttl, timeout, priority, holder=holder, renew=renew, must_exist=must_exist, force=force,
             on_lost=on_lost, early=early,
         )  # fmt: skip
-        return self._driver.run_into(flow, lease, on_progress)
+        return self._driver.run_into(flow, make_lease, on_progress)
 
     def _take(self, options: Mapping[str, Any], **terms: Any) -> Lease:  # noqa: ANN401 - those of `take`
-        """Do what `take(**terms, **options)` does. After a call with `**`, a signal could drop the lease."""
-        others = {**options}
-        on_progress = others.pop("on_progress", None)
-        flow, lease = self._acquisition(**terms, **others)
-        return self._driver.run_into(flow, lease, on_progress)
+        """Acquire as `take(**terms, **options)` would.
+
+        This does not call `take`: on the return from a call with `**`, a signal's exception could drop the lease.
+        """
+        other_options = {**options}
+        on_progress = other_options.pop("on_progress", None)
+        flow, make_lease = self._acquisition(**terms, **other_options)
+        return self._driver.run_into(flow, make_lease, on_progress)
 
     def _take_for_block(self, options: Mapping[str, Any]) -> Lease:
         """Acquire the lease of a block, with the options of a guard."""
@@ -138,7 +143,10 @@ class PermitHandle(Handle):
         for_block: bool = False,
         **unknown: Never,
     ) -> tuple[Flow[list[LeaseState]], Callable[[list[LeaseState]], Lease]]:
-        """Return the flow of a request, and the function that makes a lease of its grant."""
+        """Check the arguments of an acquire. Return its flow, and a function that makes a lease of the flow's result.
+
+        Pass both to `run_into`, which takes the grant back if an exception comes before the lease is made.
+        """
         if unknown:
             raise lock_compat_hints.no_keyword(unknown)
         if on_lost is not None:
@@ -159,9 +167,9 @@ class PermitHandle(Handle):
         acquired = self._acquired or self.__dict__.setdefault("_acquired", AcquiredLeases())
         shares = shares_of(self._caller.client, request.objects[0], request.holder) if request.client else None
 
-        def make_lease(holds: list[LeaseState]) -> Lease:
-            lease = self._lease(driver, holds[0], renewing=renew, on_lost=on_lost, early=early)
-            if not holds[0].is_start:
+        def make_lease(states: list[LeaseState]) -> Lease:
+            lease = self._lease(driver, states[0], renewing=renew, on_lost=on_lost, early=early)
+            if not states[0].is_start:
                 acquired.add(lease)
             if shares:
                 shares.join(lease, request.began)
@@ -169,8 +177,8 @@ class PermitHandle(Handle):
 
         return flows.permits.acquire(request, wait_ms, must_exist=must_exist), make_lease
 
-    def _own(self, holder: str | None, token: int | None) -> Lease | None:
-        """Return what this thread or task has acquired through this handle, for a call that names no holder."""
+    def _own_lease(self, holder: str | None, token: int | None) -> Lease | None:
+        """Return the lease that this thread or task has acquired through this handle. None if `holder` is named."""
         if holder is not None or self._acquired is None:
             return None
         return self._acquired.own(token)
@@ -217,6 +225,7 @@ class PermitHandle(Handle):
         return self._lease(self._driver, self._adopted_state(holder, token, permits, ttl, expires_in), on_lost=on_lost)
 
     def _adopted_state(self, holder: str, token: int, permits: int, ttl: Duration, expires_in: float) -> LeaseState:
+        """Return the state of a lease that another process has acquired, and that ends in `expires_in` seconds."""
         ttl_ms, now, keys = to_ms(ttl, what="ttl"), boottime(), self._found or self._keys
         state = LeaseState(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
         state.deadline, state.member = now + expires_in, self._caller.member
@@ -246,25 +255,26 @@ class PermitHandle(Handle):
         try:
             state = self._run(lambda keys: flow(keys, self.holder_name(holder), token, ttl_ms))
         except LeaseLost:
-            if own := self._own(holder, token):
+            if own := self._own_lease(holder, token):
                 return own.renew(ttl)
             raise
         return Lease(self._driver, state)
 
     def release(self, holder: str | None = None, token: int | None = None, **unknown: Never) -> Released:
-        """End the holder's lease for all members; return if it was held, expired or not held. Raises `NotFound`.
+        """End the holder's lease for all members. Return whether it was held, expired or not held.
 
         The default holder is the client's, else this pod or process. If that has no lease, this releases the newest
         lease that the calling thread or task has acquired through this handle. If there is none, it logs a warning.
+        Raises `NotFound`.
 
-        After `Unavailable`, the release goes on in the background as in `Lease.release`, but only if the call
-        can have meant no other lease than that of the caller. A call that names a `holder` is not retried.
+        After `Unavailable`, the release goes on in the background as in `Lease.release`, but only if the call can
+        have meant no other lease than that of the caller. A call that names a `holder` is not retried.
         """
         if unknown:
             raise lock_compat_hints.no_keyword(unknown)
         if not isinstance(holder, str | None):
             raise InvalidInput(f"holder {quoted(holder)} is not text: use {lock_compat_hints.RELEASE_EACH}")
-        own = self._own(holder, token)
+        own = self._own_lease(holder, token)
         if own is None:
             # The caller may have acquired by name or through another handle: to end that lease is no loss.
             outcome = self._release_by_name(holder, token, spared=asking_thread_or_task())
@@ -274,9 +284,12 @@ class PermitHandle(Handle):
         return self._release_own(own, token)
 
     def _release_own(self, own: Lease, token: int | None) -> Released:
-        """Do what `release` does for a caller that has the lease `own`. After an error, that is not renewed."""
+        """Perform a `release` without a holder, for a caller that has acquired `own` through this handle.
+
+        After any error, `own` is not renewed any more.
+        """
         shares = own._shares  # noqa: SLF001 - our own
-        covered = shares.with_token(own.token) if shares else ()
+        covered_leases = shares.with_token(own.token) if shares else ()
         try:
             outcome = self._release_default_or(own, token)
         except Unavailable as error:
@@ -285,7 +298,7 @@ class PermitHandle(Handle):
             if not own._retry and self._can_mean_only(own, token):  # noqa: SLF001 - our own
                 if shares:
                     shares.end_in_doubt(own.token)
-                own._retry_release(error, covered)  # noqa: SLF001 - our own
+                own._retry_release(error, covered_leases)  # noqa: SLF001 - our own
             raise
         except (KonductorError, GeneratorExit):
             own._give_up()  # noqa: SLF001 - without renewals, the TTL frees the permits
@@ -303,29 +316,33 @@ class PermitHandle(Handle):
     def _can_mean_only(self, own: Lease, token: int | None) -> bool:
         """Return whether a release without a holder can end no other lease than `own`.
 
-        Beside a permit or a lock for reading, the default holder may have a second lease, which the call ends instead.
+        A semaphore or a read lock can have several holders. The default holder may then have a lease beside `own`, and
+        the call would end that one instead.
         """
         is_reader = self.kind is Kind.RWMUTEX and mode_of(own.permits) == "read"
         is_exclusive = self.kind is not Kind.SEMAPHORE and not is_reader
         return is_exclusive or token == own.token or own.holder == self.holder_name()
 
     def _release_default_or(self, own: Lease, token: int | None) -> Released:
-        """Release the lease of the default holder, or if there is none the caller's `own`."""
-        default = self.holder_name()
-        if own.holder == default:
+        """Release the lease of the default holder. If that holder has none, release the caller's lease `own`."""
+        default_holder = self.holder_name()
+        if own.holder == default_holder:
             own._give_up()  # noqa: SLF001 - or its next renewal would report a loss
-            outcome = self._release_by_name(default, token)
+            outcome = self._release_by_name(default_holder, token)
             if outcome.was_lost and own._retry:  # noqa: SLF001 - our own
                 return own.release()  # the retry of an earlier call may have ended it, which is no loss
-            return own._noted(outcome)  # noqa: SLF001 - our own
+            return own._record_release(outcome)  # noqa: SLF001 - our own
         outcome = self._release_by_name(None, token)
         if outcome.was_lost:
             return own.release()
-        warn_other_released(own.ref, default)
+        warn_other_released(own.ref, default_holder)
         return outcome
 
     def _release_by_name(self, holder: str | None, token: int | None, spared: object = None) -> Released:
-        """End a holder's lease. Set `lost` on this client's shares, except those of the thread or task `spared`."""
+        """End a holder's lease, and set `lost` on this client's acquires under that holder.
+
+        The acquires of the thread or task `spared` are not marked as lost.
+        """
 
         def release(keys: ObjectKeys) -> Released:
             name = self.holder_name(holder)
@@ -333,12 +350,13 @@ class PermitHandle(Handle):
                 # The caller means its own acquire, which may have failed. The command still needs the lease of exec.
                 return flows.permits.Released.NOT_HELD
             shares = shares_of(self._caller.client, keys, name)
-            ended = shares.newest_token
-            if token is not None and token != ended:
-                ended = 0  # the call is for a lease that this client does not have
-            shares.end(ended, spared=spared)
+            ended_token = shares.newest_token
+            if token is not None and token != ended_token:
+                ended_token = 0  # the call is for a lease that this client does not have
+            # Before the call, which may grant the lock to a rival, and after it, for acquires that joined meanwhile.
+            shares.end(ended_token, spared=spared)
             outcome = self._driver.run(flows.permits.release(keys, name, token, member=self._caller.member))
-            shares.end(ended, spared=spared)
+            shares.end(ended_token, spared=spared)
             return outcome
 
         return self._use(release)
@@ -348,8 +366,8 @@ class PermitHandle(Handle):
 
         The object's history names this caller: its pod, or its user and host.
         """
-        by = self._caller.signature(self._keys.namespace)
-        flow = partial(flows.permits.release, holder=check_holder(holder), event="force-released", detail=by)
+        signature = self._caller.signature(self._keys.namespace)
+        flow = partial(flows.permits.release, holder=check_holder(holder), event="force-released", detail=signature)
         return self._run(flow)
 
     def status(self) -> PermitStatus:
@@ -397,19 +415,19 @@ class Semaphore(GuardedHandle):
         key, forgotten `key_ttl` after its last use; `overrides` maps keys to other numbers of permits. A holder is
         asked to stop `max_hold` after its grant. Raises `InvalidInput`, `Owned`.
         """
-        given: dict[str, Any] = {"permits": permits, "policy": policy, **keying(keyed=keyed, key_ttl=key_ttl)}
+        fields: dict[str, Any] = {"permits": permits, "policy": policy, **keying(keyed=keyed, key_ttl=key_ttl)}
         if overrides and not hasattr(overrides, "items"):
             raise InvalidInput(f"overrides {quoted(overrides)} is not a mapping: write it like {{'acme': 10}}")
-        given |= {"slots": slots, "overrides": tuple(models.Override(*pair) for pair in dict(overrides or {}).items())}
+        fields |= {"slots": slots, "overrides": tuple(models.Override(*pair) for pair in dict(overrides or {}).items())}
         if ttl is not None:
-            given["ttl_ms"] = lease_ttl_ms(ttl, endless=True)
+            fields["ttl_ms"] = lease_ttl_ms(ttl, endless=True)
         if max_bypass is not None:
-            given["max_bypass_ms"] = limit_ms(max_bypass, what="max bypass")
+            fields["max_bypass_ms"] = limit_ms(max_bypass, what="max bypass")
         if max_hold is not None:
-            given["max_hold_ms"] = to_ms(max_hold, what="max hold")
+            fields["max_hold_ms"] = to_ms(max_hold, what="max hold")
         if window is not None:
-            given["window_ms"] = to_ms(window, what="window")
-        return self.define_spec(models.SemaphoreSpec(max_per_namespace=max_per_namespace, **given), labels, owner)
+            fields["window_ms"] = to_ms(window, what="window")
+        return self.define_spec(models.SemaphoreSpec(max_per_namespace=max_per_namespace, **fields), labels, owner)
 
     def define_spec(
         self, spec: SemaphoreSpec | Mapping[str, object], labels: Mapping[str, str] | None = None, owner: str = "cli"
@@ -440,11 +458,11 @@ class Semaphore(GuardedHandle):
         """
         if unknown:
             raise lock_compat_hints.no_keyword(unknown)
-        flow, lease = self._acquisition(
+        flow, make_lease = self._acquisition(
             permits, ttl, timeout, priority, holder=holder, renew=renew, must_exist=must_exist, force=force,
             on_lost=on_lost,
         )  # fmt: skip
-        return self._driver.run_into(flow, lease, on_progress)
+        return self._driver.run_into(flow, make_lease, on_progress)
 
     def status(self) -> SemaphoreStatus:
         """Return a consistent snapshot. Raises `NotFound`."""
