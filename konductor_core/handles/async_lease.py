@@ -150,7 +150,8 @@ class AsyncLease(LeaseBase):
         event: asyncio.Event = self.__dict__.setdefault("_superseded", asyncio.Event())
 
         async def watch(task: _LeaseTask) -> None:
-            self._note_winner(await self._driver.run(conflicts.await_winner(self._state), stop=task.stopped), event)
+            winner = await self._driver.run(conflicts.await_winner(self._state), stop=task.stopped)
+            self._note_winner(winner, event)
 
         if self._superseded_watch is None and self._may_be_superseded:
             with suppress(RuntimeError):  # no event loop runs in this thread
@@ -172,7 +173,8 @@ class AsyncLease(LeaseBase):
         event: asyncio.Event = self.__dict__.setdefault("_overdue", asyncio.Event())
 
         async def watch(task: _LeaseTask) -> None:
-            self._note_overdue(await self._driver.run(max_hold.await_overdue(self._state), stop=task.stopped), event)
+            limit_ms = await self._driver.run(max_hold.await_overdue(self._state), stop=task.stopped)
+            self._note_overdue(limit_ms, event)
 
         if self._max_hold_watch is None and not self._is_given_up and not self.is_start and self.is_ours:
             with suppress(RuntimeError):  # no event loop runs in this thread
@@ -240,7 +242,8 @@ class AsyncLease(LeaseBase):
 
     async def _leave(self, *, whole_client: bool) -> Answer:
         """Make the call that ends this acquire, or all of its client. Start the retry if the call gets no answer."""
-        state, request = self._state, new_request_id()
+        state = self._state
+        request = new_request_id()
         shares = self._shares if whole_client else None
         covered = shares.end(state.token) if shares else ()
         call = permits.leave_call(state, self.limit, "client" if whole_client else "", request)
@@ -303,14 +306,16 @@ class AsyncLease(LeaseBase):
         Does neither if nobody could learn of a loss: the lease is not renewed, it is confirmed, and `lost` was never
         read.
         """
-        state, now = self._state, boottime()
+        state = self._state
+        now = boottime()
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
         is_wanted = self._renewing or state.is_claim or self._is_lost_used
         if is_wanted and state.ttl_ms and not state.reason and not self._is_given_up:
             self._watchdog = self._watchdog or leases.Watchdog(state, self._early)
-            if (due := self._watchdog.check(now)) is None:
+            due = self._watchdog.check(now)
+            if due is None:
                 self._expire()
             else:
                 self._timer = asyncio.get_running_loop().call_later(due - now, self._watch_deadline)
@@ -358,8 +363,10 @@ class AsyncLease(LeaseBase):
             self._group_lost.set()
 
     def _call_on_lost(self, on_lost: Callable[[AsyncLease], object]) -> None:
-        if inspect.isawaitable(result := on_lost(self)):
-            _CALLBACKS.add(task := asyncio.ensure_future(result))
+        result = on_lost(self)
+        if inspect.isawaitable(result):
+            task = asyncio.ensure_future(result)
+            _CALLBACKS.add(task)
             task.add_done_callback(_CALLBACKS.discard)
 
     async def __aenter__(self) -> Self:
@@ -403,7 +410,8 @@ class _LeaseTask:
 
 async def serve_until_lost(serve: Callable[[AsyncLease], Awaitable[T]], lease: AsyncLease) -> T | None:
     """Await `serve` with the lease, and cancel it once the lease is lost; return its result, or None if it has none."""
-    task, loss_task = asyncio.ensure_future(serve(lease)), asyncio.create_task(lease.lost.wait())
+    task = asyncio.ensure_future(serve(lease))
+    loss_task = asyncio.create_task(lease.lost.wait())
     try:
         await asyncio.wait({task, loss_task}, return_when=asyncio.FIRST_COMPLETED)
     finally:

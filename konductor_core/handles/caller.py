@@ -64,8 +64,10 @@ class Caller(NamedTuple):
         home = process.pod_namespace(
             os.environ, settings.redis_username or parse_redis_url(settings.redis_url).username
         )
-        owner, job = process.owner(os.environ), JobStamp.parse(os.environ.get(JOB_STAMP))
-        client, sharing = process.random_suffix(), SharingPolicy(settings.holder_takeover, owner.uid)
+        owner = process.owner(os.environ)
+        job = JobStamp.parse(os.environ.get(JOB_STAMP))
+        client = process.random_suffix()
+        sharing = SharingPolicy(settings.holder_takeover, owner.uid)
         return cls(settings.holder, given, owner, settings.holder_is_shared, home, client, job, sharing=sharing)
 
     @property
@@ -133,15 +135,18 @@ class Caller(NamedTuple):
 
     def waiter(self, namespace: str, holder: str | None = None, name: str | None = None) -> str:
         """Return the name under which `explain` and `status` show a waiter of an object in a namespace."""
-        shown_name = name or (process.arrival_name(os.environ, holder) if holder else "") or holder
-        return flows.latches.waiter_name(
-            holder_in(namespace, self.home, shown_name or self.holder or self.task or self.base), self.owner.place
-        )
+        if holder and not name:
+            name = process.arrival_name(os.environ, holder) or holder
+        shown_name = name or self.holder or self.task or self.base
+        return flows.latches.waiter_name(holder_in(namespace, self.home, shown_name), self.owner.place)
 
     def signature(self, namespace: str) -> str:
         """Return who acts on the objects of a namespace, for the history: `by` a holder or pod, or a user on a host."""
-        name = self.holder or self.base if not self.shared or self.holder else f"{_user()} on {self.base}"
-        return f"by {name}" + ("" if self.home in {"", namespace} else f" of namespace {self.home}")
+        default_name = self.holder or self.base
+        name = f"{_user()} on {self.base}" if self.shared and not self.holder else default_name
+        if self.home in {"", namespace}:
+            return f"by {name}"
+        return f"by {name} of namespace {self.home}"
 
     def request(
         self,
@@ -215,11 +220,13 @@ def keying(*, keyed: bool, key_ttl: Duration | None) -> dict[str, Any]:
 
 def _unpickle(*values: Any) -> Caller:  # noqa: ANN401 - the fields of a caller
     """Return the caller of a handle that was pickled in another process, perhaps in another pod."""
-    caller, present_owner = Caller(*values), process.owner(os.environ)
+    caller = Caller(*values)
+    present_owner = process.owner(os.environ)
     caller = caller._replace(client=process.random_suffix(), job=JobStamp.parse(os.environ.get(JOB_STAMP)))
     if caller.owner == present_owner:
         return caller
     env = ExecHolders.read(os.environ).hide(os.environ)
-    base, home = process.base_holder(env), process.pod_namespace(env, USER_PREFIX + caller.home)
+    base = process.base_holder(env)
+    home = process.pod_namespace(env, USER_PREFIX + caller.home)
     sharing = caller.sharing and caller.sharing._replace(pod_uid=present_owner.uid)
     return caller._replace(owner=present_owner, base=base, shared=process.is_shared(env), home=home, sharing=sharing)

@@ -91,9 +91,9 @@ class Lease(LeaseBase):
 
     _driver: Driver
     _renewal: _Renewal | None = None
-    _limit_watch: tuple[threading.Event, Flag] | None = None
+    _max_hold_watch: tuple[threading.Event, Flag] | None = None
     """The event `overdue`, and the flag that stops its watch."""
-    _rivalry: tuple[threading.Event, Flag] | None = None
+    _superseded_watch: tuple[threading.Event, Flag] | None = None
     """The event `superseded`, and the flag that stops its watch."""
 
     def __init__(
@@ -132,11 +132,10 @@ class Lease(LeaseBase):
     def _watch_superseded(self) -> threading.Event:
         """Return the event `superseded`. The first call starts the watch that sets it, if one is needed."""
         new_watch = threading.Event(), Flag()
-        event, stop = watch = self.__dict__.setdefault("_rivalry", new_watch)
+        event, stop = watch = self.__dict__.setdefault("_superseded_watch", new_watch)
         if watch is new_watch and self._may_be_superseded:
-            Watch(
-                self._driver, conflicts.await_winner(self._state), partial(self._note_winner, event=event), stop
-            ).start()
+            flow = conflicts.await_winner(self._state)
+            Watch(self._driver, flow, partial(self._note_winner, event=event), stop).start()
         return cast("threading.Event", event)
 
     @property
@@ -151,11 +150,10 @@ class Lease(LeaseBase):
     def _watch_max_hold(self) -> threading.Event:
         """Return the event `overdue`. The first call starts the watch that sets it, if one is needed."""
         new_watch = threading.Event(), Flag()
-        event, stop = watch = self.__dict__.setdefault("_limit_watch", new_watch)
+        event, stop = watch = self.__dict__.setdefault("_max_hold_watch", new_watch)
         if watch is new_watch and not self._is_given_up and not self.is_start and self.is_ours:
-            Watch(
-                self._driver, max_hold.await_overdue(self._state), partial(self._note_overdue, event=event), stop
-            ).start()
+            flow = max_hold.await_overdue(self._state)
+            Watch(self._driver, flow, partial(self._note_overdue, event=event), stop).start()
         return cast("threading.Event", event)
 
     @property
@@ -225,7 +223,8 @@ class Lease(LeaseBase):
 
     def _leave(self, *, whole_client: bool) -> Answer:
         """Make the call that ends this acquire, or all of its client. Start the retry if the call gets no answer."""
-        state, request = self._state, new_request_id()
+        state = self._state
+        request = new_request_id()
         shares = self._shares if whole_client else None
         covered = shares.end(state.token) if shares else ()
         call = permits.leave_call(state, self.limit, "client" if whole_client else "", request)
@@ -259,10 +258,12 @@ class Lease(LeaseBase):
         """Stop renewing and watching the lease, for good. Raises `NotHolder` in another process."""
         self._state.check_process()
         self._is_given_up, self._renewing = True, False
-        if self._limit_watch is not None:
-            self._limit_watch[1].set()
-        if self._rivalry is not None:
-            self._rivalry[1].set()
+        if self._max_hold_watch is not None:
+            _, stop = self._max_hold_watch
+            stop.set()
+        if self._superseded_watch is not None:
+            _, stop = self._superseded_watch
+            stop.set()
         if self._renewal is not None:
             self._renewal.stop()
 
@@ -298,7 +299,8 @@ class Lease(LeaseBase):
 
     def _call_on_lost(self) -> None:
         try:
-            if self._on_lost is not None and inspect.iscoroutine(result := self._on_lost(self)):
+            result = None if self._on_lost is None else self._on_lost(self)
+            if inspect.iscoroutine(result):
                 asyncio.run(result)  # `check_callback` cannot detect a plain function that returns a coroutine
         except Exception:  # noqa: BLE001 - the caller may be the thread that watches all leases
             sys.excepthook(*sys.exc_info())
@@ -334,12 +336,19 @@ class _Renewal:
 
     def __init__(self, lease: Lease, *, at_once: bool) -> None:
         self._lease = lease
-        self._driver, self._state, self._at_once = lease._driver, lease._state, at_once  # noqa: SLF001
+        self._driver = lease._driver  # noqa: SLF001
+        self._state = lease._state  # noqa: SLF001
+        self._at_once = at_once
         self._watchdog = leases.Watchdog(self._state, lease._early)  # noqa: SLF001
         self._is_over = False
-        self._stopped, self.ended = Flag(), Flag()
+        """True once the deadline is not watched any more."""
+        self._stopped = Flag()
+        """Tells the thread to stop renewing."""
+        self.ended = Flag()
+        """Set when the thread has made its last call."""
         self._thread_starts_at = 0.0 if at_once else leases.first_renewal(self._state) - HEADSTART
-        self._needs_thread, self._has_thread = lease._renewing and self._state.ttl_ms > 0, False  # noqa: SLF001
+        self._needs_thread = lease._renewing and self._state.ttl_ms > 0  # noqa: SLF001
+        self._has_thread = False
 
     def start(self) -> None:
         """Begin to watch. Raises `RuntimeError` if no thread can start."""
@@ -362,7 +371,8 @@ class _Renewal:
         if self._is_over:
             return None
         now = boottime()
-        if (due := self._watchdog.check(now)) is None:
+        due = self._watchdog.check(now)
+        if due is None:
             self._lease._expire()  # noqa: SLF001
         elif self._needs_thread and now >= self._thread_starts_at:
             self._needs_thread = not spawn(self._renew)
@@ -479,7 +489,8 @@ class Guard(Guarded):
             finally:
                 lease._end_block()  # noqa: SLF001 - our own
 
-        return cast("Callable[P, T]", generate if any(map(inspect.isgeneratorfunction, forms)) else call)
+        is_generator = any(inspect.isgeneratorfunction(form) for form in forms)
+        return cast("Callable[P, T]", generate if is_generator else call)
 
     def _lease_for_block(self) -> Lease:
         return self._take(self._acquire)

@@ -177,15 +177,17 @@ class LeaseBase:
         """Set `superseded`, which is `event`, here and in the lease's group. An empty `winner` does nothing."""
         if winner:
             self.superseded_by = winner
-            for each in filter(None, (event, self._group_superseded)):
-                each.set()
+            for lease_or_group_event in (event, self._group_superseded):
+                if lease_or_group_event:
+                    lease_or_group_event.set()
 
     def _note_overdue(self, limit_ms: int, event: Any) -> None:  # noqa: ANN401 - of threads or of asyncio
         """Set `overdue`, which is `event`, here and in the lease's group. A `limit_ms` of 0 does nothing."""
         if limit_ms:
             self.exceeded_ms = limit_ms
-            for each in filter(None, (event, self._group_overdue)):
-                each.set()
+            for lease_or_group_event in (event, self._group_overdue):
+                if lease_or_group_event:
+                    lease_or_group_event.set()
 
     def _check_outcome(self, *, was_lost: bool) -> None:
         """Raise `LeaseLost` at the end of a block whose work must not count as a success."""
@@ -201,7 +203,8 @@ class LeaseBase:
 
     def _warn_if_taken_again(self) -> None:
         """Warn at the end of a block that has unlocked and locked again. `threading` would release that lock here."""
-        if any(lease._taker is self._taker and lease.token > self.token for lease in list(self._listed_in or ())):  # noqa: SLF001 - our own
+        handle_leases = list(self._listed_in or ())
+        if any(lease._taker is self._taker and lease.token > self.token for lease in handle_leases):  # noqa: SLF001 - our own
             logging.getLogger("konductor_core").warning(
                 "%s was acquired again within its block, and stays held after the block: use a second block", self.ref
             )
@@ -261,10 +264,15 @@ class LeaseBase:
             raise lock_compat_hints.no_attribute(self, name, lock_compat_hints.OF_LEASES)
 
     def __repr__(self) -> str:
-        left = self.expires_in
-        state = "without end" if left == inf else f"{about(round(left * 1000))} left" if left else "ended"
+        seconds_left = self.expires_in
         if self._released:
             state = "released"
+        elif seconds_left == inf:
+            state = "without end"
+        elif seconds_left:
+            state = f"{about(round(seconds_left * 1000))} left"
+        else:
+            state = "ended"
         return f"<{type(self).__name__} of {self.ref}, holder {self.holder}, token {self.token}, {state}>"
 
     def __reduce__(self) -> tuple[Any, ...]:

@@ -56,7 +56,8 @@ class Shares:
     """The leases that one client has of one object under one holder."""
 
     def __init__(self, keys: ObjectKeys, holder: str) -> None:
-        self._keys, self._holder = keys, holder
+        self._keys = keys
+        self._holder = holder
         self._leases: set[weakref.ref[Share]] = set()
         self._last_release = (0, -inf)
         """The greatest token that was released, and the moment of that release by the boot clock."""

@@ -22,5 +22,6 @@ WITHDRAWN: Final[dict[tuple[str, str], Arrived]] = {}
 def note_withdrawal(barrier: str, arrival: str, arrived: Arrived) -> None:
     """Remember an arrival that was taken back, in case its caller waits again."""
     WITHDRAWN[barrier, arrival] = arrived
-    for oldest in list(WITHDRAWN)[: MAX_WITHDRAWALS // 10] if len(WITHDRAWN) > MAX_WITHDRAWALS else ():
-        WITHDRAWN.pop(oldest, None)
+    if len(WITHDRAWN) > MAX_WITHDRAWALS:
+        for oldest in list(WITHDRAWN)[: MAX_WITHDRAWALS // 10]:
+            WITHDRAWN.pop(oldest, None)

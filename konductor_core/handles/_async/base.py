@@ -52,7 +52,8 @@ class AsyncHandle:
         """
 
     def __repr__(self) -> str:
-        keys, holder = self._keys, self._caller.holder_of(self._found or self._keys)
+        keys = self._keys
+        holder = self._caller.holder_of(self._found or self._keys)
         return f"<{type(self).__name__} {keys.id} in namespace {keys.namespace}, holder {holder}>"
 
     if not TYPE_CHECKING:  # a type checker would accept any attribute, and the block

@@ -85,7 +85,8 @@ class AsyncRun(AsyncLease):
             await self.complete()
             return
         with suppress(KonductorError):  # the error of the block matters more
-            await self.fail((str(error[0]) or kind.__name__)[:TEXT_MAX])
+            reason = str(error[0]) or kind.__name__
+            await self.fail(reason[:TEXT_MAX])
 
 
 class AsyncOnce(AsyncLockHandle):
@@ -182,7 +183,8 @@ class AsyncOnce(AsyncLockHandle):
 
         Raises `WaitTimeout`, `NotFound`.
         """
-        waiter_name, wait_ms = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
+        waiter_name = self._caller.waiter(self._keys.namespace)
+        wait_ms = timeout_ms(timeout)
         flow = partial(flows.onces.wait, timeout_ms=wait_ms, must_exist=must_exist, who=waiter_name)
         return await self._run(flow, on_progress, wait_ms)
 

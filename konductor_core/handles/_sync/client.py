@@ -81,7 +81,8 @@ class Konductor:
             connection_fields |= {"redis_url": client.url, "redis_username": client.arguments.get("username")}
             settings = settings._replace(**connection_fields, url_from="the client")
         if call_timeout is not None:
-            if not (call_timeout_ms := to_ms(call_timeout, what="call timeout")):
+            call_timeout_ms = to_ms(call_timeout, what="call timeout")
+            if not call_timeout_ms:
                 raise InvalidInput("a call timeout of 0 allows no call: give it at least 1ms")
             settings = settings._replace(call_timeout_ms=call_timeout_ms)
         if namespace is not None:
@@ -130,7 +131,8 @@ class Konductor:
         """Return an object's Redis keys. Without a `key`, kinds that open get the client's run, if they are keyed."""
         if key is not None:
             return ObjectKeys(self.namespace, kind, name, _key(key, "key"))
-        return ObjectKeys(self.namespace, kind, name, run=(self.settings.run or "") if kind.opens else "")
+        run = self.settings.run if kind.opens else None
+        return ObjectKeys(self.namespace, kind, name, run=run or "")
 
     def semaphore(self, name: str, *, key: str | int | None = None) -> Semaphore:
         """Return the handle of a semaphore, or of one `key` of a keyed one. It need not exist."""

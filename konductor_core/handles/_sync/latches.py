@@ -184,7 +184,8 @@ class Barrier(Handle):
 
         `timeout` counts from now, and is by default that of the spec. It also extends a barrier that still waits.
         """
-        wait_ms, signature = timeout_ms(timeout), self._caller.signature(self._keys.namespace)
+        wait_ms = timeout_ms(timeout)
+        signature = self._caller.signature(self._keys.namespace)
         return self._run(lambda keys: flows.failing.reopen(keys, wait_ms, signature))
 
     def status(self) -> BarrierStatus:
@@ -362,7 +363,8 @@ class Gate(Handle):
 
         Raises `WaitTimeout`, `GateFailed`, `NotFound`.
         """
-        waiter_name, wait_ms = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
+        waiter_name = self._caller.waiter(self._keys.namespace)
+        wait_ms = timeout_ms(timeout)
         flow = partial(flows.gates.wait, timeout_ms=wait_ms, must_exist=must_exist, who=waiter_name)
         return self._run(flow, on_progress, timeout_ms(timeout))
 

@@ -85,7 +85,8 @@ class Run(Lease):
             self.complete()
             return
         with suppress(KonductorError):  # the error of the block matters more
-            self.fail((str(error[0]) or kind.__name__)[:TEXT_MAX])
+            reason = str(error[0]) or kind.__name__
+            self.fail(reason[:TEXT_MAX])
 
 
 class Once(LockHandle):
@@ -179,7 +180,8 @@ class Once(LockHandle):
 
         Raises `WaitTimeout`, `NotFound`.
         """
-        waiter_name, wait_ms = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
+        waiter_name = self._caller.waiter(self._keys.namespace)
+        wait_ms = timeout_ms(timeout)
         flow = partial(flows.onces.wait, timeout_ms=wait_ms, must_exist=must_exist, who=waiter_name)
         return self._run(flow, on_progress, wait_ms)
 

@@ -226,9 +226,12 @@ class PermitHandle(Handle):
 
     def _adopted_state(self, holder: str, token: int, permits: int, ttl: Duration, expires_in: float) -> LeaseState:
         """Return the state of a lease that another process has acquired, and that ends in `expires_in` seconds."""
-        ttl_ms, now, keys = to_ms(ttl, what="ttl"), boottime(), self._found or self._keys
+        ttl_ms = to_ms(ttl, what="ttl")
+        now = boottime()
+        keys = self._found or self._keys
         state = LeaseState(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
-        state.deadline, state.member = now + expires_in, self._caller.member
+        state.deadline = now + expires_in
+        state.member = self._caller.member
         return state
 
     def report_lost(self, holder: str, token: int, detail: str = "") -> None:
