@@ -1,4 +1,4 @@
-"""The parts of Airflow that have moved to `airflow.sdk` since 3.0. Later versions warn of the former paths."""
+"""Imports the parts of Airflow that have moved to `airflow.sdk` since 3.0. Later versions warn of the former paths."""
 
 try:
     from airflow.sdk import BaseHook, BaseNotifier, timezone

@@ -1,4 +1,4 @@
-"""The connection type `konductor`, and what operators and callbacks do through it."""
+"""The Airflow connection type `konductor`: makes clients from it, and changes barriers for operators and callbacks."""
 
 from __future__ import annotations
 
@@ -31,15 +31,18 @@ if TYPE_CHECKING:
 
 __all__ = ["KonductorHook"]
 
-_EXTRAS: Final = {setting.removesuffix("_ms"): setting for setting in SOURCES}
+_SETTING_BY_EXTRA: Final = {setting.removesuffix("_ms"): setting for setting in SOURCES}
+"""The name of a connection's extra, such as `redis_ca` → the setting that it sets."""
 
 
 class KonductorHook(BaseHook):
     """Makes clients of the library from an Airflow connection.
 
     The connection's host is the Redis URL, its schema the namespace, and its extras are other settings, such as
-    `redis_ca`. Without a host, the `KONDUCTOR_*` variables say where Redis is. `run` is the key of keyed objects.
-    Its default is the setting `run`, else the ID of the calling task's run. `DAY` is the day of that run.
+    `redis_ca`. Without a host, the `KONDUCTOR_*` variables say where Redis is.
+
+    `run` is the key of keyed objects. Its default is the setting `run`, else the ID of the calling task's DAG run. Pass
+    `konductor_core.airflow.DAY` to use the day of that DAG run.
     """
 
     conn_name_attr = "konductor_conn_id"
@@ -55,14 +58,15 @@ class KonductorHook(BaseHook):
     def get_conn(self, holder: str | None = None) -> Konductor:
         """Return a new client that logs its waits. Close it, or use it as a context manager.
 
-        In a task, the client's locks are named after the task, and those of a killed try are released first.
+        In a task, the client's holders are named after the task. If an earlier try of the task was killed on this
+        machine, the locks of its `with` blocks are released first.
         """
         client = self.plain_client(holder)
         client.driver.run(self._prepare(client))
         return client
 
     async def aget_conn(self, holder: str | None = None) -> AsyncKonductor:
-        """Return such a client for asyncio."""
+        """Return a new client for asyncio, which is set up like that of `get_conn`."""
         if hasattr(Connection, "aextra_dejson"):
             connection = await self.aget_connection(self.konductor_conn_id)
             settings = self._settings(connection, await connection.aextra_dejson())
@@ -73,12 +77,12 @@ class KonductorHook(BaseHook):
         return client
 
     def plain_client(self, holder: str | None = None) -> Konductor:
-        """Return a client for sensors and callbacks. They take no locks, so they need not look for a killed try's."""
+        """Return a client for sensors and callbacks. They take no locks, so the locks of killed tries are not read."""
         settings = self._read_settings()
         return Konductor(settings=settings, run=self._run_key(settings), holder=holder)
 
     def test_connection(self) -> tuple[bool, str]:
-        """Tell if the namespace can be read, for `airflow connections test`."""
+        """Return whether the namespace can be read, and a message. `airflow connections test` calls this."""
         try:
             with self.get_conn() as client:
                 client.objects()
@@ -87,16 +91,19 @@ class KonductorHook(BaseHook):
             return False, error.message
 
     def arrive(self, barrier: str, arrival_id: str) -> None:
-        """Arrive at the barrier `NAME` or `NAME/KEY`. A failed one keeps that for `reopen`. Raises `NotFound`."""
+        """Arrive at the barrier `NAME` or `NAME/KEY`. Raises `NotFound`.
+
+        A failed barrier stays failed, but keeps the arrival, which counts once the barrier is reopened.
+        """
         with self._barrier(barrier) as (client, handle):
             try:
-                arrived = handle.arrive(arrival_id, name=arrival_id)
+                arrival = handle.arrive(arrival_id, name=arrival_id)
             except BarrierFailed as error:
-                # The work is done, so it counts like that of a pod that has ended.
+                # The task's work is done, so store the arrival like that of a pod that has ended.
                 participant = Participant(arrival_id, arrival_id, attempt=new_request_id())
-                arrived = client.driver.run(flows.barriers.arrive(_keys_of(handle), participant, 0, ended="keep"))
+                arrival = client.driver.run(flows.barriers.arrive(_keys_of(handle), participant, 0, ended="keep"))
                 self.log.warning("%s. It keeps this arrival, but stays failed; hint: %s", error.message, error.hint)
-            self.log.info("%s arrived at %s: %s%s", arrival_id, handle.resolve().id, arrived.summary, arrived.remark)
+            self.log.info("%s arrived at %s: %s%s", arrival_id, handle.resolve().id, arrival.summary, arrival.remark)
 
     def withdraw(self, barrier: str, arrival_id: str) -> None:
         """Take an arrival back, unless the barrier has opened."""
@@ -109,14 +116,15 @@ class KonductorHook(BaseHook):
         """Fail the barrier, unless it has opened. Raises `NotFound`."""
         with self._barrier(barrier) as (_, handle):
             try:
-                failed = handle.fail(one_line(f"{reason}; clear the failed task in Airflow, and reopen"))
+                status = handle.fail(one_line(f"{reason}; clear the failed task in Airflow, and reopen"))
             except Denied as error:
                 self.log.warning("%s", error)
             else:
-                self.log.info("%s has failed: %s", handle.resolve().id, failed.reason)
+                self.log.info("%s has failed: %s", handle.resolve().id, status.reason)
 
     @contextmanager
     def _barrier(self, barrier: str) -> Iterator[tuple[Konductor, Barrier]]:
+        """Yield a new client and its handle of `NAME` or `NAME/KEY`. Add an error's hint to Airflow's log."""
         name, key = split_key(barrier, "barrier")
         try:
             with self.plain_client() as client:
@@ -137,19 +145,19 @@ class KonductorHook(BaseHook):
             if context is None:
                 raise InvalidInput("DAY is known only in a running task", hint="give KonductorHook the date itself")
             return _render(templates.DAY, context)
-        # Other text is never rendered: it may come from whoever has triggered the run.
+        # Never render other text as a template: it may come from whoever has triggered the DAG run.
         if "{{" in str(self.run):
             self.log.warning("the hook does not render the run %s: pass it as an argument of the task", self.run)
         return self.run
 
     def _prepare(self, client: Konductor | AsyncKonductor) -> Flow[None]:
-        """Let a client log its waits, and act for the calling task."""
+        """Make a client log its waits. In a task, also name its holders, and release the locks of killed tries."""
         client.driver.on_progress = self._log_progress
         context = _task_context()
         if context is None:
             return
         task = tries.task_name(_render(templates.TASK, context), context["run_id"])
-        client._caller = client._caller._replace(task=task)  # noqa: SLF001 - our own
+        client._caller = client._caller._replace(task=task)  # noqa: SLF001 - the client is of this package
         if context["ti"].try_number > 1:
             try:
                 for ref in (yield from tries.release_killed(client.namespace, task)):
@@ -165,6 +173,7 @@ class KonductorHook(BaseHook):
         return self._settings(connection, connection.extra_dejson)
 
     def _settings(self, connection: Connection, extras: dict[str, object]) -> Settings:
+        """Return the settings of a connection. An unknown extra is logged and ignored."""
         values: dict[str, object] = {
             "redis_url": _redis_url(connection.host, connection.port),
             "redis_username": connection.login or None,
@@ -172,11 +181,11 @@ class KonductorHook(BaseHook):
             "namespace": connection.schema or None,
         }
         for name, value in extras.items():
-            if setting := _EXTRAS.get(name.replace("-", "_")):
+            if setting := _SETTING_BY_EXTRA.get(name.replace("-", "_")):
                 values[setting] = value
             else:
                 text = "connection %s has the unknown extra %s, which is ignored: %s"
-                self.log.warning(text, self.konductor_conn_id, name, instead(name, _EXTRAS))
+                self.log.warning(text, self.konductor_conn_id, name, instead(name, _SETTING_BY_EXTRA))
         if not values["redis_url"]:
             return Settings.load(values)
         # The credentials in a worker's own variables may be those of another server or namespace.
@@ -196,6 +205,7 @@ def _render(template: str, context: Context) -> str:
 
 
 def _keys_of(barrier: Barrier) -> ObjectKeys:
+    """Return the Redis keys of a barrier, or of its key if the barrier is keyed."""
     ref = barrier.resolve()
     return ObjectKeys(ref.namespace, barrier.kind, ref.name, ref.key)
 

@@ -20,6 +20,8 @@ __all__ = ["ArriveNotifier", "FailNotifier", "WithdrawNotifier", "task_callbacks
 
 
 class _BarrierNotifier(BaseNotifier):
+    """The base of the callbacks: reports to the barrier, and then runs the callbacks that this one has displaced."""
+
     template_fields = ("barrier", "run", "konductor_conn_id")
     argument = ""
     """The argument of a task for which `task_callbacks` has made this notifier, such as `on_failure_callback`."""
@@ -36,25 +38,27 @@ class _BarrierNotifier(BaseNotifier):
         try:
             self._report(copy(context))
         finally:
-            for callback in self._displaced(context):
+            for callback in self._displaced_callbacks(context):
                 try:
                     callback(context)
                 except Exception:  # as in Airflow, the other callbacks still run
                     self.log.exception("the %s of default_args has failed", self.argument)
 
-    def _displaced(self, context: Context) -> list[Any]:
+    def _displaced_callbacks(self, context: Context) -> list[Any]:
         """Return the callbacks that the task would have from `default_args`, were it not for `task_callbacks`.
 
-        They are looked up this late because a function may be decorated before its DAG exists.
+        A task's own `on_failure_callback`, for example, replaces that of `default_args`, so the DAG's alert would not
+        be sent. The callbacks are looked up only when this one runs, because a function may be decorated before its DAG
+        exists.
         """
         task = context.get("task")
-        if not self.argument or task is None or _is_of_dag(context):
+        if not self.argument or task is None or _is_dag_callback(context):
             return []
-        if len(_listed(getattr(task, self.argument))) != 1:
-            return []  # the author has made a list, which may have those callbacks already
+        if len(_as_list(getattr(task, self.argument))) != 1:
+            return []  # the DAG's author has made a list, which may have the default callbacks already
         for defaults in _default_args(task):
             if self.argument in defaults:
-                callbacks = _listed(defaults[self.argument])
+                callbacks = _as_list(defaults[self.argument])
                 # The task's own barrier replaces a default barrier.
                 others = [callback for callback in callbacks if not isinstance(callback, _BarrierNotifier)]
                 if others or not callbacks:
@@ -62,6 +66,7 @@ class _BarrierNotifier(BaseNotifier):
         return []
 
     def _report(self, context: Context) -> None:
+        """Have Airflow render the templates and call `notify`. May change `context`."""
         if "dag" not in context or ("dag_run" not in context and self.run == templates.DAY):
             raise InvalidInput(
                 f"Airflow has not told this DAG's callback its run, so barrier/{self.barrier} learns nothing: "
@@ -77,12 +82,14 @@ class _BarrierNotifier(BaseNotifier):
         return KonductorHook(self.konductor_conn_id, run=self.run)
 
     def participant(self, context: Context) -> str:
-        if _is_of_dag(context):
+        """Return the arrival ID: the DAG's ID in a DAG's callback, and otherwise the name of the task."""
+        if _is_dag_callback(context):
             return str(context["dag"].dag_id)
         return str(self.render_template(templates.TASK, context))
 
 
-def _listed(callbacks: Any) -> list[Any]:
+def _as_list(callbacks: Any) -> list[Any]:
+    """Return an argument such as `on_failure_callback` as a list. Airflow allows None, one callback, or several."""
     if isinstance(callbacks, Collection):
         return list(callbacks)
     return [callbacks] if callbacks else []
@@ -97,8 +104,8 @@ def _default_args(task: Any) -> Iterator[dict[str, Any]]:
     yield task.dag.default_args
 
 
-def _is_of_dag(context: Context) -> bool:
-    """Tell a DAG's callback from a task's. Both may have a `ti`, but only the DAG's has a `reason`."""
+def _is_dag_callback(context: Context) -> bool:
+    """Return whether the callback is a DAG's. A task's or a DAG's context may have `ti`; only a DAG's has `reason`."""
     return "reason" in context
 
 
@@ -122,10 +129,10 @@ class FailNotifier(_BarrierNotifier):
     """As `on_failure_callback` of a task or DAG, fails the `barrier`, which ends its waits and holds."""
 
     def notify(self, context: Context) -> None:
-        """Fail the barrier. The reason omits the exception's text, whose secrets only Airflow's own logs mask."""
-        subject = "DAG" if _is_of_dag(context) else "task"
+        """Fail the barrier. The reason omits the exception's text, because Airflow masks secrets only in its logs."""
+        subject = "DAG" if _is_dag_callback(context) else "task"
         reason = f"the Airflow {subject} {self.participant(context)} failed in {context['run_id']}"
-        if _is_of_dag(context):
+        if _is_dag_callback(context):
             reason += f": {context['reason']}"
         elif isinstance(error := context.get("exception"), BaseException):
             reason += f": {type(error).__name__}"

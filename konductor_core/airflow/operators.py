@@ -33,7 +33,8 @@ class KonductorArriveOperator(BaseOperator):
         konductor_conn_id: str = KonductorHook.default_conn_name,
         **kwargs: Any,
     ) -> None:
-        # Airflow fills named parameters from the DAG's `default_args`, whose rule could arrive after a failure.
+        # Airflow fills named parameters from the DAG's `default_args`, so `trigger_rule` is not one of them.
+        # With a default rule such as `all_done`, this task would arrive after an upstream failure.
         kwargs.setdefault("trigger_rule", "all_success")
         super().__init__(**kwargs)
         self.barrier = barrier
@@ -60,7 +61,7 @@ class KonductorFailOperator(BaseOperator):
         konductor_conn_id: str = KonductorHook.default_conn_name,
         **kwargs: Any,
     ) -> None:
-        kwargs.setdefault("trigger_rule", "one_failed")  # not that of `default_args`
+        kwargs.setdefault("trigger_rule", "one_failed")  # overrides a rule in the DAG's `default_args`
         super().__init__(**kwargs)
         self.barrier = barrier
         self.run = run
@@ -68,6 +69,6 @@ class KonductorFailOperator(BaseOperator):
         self.konductor_conn_id = konductor_conn_id
 
     def execute(self, context: Context) -> None:
-        """Fail the barrier and then this task: Airflow calls a run successful if its last tasks are."""
+        """Fail the barrier, and then this task. Airflow calls a run successful if its last tasks have succeeded."""
         KonductorHook(self.konductor_conn_id, run=self.run).fail(self.barrier, self.reason)
         raise AirflowFailException(self.reason)

@@ -1,4 +1,4 @@
-"""The sensor for objects that open."""
+"""The sensor that waits for a barrier, gate, wait group or once."""
 
 from __future__ import annotations
 
@@ -24,8 +24,12 @@ if TYPE_CHECKING:
 
 __all__ = ["KonductorSensor"]
 
-_GRACE: Final = timedelta(minutes=1)
-"""Airflow's timeout is this long after the trigger's, which knows the cause. It ends waits that no triggerer runs."""
+_TIMEOUT_MARGIN: Final = timedelta(minutes=1)
+"""How long after the trigger's deadline Airflow's own timeout comes.
+
+The trigger should time out first, because its message names the cause. Airflow's timeout only ends a wait that no
+triggerer runs.
+"""
 
 
 class KonductorSensor(BaseSensorOperator):
@@ -49,7 +53,7 @@ class KonductorSensor(BaseSensorOperator):
         if deferrable is None:
             deferrable = conf.getboolean("operators", "default_deferrable", fallback=False)
             if not deferrable and "mode" not in kwargs.get("default_args", {}):
-                # Sensors that kept their workers could leave none for the tasks that they wait for.
+                # In `poke` mode, sensors could occupy all workers, and leave none for the tasks that they wait for.
                 kwargs.setdefault("mode", "reschedule")
         super().__init__(**kwargs)
         self.target = target
@@ -68,11 +72,11 @@ class KonductorSensor(BaseSensorOperator):
         self.defer(
             trigger=KonductorTrigger(self.target, self.run, waiter, deadline, self.konductor_conn_id),
             method_name="execute_complete",
-            timeout=timedelta(seconds=self.timeout) + _GRACE,
+            timeout=timedelta(seconds=self.timeout) + _TIMEOUT_MARGIN,
         )
 
     def poke(self, context: Context) -> bool:
-        """Tell if the object is open, and log what is missing."""
+        """Return whether the object is open, and log what is missing."""
         try:
             with KonductorHook(self.konductor_conn_id, run=self.run).plain_client() as client:
                 latch_of(client, self.target).wait(0)
@@ -85,7 +89,7 @@ class KonductorSensor(BaseSensorOperator):
         return True
 
     def execute_complete(self, context: Context, event: dict[str, str]) -> None:
-        """End the task as the wait has ended."""
+        """Let the task succeed if the event's `status` is `open`. Otherwise raise the exception for that status."""
         status, message = event["status"], event["message"]
         self.log.info("%s", message)  # with `soft_fail`, Airflow drops the exception's text
         if status == "open":

@@ -37,7 +37,7 @@ class KonductorTrigger(BaseTrigger):
         self._conn_id = konductor_conn_id
 
     def serialize(self) -> tuple[str, dict[str, Any]]:
-        """Return the class and its arguments."""
+        """Return the path of the class and its arguments, from which a triggerer creates the trigger again."""
         return "konductor_core.airflow.triggers.KonductorTrigger", {
             "target": self._target,
             "run_key": self._run_key,
@@ -63,7 +63,10 @@ class KonductorTrigger(BaseTrigger):
 
 
 def latch_of(client: Konductor | AsyncKonductor, target: str) -> Any:
-    """Return the handle of `KIND/NAME`, which may have a namespace before it and a key after it."""
+    """Return the handle of a barrier, gate, wait group or once. Raises `InvalidInput` for any other kind.
+
+    `target` is `KIND/NAME`, which may have a namespace before it and a key after it.
+    """
     ref = ObjectRef.parse(target, client.namespace)
     kind = Kind(ref.kind)
     if not kind.opens:
