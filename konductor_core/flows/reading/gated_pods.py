@@ -1,4 +1,8 @@
-"""Pods whose `wait-for` is not met. No object in Redis has them as waiters, so the controller notes them."""
+"""Writes and reads the controller's note on pods whose `wait-for` is not met.
+
+Such a pod waits behind its scheduling gate, and no object in Redis lists it as a waiter. So the controller stores these
+pods as JSON in one key per namespace, where `koncli explain` finds them.
+"""
 
 from __future__ import annotations
 
@@ -20,58 +24,66 @@ if TYPE_CHECKING:
 
 __all__ = ["GatedPod", "publish", "read"]
 
-MOST_PODS: Final = 1_000
+MAX_NOTED_PODS: Final = 1_000
 """The pods of one namespace that are noted, the oldest first."""
 
-_TEXTS: Final = ("type", "name", "namespace", "state", "key", "message", "remedy")
+_CHECK_TEXT_FIELDS: Final = ("type", "name", "namespace", "state", "key", "message", "remedy")
 
 
 class GatedPod(NamedTuple):
-    """A pod that has waited behind its scheduling gate from `since_ms` on."""
+    """A pod that waits behind its scheduling gate."""
 
     name: str
     since_ms: int
+    """When the wait began, in milliseconds since 1970."""
     unmet: tuple[Unmet, ...]
+    """The conditions of its `wait-for` that are not met."""
 
 
 def publish(namespace: str, pods: Iterable[GatedPod]) -> Flow[None]:
     """Replace the note of a namespace. It vanishes after a minute, unless it is published again."""
-    groups: dict[tuple[Unmet, ...], dict[str, int]] = {}
-    for pod in sorted(pods, key=lambda pod: pod.since_ms)[:MOST_PODS]:
-        groups.setdefault(pod.unmet, {})[pod.name] = pod.since_ms
-    note = [{"pods": starts, "unmet": [*map(_encode, unmet)]} for unmet, starts in groups.items()]
+    # The pods of one workload usually wait for the same conditions, which are stored once for all of them.
+    pods_by_unmet: dict[tuple[Unmet, ...], dict[str, int]] = {}
+    for pod in sorted(pods, key=lambda pod: pod.since_ms)[:MAX_NOTED_PODS]:
+        pods_by_unmet.setdefault(pod.unmet, {})[pod.name] = pod.since_ms
+    note = [{"pods": since_by_pod, "unmet": [*map(_encode, unmet)]} for unmet, since_by_pod in pods_by_unmet.items()]
     key = layout.gated(namespace)
     yield Command(("SET", key, json.dumps(note), "PX", WAITER_TTL) if note else ("UNLINK", key))
 
 
 def read(namespace: str) -> Flow[tuple[GatedPod, ...]]:
-    """Read the note of a namespace. Any pod may write there, so a malformed note counts as none."""
+    """Read the note of a namespace. Any pod may write to its key, so a malformed note counts as none."""
     try:
         stored = yield Command(("GET", layout.gated(namespace)))
     except Unreadable:
         return ()
     pods = []
     try:
-        for group in json.loads(stored or "[]")[:MOST_PODS]:
+        for group in json.loads(stored or "[]")[:MAX_NOTED_PODS]:
             unmet = tuple(map(_decode, group["unmet"][:CONDITIONS_MAX]))
             pods += [GatedPod(printable(name), int(since_ms), unmet) for name, since_ms in group["pods"].items()]
     except MISREAD:
         return ()
-    return tuple(pods[:MOST_PODS])
+    return tuple(pods[:MAX_NOTED_PODS])
 
 
 def _encode(unmet: Unmet) -> dict[str, object]:
     check = unmet.check
-    texts = {name: getattr(check, name) or "" for name in _TEXTS}
+    texts = {name: getattr(check, name) or "" for name in _CHECK_TEXT_FIELDS}
     texts |= {"outlook": unmet.outlook, "word": unmet.summary}
-    facts = {"value": check.value or 0, "superseded": check.is_superseded, "jobs": unmet.jobs, "pods": unmet.has_pods}
-    return {**texts, **facts}
+    other_fields = {
+        "value": check.value or 0,
+        "superseded": check.is_superseded,
+        "jobs": unmet.jobs,
+        "pods": unmet.has_pods,
+    }
+    return {**texts, **other_fields}
 
 
 def _decode(row: dict[str, Any]) -> Unmet:
     if row["outlook"] not in get_args(Outlook):
         raise ValueError(row["outlook"])
-    texts = {name: printable(row[name]) for name in _TEXTS}
+    texts = {name: printable(row[name]) for name in _CHECK_TEXT_FIELDS}
     check = Check(**texts, value=int(row["value"]) or None, met=False, is_superseded=bool(row["superseded"]))
     jobs, has_pods = tuple(map(printable, row.get("jobs", ())[:NAMED])), row.get("pods")
     return Unmet(check, row["outlook"], printable(row["word"]), jobs, None if has_pods is None else bool(has_pods))

@@ -1,4 +1,8 @@
-"""Jobs and pods that Redis takes for work in progress, and that do none. The controller notes them for `explain`."""
+"""Writes and reads the controller's note on Jobs and pods that do no work, but that others may wait for.
+
+In Redis, a suspended Job looks like any participant that has yet to arrive, and a pod whose main containers have ended
+looks like any holder. The controller sees the difference, and stores it as JSON for `koncli explain`.
+"""
 
 from __future__ import annotations
 
@@ -16,17 +20,19 @@ __all__ = ["FinishedPod", "IdleWork", "SuspendedJob", "publish", "read"]
 
 
 class SuspendedJob(NamedTuple):
-    """A suspended Job. `pending_arrivals` are the objects at which it has yet to arrive, with or without its run."""
+    """A suspended Job."""
 
     name: str
     pending_arrivals: tuple[str, ...] = ()
+    """The objects at which the Job has yet to arrive, named with or without the Job's run."""
 
 
 class FinishedPod(NamedTuple):
-    """A pod whose main containers have ended, and whose `helpers` run on."""
+    """A pod whose main containers have ended, while other containers keep it running."""
 
     name: str
     helpers: tuple[str, ...]
+    """The names of the containers that still run."""
 
 
 class IdleWork(NamedTuple):
@@ -45,7 +51,7 @@ def publish(namespace: str, idle: IdleWork) -> Flow[None]:
 
 
 def read(namespace: str) -> Flow[IdleWork]:
-    """Read the note of a namespace. Any pod may write there, so a malformed note counts as none."""
+    """Read the note of a namespace. Any pod may write to its key, so a malformed note counts as none."""
     try:
         stored = yield Command(("GET", layout.idle(namespace)))
     except Unreadable:

@@ -1,4 +1,9 @@
-"""Reads the events about the leases of an object or key, as far back as Redis has them without a gap."""
+"""Reads the events about the leases of an object or key, as far back as Redis has them without a gap.
+
+A lease is a granted lock or permit. Redis keeps only so many events in a stream, so up to three streams are read: the
+object's or key's recent `events`, the older ones that were `saved` from there, and the `history` that all keys of a
+keyed object share.
+"""
 
 from __future__ import annotations
 
@@ -24,14 +29,14 @@ def lease_events(keys: ObjectKeys, *, is_keyed: bool) -> Flow[list[Event]]:
     """Return the events, the oldest first. Those of a key may come with the events of other keys."""
     if not is_keyed:
         return (yield from _own_events(keys))
-    of_all_keys = yield from read_stream(ObjectKeys(keys.namespace, keys.kind, keys.name).history, EVENTS_READ)
+    shared_events = yield from read_stream(ObjectKeys(keys.namespace, keys.kind, keys.name).history, EVENTS_READ)
     if keys.key:
         # The shared stream outlives a key, but busy keys push a quiet key out of it.
-        own = yield from _own_events(keys)
-        if own and (not of_all_keys or own[0].at_ms < of_all_keys[0].at_ms):
+        own_events = yield from _own_events(keys)
+        if own_events and (not shared_events or own_events[0].at_ms < shared_events[0].at_ms):
             # The key may have expired before, so its creation does not prove that the history is whole.
-            return [replace(event, key=keys.key) for event in own if event.type != "created"]
-    return of_all_keys
+            return [replace(event, key=keys.key) for event in own_events if event.type != "created"]
+    return shared_events
 
 
 def _own_events(keys: ObjectKeys) -> Flow[list[Event]]:

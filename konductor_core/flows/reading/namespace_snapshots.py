@@ -1,7 +1,11 @@
-"""Read the data that explains waits.
+"""Reads everything in Redis that can explain why something in a namespace waits.
 
 `koncli explain` reads the objects of a namespace once, while `top` and the web UI follow them. All three then call
 `complete`, which reads everything else that a diagnosis needs.
+
+A *host* is another namespace whose locks this one, its *guest*, may use. A *hold* is a lock that belongs to a whole Job
+or run. A keyed object has an independent copy for each *key*, and usually only the busy keys, which are held or waited
+for, are read.
 """
 
 from __future__ import annotations
@@ -58,124 +62,149 @@ WAITERS_READ: Final = 1_000
 """The limit of waiters that are read of each object."""
 
 KEYS_READ: Final = 200
-"""The limit of keys in use that are read of each object, the busiest first."""
+"""The limit of busy keys that are read of each object, the busiest first."""
 
 LATEST_READ: Final = 100
-"""The limit of keys that were used last and are searched for failures, for which nothing need wait."""
+"""The limit of recently used keys that are searched for failures. A failed key need not be busy."""
 
 ITEMS_READ: Final = 500
 """The limit of holders, arrivals or members that are read of each key."""
 
 PODS_CHECKED: Final = 100
-"""The limit of holders of which Redis is asked if their pods are known, each in one call."""
+"""The limit of holders' pods that are looked up among the known pods of the cluster. Each takes one call."""
 
 
 @dataclass(frozen=True, slots=True)
 class WaitNotes:
-    """The waiters for objects that do not exist: queues in serving order, and waiters for a latch.
-
-    `obstacles` keep pods from starting, or from being created. `shortages` keep holds from going on. `gated` are
-    the pods whose `wait-for` is not met.
-    """
+    """The waits, and causes of waits, that the status of no object shows."""
 
     now_ms: int = 0
+    """The server's time, in milliseconds since 1970."""
     waiters: dict[ObjectRef, tuple[Waiter, ...]] = field(default_factory=dict)
+    """The queue of each lock or semaphore that does not exist, in serving order."""
     listeners: dict[ObjectRef, tuple[Listener, ...]] = field(default_factory=dict)
+    """The waiters for each object that does not exist and has no queue, such as a barrier."""
     obstacles: tuple[Obstacle, ...] = ()
+    """What keeps pods from starting, or from being created."""
     shortages: tuple[Shortage, ...] = ()
+    """The holds whose next pod lacks room."""
     idle: IdleWork = field(default_factory=IdleWork)
+    """The suspended Jobs, and the pods that run on after their main containers have ended."""
     gated: tuple[GatedPod, ...] = ()
+    """The pods whose `wait-for` is not met."""
 
 
 @dataclass(frozen=True, slots=True)
 class NamespaceSnapshot:
-    """The objects of a namespace. Each snapshot is consistent, but they were read one after the other.
-
-    `failed_waits` has the failed objects by the pods whose waits have ended there. `hosts` are the namespaces that are
-    shared with this one. `unknown_pods` are the uids of holders that are no known pods of the cluster. Only those
-    are checked that have no TTL, or keep others waiting.
-    """
+    """The objects of a namespace. Each status is consistent, but they were read one after the other."""
 
     namespace: str
     statuses: tuple[Status, ...]
+    """The objects, and those of their keys that were read."""
     notes: WaitNotes = WaitNotes()
     unread: int = 0
+    """The number of objects and busy keys that were left out because of the limits. 1 for an unreadable host."""
     failed_waits: dict[str, ObjectRef] = field(default_factory=dict)
+    """A pod or other waiter → the failed object that has ended its wait."""
     hosts: tuple[NamespaceSnapshot, ...] = ()
+    """The namespaces that are shared with this one."""
     unknown_pods: frozenset[str] = frozenset()
+    """The UIDs of holders that are no known pods of the cluster.
+
+    Only those holders are checked that keep others waiting, or whose leases have no TTL.
+    """
     origins: dict[str, Origin] = field(default_factory=dict)
+    """The workload, run and result of each pod, by the pod's name."""
     missing_controller: str = ""
     """The namespace of the controllers, if none of them leads."""
     awaited_pods: dict[ObjectRef, tuple[AwaitedPod, ...]] = field(default_factory=dict)
-    """By awaited Job, workload or Service. Redis does not have them: koncli adds them if it may read the cluster."""
+    """The pods of each awaited Job, workload or Service. Redis lacks them: koncli adds them if it may read the
+    cluster."""
     cluster_names: dict[tuple[str, str], tuple[str, ...]] = field(default_factory=dict)
-    """By namespace and kind, the names that exist where an awaited one does not. koncli adds them from the cluster."""
+    """Namespace and kind of an awaited object that does not exist → the names that do. koncli reads them in the
+    cluster."""
 
 
 def read_namespace_snapshot(
     namespace: str, first: ObjectRef | None = None, guest_locks: Sequence[ObjectRef] = ()
 ) -> Flow[NamespaceSnapshot]:
-    """Read the objects of a namespace, and keys that are in use. `first` comes before all others.
+    """Read the objects of a namespace and their busy keys, but not its hosts. Raises `Unavailable`.
 
-    `guest_locks` are what a guest's failed work acquires. Raises `Unavailable`.
+    `first` is read before all others, so that no limit leaves it out. `guest_locks` are the locks that the failed
+    participants of a guest acquire.
     """
     snapshot = yield from _read_objects(namespace, first)
     return (yield from _complete_namespace(snapshot, guest_locks))
 
 
 def read_with_hosts(namespace: str, what: str = "") -> Flow[NamespaceSnapshot]:
-    """Read a namespace and its hosts. `what` may name an object that comes first. Raises `Unavailable`."""
+    """Read a namespace and its hosts. If `what` names an object, that is read first. Raises `Unavailable`."""
     snapshot = yield from _read_objects(namespace, named_object(what, namespace))
     return (yield from complete(snapshot, what))
 
 
 def complete(snapshot: NamespaceSnapshot, what: str = "") -> Flow[NamespaceSnapshot]:
-    """Add all that a diagnosis needs to a snapshot with the results of `read_object`. Raises `Unavailable`."""
+    """Return the snapshot with all else that a diagnosis needs. Raises `Unavailable`.
+
+    The given snapshot needs only the statuses that `read_object` returns. If `what` names an object, that is read first
+    in each host.
+    """
     snapshot = yield from _complete_namespace(snapshot)
-    shared = yield from read_hosts(snapshot.namespace, what, _locks_of_failures(snapshot.statuses))
-    barriers = [ref for host in shared for ref in _behind_holds(host.statuses)]
-    idle_keys = yield from _read_idle_keys(snapshot.statuses, barriers)
+    host_snapshots = yield from read_hosts(snapshot.namespace, what, _locks_of_failures(snapshot.statuses))
+    hold_ends = [ref for host in host_snapshots for ref in _ends_of_holds(host.statuses)]
+    idle_keys = yield from _read_idle_keys(snapshot.statuses, hold_ends)
     vacancy = yield from election.read_vacancy(snapshot.notes.now_ms)
-    return replace(snapshot, statuses=(*snapshot.statuses, *idle_keys), hosts=tuple(shared), missing_controller=vacancy)
+    return replace(
+        snapshot,
+        statuses=(*snapshot.statuses, *idle_keys),
+        hosts=tuple(host_snapshots),
+        missing_controller=vacancy,
+    )
 
 
 def _read_objects(namespace: str, first: ObjectRef | None) -> Flow[NamespaceSnapshot]:
-    found = yield from list_objects(namespace, None)
-    found.sort(key=lambda each: first is None or each != (first.kind, first.name))
+    """Return a snapshot that has only the objects and their busy keys. `first` is read before all others."""
+    kinds_and_names = yield from list_objects(namespace, None)
+    kinds_and_names.sort(key=lambda kind_and_name: first is None or kind_and_name != (first.kind, first.name))
     statuses: list[Status] = []
-    unread = max(0, len(found) - OBJECTS_READ)
-    for kind, name in found[:OBJECTS_READ]:
+    unread = max(0, len(kinds_and_names) - OBJECTS_READ)
+    for kind, name in kinds_and_names[:OBJECTS_READ]:
         ref = ObjectRef(kind, namespace, name)
         with suppress(NotFound):  # deleted since it was listed
-            read, more = yield from read_object(ref, first.key if first and first.parent == ref else "")
-            statuses += read
-            unread += more
+            object_statuses, unread_keys = yield from read_object(
+                ref, first.key if first and first.parent == ref else ""
+            )
+            statuses += object_statuses
+            unread += unread_keys
     return NamespaceSnapshot(namespace, tuple(statuses), unread=unread)
 
 
 def _complete_namespace(snapshot: NamespaceSnapshot, guest_locks: Sequence[ObjectRef] = ()) -> Flow[NamespaceSnapshot]:
+    """Return the snapshot with all that a diagnosis needs of its own namespace."""
     namespace, statuses = snapshot.namespace, list(snapshot.statuses)
-    statuses += yield from _read_idle_keys(statuses, [*_behind_gates(statuses), *_behind_holds(statuses)])
-    contested = _contested(statuses, [*_locks_of_failures(statuses), *guest_locks])
+    statuses += yield from _read_idle_keys(statuses, [*_awaited_by_gates(statuses), *_ends_of_holds(statuses)])
+    contested = _locks_with_on_conflict(statuses, [*_locks_of_failures(statuses), *guest_locks])
     statuses += yield from _read_idle_keys(statuses, contested)
     notes = yield from read_wait_notes(namespace)
     statuses += yield from _read_idle_keys(statuses, [unmet.check.ref for pod in notes.gated for unmet in pod.unmet])
     failed_waits = yield from read_failed_waits(statuses)
-    unknown = yield from unknown_among(namespace, _pods_in_the_way(statuses)[:PODS_CHECKED])
-    pods = yield from origins.read(namespace)
-    return NamespaceSnapshot(namespace, tuple(statuses), notes, snapshot.unread, failed_waits, (), unknown, pods)
+    unknown_pods = yield from unknown_among(namespace, _holder_uids_to_check(statuses)[:PODS_CHECKED])
+    pod_origins = yield from origins.read(namespace)
+    return NamespaceSnapshot(
+        namespace, tuple(statuses), notes, snapshot.unread, failed_waits, (), unknown_pods, pod_origins
+    )
 
 
-def _behind_gates(statuses: list[Status]) -> list[ObjectRef]:
-    """Return the objects that waiting gates name."""
-    named: list[ObjectRef] = []
+def _awaited_by_gates(statuses: list[Status]) -> list[ObjectRef]:
+    """Return the objects in the unmet conditions of waiting gates; of a gate that lists none, all its objects."""
+    refs: list[ObjectRef] = []
     for gate in statuses:
         if isinstance(gate, GateStatus) and gate.phase == "Waiting":
-            named += [check.ref for check in gate.checks if not check.met] or references(gate.spec, gate.namespace)
-    return named
+            refs += [check.ref for check in gate.checks if not check.met] or references(gate.spec, gate.namespace)
+    return refs
 
 
-def _behind_holds(statuses: Iterable[Status]) -> list[ObjectRef]:
+def _ends_of_holds(statuses: Iterable[Status]) -> list[ObjectRef]:
     """Return the Jobs and barriers until which these objects are held."""
     refs = []
     for status in statuses:
@@ -186,51 +215,62 @@ def _behind_holds(statuses: Iterable[Status]) -> list[ObjectRef]:
 
 
 def _locks_of_failures(statuses: Iterable[Status]) -> list[ObjectRef]:
-    """Return what failed work acquires, also in shared namespaces."""
+    """Return the locks that the failed participants of barriers and wait groups acquire, also in other namespaces."""
     refs: list[ObjectRef | None] = []
     for latch in statuses:
         if isinstance(latch, BarrierStatus | WaitGroupStatus):
-            refs += [named_object(lock, latch.namespace) for each in latch.failures for lock in each.locks.split()]
+            refs += [
+                named_object(lock, latch.namespace) for failure in latch.failures for lock in failure.locks.split()
+            ]
     return sorted({ref for ref in refs if ref})
 
 
-def _contested(statuses: Iterable[Status], locks: Iterable[ObjectRef]) -> list[ObjectRef]:
-    """Return the `locks` whose mutex has `onConflict`. They decide if failed work can run again."""
-    mutexes = {each.ref for each in statuses if isinstance(each, MutexStatus) and each.spec.on_conflict != "Queue"}
+def _locks_with_on_conflict(statuses: Iterable[Status], locks: Iterable[ObjectRef]) -> list[ObjectRef]:
+    """Return those `locks` whose mutex has an `onConflict` other than `Queue`.
+
+    Their state decides whether a failed participant can run again.
+    """
+    mutexes = {
+        status.ref for status in statuses if isinstance(status, MutexStatus) and status.spec.on_conflict != "Queue"
+    }
     return [ref for ref in locks if ref.parent in mutexes]
 
 
-def _read_idle_keys(statuses: Sequence[Status], named: list[ObjectRef]) -> Flow[list[Status]]:
-    """Read the `named` keys that `statuses` lack. Gates and holds are no waiters, so their keys may not be in use."""
-    read = {status.ref for status in statuses}
-    keyed = {status.ref for status in statuses if status.spec.keyed}
-    idle = []
-    for ref in [ref for ref in dict.fromkeys(named) if ref.parent in keyed and ref not in read][:KEYS_READ]:
-        with suppress(NotFound, InvalidInput, Unreadable):  # unused so far, or not written by Konductor
+def _read_idle_keys(statuses: Sequence[Status], refs: list[ObjectRef]) -> Flow[list[Status]]:
+    """Read those keys among `refs` that `statuses` lack.
+
+    Only busy keys were read so far. A gate or a hold does not count as a waiter, so the key that it waits for may be
+    idle.
+    """
+    read_refs = {status.ref for status in statuses}
+    keyed_objects = {status.ref for status in statuses if status.spec.keyed}
+    idle_keys = []
+    for ref in [ref for ref in dict.fromkeys(refs) if ref.parent in keyed_objects and ref not in read_refs][:KEYS_READ]:
+        with suppress(NotFound, InvalidInput, Unreadable):  # the key is unused, or Konductor did not write it
             keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
-            idle.append((yield from READERS[keys.kind](keys, waiters=WAITERS_READ)))
-    return idle
+            idle_keys.append((yield from READERS[keys.kind](keys, waiters=WAITERS_READ)))
+    return idle_keys
 
 
-def _pods_in_the_way(statuses: Iterable[Status]) -> list[str]:
+def _holder_uids_to_check(statuses: Iterable[Status]) -> list[str]:
     """Return the uids of the pods that hold what others wait for, then of those whose leases never expire."""
-    endless: list[str] = []
-    awaited: list[str] = []
+    endless_uids: list[str] = []
+    blocking_uids: list[str] = []
     for status in statuses:
         if not isinstance(status, PermitStatus):
             continue
         for lease in status.holders:
             uids = [user.uid for user in lease.users if user.uid]
             if status.waiting:
-                awaited += uids
+                blocking_uids += uids
             elif lease.expires_ms is None:
-                endless += uids
-    return list(dict.fromkeys([*awaited, *endless]))
+                endless_uids += uids
+    return list(dict.fromkeys([*blocking_uids, *endless_uids]))
 
 
 def read_failed_waits(statuses: Iterable[Status]) -> Flow[dict[str, ObjectRef]]:
-    """Read whose waits the failed ones of these objects have ended. Raises `Unavailable`."""
-    found: dict[str, ObjectRef] = {}
+    """Return, for each pod or other waiter, the failed object that has ended its wait. Raises `Unavailable`."""
+    failed_waits: dict[str, ObjectRef] = {}
     for status in [status for status in statuses if status.phase == "Failed"][:LATEST_READ]:
         keys = ObjectKeys(status.namespace, status.kind, status.name, status.key)
         try:
@@ -243,8 +283,8 @@ def read_failed_waits(statuses: Iterable[Status]) -> Flow[dict[str, ObjectRef]]:
                 pods.append(event.who)
             elif event.type in {"reset", "replaced", "waiting"}:  # the earlier waits belong to an earlier run
                 pods.clear()
-        found |= dict.fromkeys(pods, status.ref)
-    return found
+        failed_waits |= dict.fromkeys(pods, status.ref)
+    return failed_waits
 
 
 def named_object(what: str, namespace: str) -> ObjectRef | None:
@@ -256,26 +296,29 @@ def named_object(what: str, namespace: str) -> ObjectRef | None:
 
 
 def read_hosts(guest: str, what: str = "", locks: Sequence[ObjectRef] = ()) -> Flow[list[NamespaceSnapshot]]:
-    """Read the shared namespaces that a guest has access to, except those that Redis refuses this user.
+    """Read the shared namespaces that a guest has access to. Those that Redis denies to this user are left out.
 
-    `what` may name an object that comes first. `locks` are those of the guest's failed work. Raises `Unavailable`.
+    If `what` names an object, that is read first. `locks` are those that the guest's failed participants acquire.
+    Raises `Unavailable`.
     """
     host_snapshots = []
     for host in (yield from hosts(guest)):
         try:
             host_snapshots.append((yield from read_namespace_snapshot(host, named_object(what, host), locks)))
-        except Unreadable:  # all its guests write there, and none may keep another from explaining its own namespace
+        except Unreadable:
+            # All guests can write to the host. One guest's bad data must not keep another from explaining its waits.
             host_snapshots.append(NamespaceSnapshot(host, (), unread=1))
         except Unavailable as error:
+            # Skip the host only if Redis has answered with a lasting refusal.
             if error.is_transient or not error.answered:
                 raise
     return host_snapshots
 
 
 def read_object(ref: ObjectRef, named: str = "") -> Flow[tuple[list[Status], int]]:
-    """Read an object and those of its keys that are in use, also the `named` one.
+    """Read an object and, if it is keyed, its busy keys, its recently failed keys, and the key `named`.
 
-    Return them, and the number of busy keys that were not read. Raises `NotFound`, `Unavailable`.
+    Return their statuses, and the number of busy keys that were not read. Raises `NotFound`, `Unavailable`.
     """
     kind = Kind(ref.kind)
     status = yield from READERS[kind](ObjectKeys(ref.namespace, kind, ref.name), waiters=WAITERS_READ)
@@ -286,35 +329,35 @@ def read_object(ref: ObjectRef, named: str = "") -> Flow[tuple[list[Status], int
 
 
 def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
-    """Read the keys of an object that are in use or have failed, and the `named` one. Count those not read."""
+    """Read an object's busy keys, its recently failed keys, and the key `named`. Count the busy keys not read."""
     kind = Kind(ref.kind)
-    used = yield from read_keys(
+    busy_keys = yield from read_keys(
         ObjectKeys(ref.namespace, kind, ref.name), KEYS_READ, items=ITEMS_READ, waiters=WAITERS_READ
     )
-    found = list(used.statuses)
-    more = {named}
-    if kind.opens and used.total > len(found):
-        latest = yield from read_keys(ObjectKeys(ref.namespace, kind, ref.name), 0, LATEST_READ, items=0)
-        more |= {s.key for s in latest.statuses if getattr(s, "failures", ()) or s.phase == "Failed"}
-    for key in sorted(more - {"", *(status.key for status in found)}):
+    statuses = list(busy_keys.statuses)
+    further_keys = {named}
+    if kind.opens and busy_keys.total > len(statuses):
+        latest_keys = yield from read_keys(ObjectKeys(ref.namespace, kind, ref.name), 0, LATEST_READ, items=0)
+        further_keys |= {s.key for s in latest_keys.statuses if getattr(s, "failures", ()) or s.phase == "Failed"}
+    for key in sorted(further_keys - {"", *(status.key for status in statuses)}):
         with suppress(NotFound):
             keys = ObjectKeys(ref.namespace, kind, ref.name, key)
-            found.append((yield from READERS[kind](keys, waiters=WAITERS_READ)))
-    return found, max(0, used.busy - KEYS_READ)
+            statuses.append((yield from READERS[kind](keys, waiters=WAITERS_READ)))
+    return statuses, max(0, busy_keys.busy - KEYS_READ)
 
 
 def read_wait_notes(namespace: str) -> Flow[WaitNotes]:
-    """Read the waiters for objects that do not exist. Raises `Unavailable`."""
+    """Read the waiters for objects that do not exist, and the controller's notes. Raises `Unavailable`."""
     answer = yield Call(FUNCTIONS["awaited_read"], layout.awaited(namespace), (OBJECTS_READ, WAITERS_READ))
     reply = to_record(answer.reply, 2)
     queues, listening = (_by_object(rows_of(reply, name), namespace) for name in ("waiters", "listeners"))
     waiters = {ref: waiters_of(ref, rows) for ref, rows in queues.items()}
     listeners = {ref: named for ref, rows in listening.items() if (named := listeners_of(rows))}
-    without_room = yield from shortages.read(namespace)
+    hold_shortages = yield from shortages.read(namespace)
     idle_work = yield from idle.read(namespace)
     gated = yield from gated_pods.read(namespace)
     obstacles = (*parse(reply["obstacles"]), *(yield from read_refused(namespace)))
-    return WaitNotes(int(reply["now"]), waiters, listeners, obstacles, without_room, idle_work, gated)
+    return WaitNotes(int(reply["now"]), waiters, listeners, obstacles, hold_shortages, idle_work, gated)
 
 
 def _by_object(rows: list[dict[str, Any]], namespace: str) -> dict[ObjectRef, list[dict[str, Any]]]:

@@ -1,4 +1,8 @@
-"""What keeps pods from starting. Only the controller sees that; it leaves a note in Redis for `koncli explain`."""
+"""Writes and reads the controller's notes on what keeps pods from starting, or from being created.
+
+Only the controller sees that a pod cannot start, or that a ResourceQuota refuses a Job's pods. It stores such obstacles
+as JSON in Redis, where `koncli explain` finds them.
+"""
 
 from __future__ import annotations
 
@@ -21,22 +25,24 @@ if TYPE_CHECKING:
 __all__ = ["UNREADY", "Obstacle", "parse", "printable", "publish", "read_refused"]
 
 MOST: Final = 100
-LONGEST_TEXT: Final = 300
+"""The most entries of a list in a note."""
+MAX_TEXT_LENGTH: Final = 300
+"""The most characters of a text in a note."""
 
 
 class Obstacle(NamedTuple):
-    """A pod that cannot start or whose node is not ready or, as `KIND/NAME`, a workload whose pods are refused.
-
-    `pending_arrivals` are the objects that lack the arrivals or endpoints of such a workload. `others` are the pods
-    that free some of a ResourceQuota when they end. If no quota refuses the pods, `webhook` says what Konductor's
-    webhook does.
-    """
+    """A pod that cannot start or whose node is not ready, or a workload whose pods are refused."""
 
     who: str
+    """The name of the pod, or `KIND/NAME` of the workload."""
     text: str
+    """What is wrong, as text for users."""
     pending_arrivals: tuple[str, ...] = ()
+    """The objects that lack the arrivals or endpoints of the workload."""
     others: tuple[str, ...] = ()
+    """The pods that free some of the ResourceQuota when they end."""
     webhook: Literal["", "refuses", "is-down"] = ""
+    """What Konductor's webhook does, if the webhook rather than a quota keeps the pods from being created."""
 
     @property
     def is_workload(self) -> bool:
@@ -60,13 +66,17 @@ class Obstacle(NamedTuple):
         return unready_node(self.text)
 
 
-def publish(namespace: str, found: Sequence[Obstacle]) -> Flow[None]:
+def publish(namespace: str, obstacles: Sequence[Obstacle]) -> Flow[None]:
     """Replace the obstacles of a namespace. They vanish after a minute, unless they are published again."""
-    found = [each._replace(text=shortened(each.text, LONGEST_TEXT)) for each in found[:MOST]]
+    obstacles = [obstacle._replace(text=shortened(obstacle.text, MAX_TEXT_LENGTH)) for obstacle in obstacles[:MOST]]
     # Earlier releases blame a quota for each Job among the obstacles, so the webhook's refusals have their own key.
-    rows = [(each.who, each.text, each.pending_arrivals, each.others) for each in found if not each.webhook]
-    refused = [_stored_refusal(each) for each in found if each.webhook]
-    for key, note in ((layout.obstacles(namespace), rows), (layout.refused(namespace), refused)):
+    obstacle_rows = [
+        (obstacle.who, obstacle.text, obstacle.pending_arrivals, obstacle.others)
+        for obstacle in obstacles
+        if not obstacle.webhook
+    ]
+    refusal_rows = [_stored_refusal(obstacle) for obstacle in obstacles if obstacle.webhook]
+    for key, note in ((layout.obstacles(namespace), obstacle_rows), (layout.refused(namespace), refusal_rows)):
         yield Command(("SET", key, json.dumps(note), "PX", WAITER_TTL) if note else ("UNLINK", key))
 
 
@@ -82,7 +92,10 @@ def _stored_refusal(refusal: Obstacle) -> dict[str, object]:
 
 
 def read_refused(namespace: str) -> Flow[tuple[Obstacle, ...]]:
-    """Read the workloads without pods because of the webhook. Any pod may write there, so malformed ones are none."""
+    """Read the workloads that have no pods because of the webhook.
+
+    Any pod may write to the note's key, so a malformed note counts as none.
+    """
     try:
         stored = yield Command(("GET", layout.refused(namespace)))
     except Unreadable:
@@ -102,7 +115,7 @@ def read_refused(namespace: str) -> Flow[tuple[Obstacle, ...]]:
 
 
 def parse(stored: str) -> tuple[Obstacle, ...]:
-    """Return the obstacles in a stored text; none if the controller has not written it."""
+    """Return the obstacles in the stored note. Return none if the note is empty or malformed."""
     try:
         return tuple(
             Obstacle(
@@ -115,6 +128,6 @@ def parse(stored: str) -> tuple[Obstacle, ...]:
 
 
 def printable(text: object) -> str:
-    """Return text that any pod may have written as one short line."""
-    line = str(text)[:LONGEST_TEXT]
+    """Return a value as one short line without control characters. Any pod may have written the value."""
+    line = str(text)[:MAX_TEXT_LENGTH]
     return line if line.isprintable() else "".join(char if char.isprintable() else " " for char in line)

@@ -1,4 +1,9 @@
-"""Holds whose next pod lacks room. The controller leaves a note in their locks' namespace for `koncli explain`."""
+"""Writes and reads the controller's note on holds whose next pod lacks room.
+
+A *hold* is a lock that belongs to a whole Job or pipeline run. Its next pod may fit on no node, or exceed a quota, and
+the pods that take up the room may be waiting for that very lock. The controller stores such shortages as JSON in the
+namespace of the lock, where `koncli explain` finds them.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +61,7 @@ def publish(namespace: str, shortages: Sequence[Shortage]) -> Flow[None]:
 
 
 def read(namespace: str) -> Flow[tuple[Shortage, ...]]:
-    """Read the shortages of a namespace. Any pod may write there, so a malformed note counts as none."""
+    """Read the shortages of a namespace. Any pod may write to their key, so a malformed note counts as none."""
     try:
         stored = yield Command(("GET", layout.shortages(namespace)))
     except Unreadable:

@@ -1,4 +1,8 @@
-"""Read objects: a consistent snapshot of each, as the status model of its kind."""
+"""Reads objects from Redis, and turns each reply into the status model of the object's kind.
+
+One Redis Function reads a whole object, so its status is a consistent *snapshot*. There are two sorts of objects: those
+with *permits* (semaphores, locks and onces), and *latches* (barriers, wait groups and gates).
+"""
 
 from __future__ import annotations
 
@@ -77,20 +81,24 @@ LISTENERS_SHOWN: Final = 200
 
 
 def _status(keys: ObjectKeys, words: list[Any]) -> Any:  # noqa: ANN401 - the status of the object's kind
-    """Return the status in a reply. Raises `NotFound`.
+    """Return the status in the reply of a `*_read` function. Raises `NotFound`.
 
-    Single values come from the object's hash and from the reply, by their names. Only lists, and what is derived, need
-    code of their kind.
+    The reply has a code, the milliseconds until the next change, and then names and values by turns. The model's
+    decoder takes single values by their names from the reply and from the object's hash, `meta`. Only lists and derived
+    values need code for each kind.
     """
     if words[0] == Code.ABSENT:
         raise absent(keys)
     reply = to_record(words, 2)
     meta = to_record(reply["hash"])
-    if "limit" in meta:  # see lua/lib/limits.lua
+    # With slots or a pause, `permits` is 0 so that earlier releases grant nothing. `limit` has the real number, and
+    # `alllimit` and `allslots` also count the paused slots. See lua/lib/limits.lua.
+    if "limit" in meta:
         meta["permits"] = meta["limit"]
         if "narrowed" in meta and "allslots" in meta:
             meta |= {"permits": meta["alllimit"], "slots": meta["allslots"]}
-    if not meta.get("keyttl"):  # an earlier release leaves them behind when it replaces a keyed semaphore
+    # An earlier release leaves the overrides behind when it replaces a keyed semaphore with one that is not keyed.
+    if not meta.get("keyttl"):
         meta.pop("overrides", None)
     return decoder(STATUSES[keys.kind])(
         meta | reply,
@@ -100,7 +108,7 @@ def _status(keys: ObjectKeys, words: list[Any]) -> Any:  # noqa: ANN401 - the st
         labels={str(name): str(value) for name, value in json.loads(meta.get("labels", "{}")).items()},
         next_change_ms=int(words[1]),
         spec=decoder(SPECS[keys.kind])(meta, keyed=bool(meta.get("keyttl"))),
-        **(_of_latch if keys.kind in _LATCHES else _of_permits)(keys, reply, meta),
+        **(_latch_fields if keys.kind in _LATCH_KINDS else _permit_fields)(keys, reply, meta),
     )
 
 
@@ -108,9 +116,9 @@ def _status(keys: ObjectKeys, words: list[Any]) -> Any:  # noqa: ANN401 - the st
 
 
 def listeners_of(rows: Iterable[dict[str, Any]]) -> tuple[Listener, ...]:
-    """Return the waiters of a latch from rows of request and name, the longest wait first. Skip those without a name.
+    """Return the waiters of a latch, the longest wait first. Waiters without a holder's name are left out.
 
-    In Redis, the time in milliseconds at which the wait began comes before the name.
+    Each row has `request` and `who`. The latter is `<start of the wait in ms> <pod or -> <holder>`.
     """
     listeners = []
     for row in rows:
@@ -119,7 +127,7 @@ def listeners_of(rows: Iterable[dict[str, Any]]) -> tuple[Listener, ...]:
         if holder:
             pod, within = split_place("" if pod == NO_POD else pod)
             listeners.append(decoder(Listener)(row, holder=holder, pod=pod, within=within, since_ms=int(since)))
-    return tuple(sorted(listeners, key=lambda each: (each.since_ms, each.holder, each.request)))
+    return tuple(sorted(listeners, key=lambda listener: (listener.since_ms, listener.holder, listener.request)))
 
 
 # ---------------------------------------------------------------------- permits
@@ -132,15 +140,16 @@ def read_permits(keys: ObjectKeys, holders: int = HOLDERS_SHOWN, waiters: int = 
     return cast("PermitStatus", _status(keys, answer.reply))
 
 
-def _of_permits(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -> dict[str, Any]:
+def _permit_fields(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -> dict[str, Any]:
+    """Return the lists and derived fields of the status of an object with permits."""
     own_pause, parents_pause = reply.get("pauses", ("", ""))
     newest = Newest.parse(meta.get("latest") if "conflict" in meta else "")
-    winners = {newest.stops: newest.holder} if meta.get("conflict") == "Replace" else {}
+    winner_by_token = {newest.stops: newest.holder} if meta.get("conflict") == "Replace" else {}
     max_hold_ms = int(meta.get("maxhold") or 0)
     values: dict[str, Any] = {
         "pauses": Pause.in_force(own_pause, parents_pause, keys.key),
         "holders": tuple(
-            _holder(keys, row, winners.get(row["token"], ""), max_hold_ms) for row in rows_of(reply, "holders")
+            _holder(keys, row, winner_by_token.get(row["token"], ""), max_hold_ms) for row in rows_of(reply, "holders")
         ),
         "waiters": waiters_of(keys, rows_of(reply, "waiters")),
         "holds": tuple(map(decoder(Hold), rows_of(reply, "holds"))),
@@ -168,51 +177,61 @@ _PERMIT_COUNTERS: Final = {
     "waited": "waitedMs",
     "longest": "longestWaitMs",
 }
+"""A field of the object's hash → its name in the `counters` of the status."""
 
 
 def _members(names: str) -> tuple[LeaseMember, ...]:
+    """Return the pods or clients that share a lease or a request, from their stored names, one on each line."""
     return tuple(LeaseMember(**split_member(name)) for name in sorted(names.split("\n")) if name) if names else ()
 
 
-def _who(of: ObjectKeys | ObjectRef, row: dict[str, Any]) -> dict[str, Any]:
-    """Return what is derived of a holder or a waiter."""
+def _client_fields(resource: ObjectKeys | ObjectRef, row: dict[str, Any]) -> dict[str, Any]:
+    """Return the derived fields that a `Holder` and a `Waiter` have in common."""
     pod, within = split_place(row["pod"])
-    mode = mode_of(int(row["permits"])) if of.kind == Kind.RWMUTEX else ""
-    return {"pod": pod, "within": within, "mode": mode, "namespace": guest_of(row["holder"], of.namespace)}
+    mode = mode_of(int(row["permits"])) if resource.kind == Kind.RWMUTEX else ""
+    return {"pod": pod, "within": within, "mode": mode, "namespace": guest_of(row["holder"], resource.namespace)}
 
 
 def _holder(keys: ObjectKeys, row: dict[str, Any], winner: str, max_hold_ms: int) -> Holder:
+    """Return the holder in a row. `winner` is the holder whose newer request has asked this one to stop, if any."""
     if not row["since"]:  # the lease's hash has expired just now
         row |= {"permits": row["permits"] or 1, "since": 0}
     elif max_hold_ms:
         row["due"] = int(row["since"]) + max_hold_ms
-    else:  # the removal of the limit takes a request to stop back
+    else:  # without `maxHold` no lease is overdue, even if it was marked before `maxHold` was removed
         row["overdue"] = ""
-    return decoder(Holder)(row, members=_members(row["members"]), superseded_by=winner, **_who(keys, row))
+    return decoder(Holder)(row, members=_members(row["members"]), superseded_by=winner, **_client_fields(keys, row))
 
 
-def waiters_of(of: ObjectKeys | ObjectRef, rows: Iterable[dict[str, Any]]) -> tuple[Waiter, ...]:
+def waiters_of(resource: ObjectKeys | ObjectRef, rows: Iterable[dict[str, Any]]) -> tuple[Waiter, ...]:
     """Return the waiters in the rows of a queue."""
     return tuple(
-        decoder(Waiter)(row, position=position, followers=_members(row.get("followers", "")), **_who(of, row))
+        decoder(Waiter)(
+            row, position=position, followers=_members(row.get("followers", "")), **_client_fields(resource, row)
+        )
         for position, row in enumerate(rows, 1)
     )
 
 
 # ---------------------------------------------------------------------- latches
 
-_LATCHES: Final = frozenset({Kind.BARRIER, Kind.WAITGROUP, Kind.GATE})
+_LATCH_KINDS: Final = frozenset({Kind.BARRIER, Kind.WAITGROUP, Kind.GATE})
 
 
 def _has_later_success(reply: dict[str, Any], meta: dict[str, str]) -> bool:
-    """Compare runs by their Jobs, if those are known: an old run may create its key late, by its failure."""
+    """Return whether the key of a later run than this key's has opened.
+
+    Runs are compared by the creation of their oldest Jobs or pods, if those times are known and differ, and otherwise
+    by the epochs of their keys. Epochs alone can mislead: an old run may create its key late, by its failure.
+    """
     own_ms, succeeded_ms = int(meta.get("began") or 0), int(reply.get("succeededbegan") or 0)
     if own_ms and succeeded_ms and own_ms != succeeded_ms:
         return succeeded_ms > own_ms
     return int(reply.get("succeeded") or 0) > int(meta["epoch"])
 
 
-def _of_latch(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -> dict[str, Any]:
+def _latch_fields(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -> dict[str, Any]:
+    """Return the lists and derived fields of the status of a barrier, wait group or gate."""
     values: dict[str, Any] = {"waiters": listeners_of(rows_of(reply, "listeners"))}
     values["has_later_success"] = _has_later_success(reply, meta)
     if meta["phase"] not in {"Waiting", "Failed"}:
@@ -236,11 +255,14 @@ def _of_latch(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -> 
             values["last_opened_cycle"] = int(meta.get("lastcycle") or 0)
         else:
             values |= {"cycle": None, "last_opened_cycle": None}
-    return values | _of_participants(rows_of(reply, "coming"), meta)
+    return values | _participant_fields(rows_of(reply, "coming"), meta)
 
 
-def _of_participants(coming: list[dict[str, Any]], meta: dict[str, str]) -> dict[str, Any]:
-    """Return who is missing and who has failed, until the object opens."""
+def _participant_fields(coming: list[dict[str, Any]], meta: dict[str, str]) -> dict[str, Any]:
+    """Return the missing and the failed participants of a barrier or wait group, until it opens.
+
+    `coming` has a row for each participant that is expected or has failed.
+    """
     values: dict[str, Any] = {"counters": {"repeats": int(meta.get("repeats") or 0)}}
     if meta["phase"] in {"Waiting", "Failed"}:
         values["missing"] = tuple(map(decoder(Missing), sorted(coming, key=lambda row: row["name"])))
@@ -256,10 +278,10 @@ def _of_participants(coming: list[dict[str, Any]], meta: dict[str, str]) -> dict
 
 def _failure(stored: dict[str, Any]) -> Failure:
     """Return a stored failure with values of the right types: users may write anything in their namespace."""
-    stored = failure_facts(str(stored["reason"])) | stored  # earlier formats lack these
+    stored = failure_facts(str(stored["reason"])) | stored  # earlier releases have stored these fields only in `reason`
     types: dict[object, Any] = {"str": str, "int": int, "bool": bool}
-    known = [field for field in fields(Failure) if field.name in stored]
-    return Failure(**{field.name: types[field.type](stored[field.name]) for field in known})
+    stored_fields = [field for field in fields(Failure) if field.name in stored]
+    return Failure(**{field.name: types[field.type](stored[field.name]) for field in stored_fields})
 
 
 @reads
@@ -296,13 +318,13 @@ READERS: Final[dict[Kind, Callable[..., Flow[Any]]]] = {
     Kind.WAITGROUP: read_waitgroup,
     Kind.GATE: read_gate,
 }
-"""The reader of each kind. All take an object's keys and a limit of `waiters`."""
+"""The flow that reads each kind. All take an object's keys, and the keyword `waiters` to limit that list."""
 
 
 def read_summary(keys: ObjectKeys) -> Flow[Any]:
     """Return a snapshot with short or empty lists, which takes less time."""
-    lists = {Kind.BARRIER: (0, 0), Kind.WAITGROUP: (0, 0), Kind.GATE: (0,)}
-    return READERS[keys.kind](keys, *lists.get(keys.kind, (1, 0)))
+    list_limits = {Kind.BARRIER: (0, 0), Kind.WAITGROUP: (0, 0), Kind.GATE: (0,)}
+    return READERS[keys.kind](keys, *list_limits.get(keys.kind, (1, 0)))
 
 
 # ------------------------------------------------------------------------- keys
@@ -321,45 +343,54 @@ class KeysStatus:
     now_ms: int
     """The server's time, in milliseconds since 1970."""
     next_change_ms: int
-    """The next time at which the status changes without a call."""
+    """The milliseconds until the status of one of these keys changes without a call; -1 if none will."""
     statuses: tuple[Status, ...]
     """The keys: the busiest first, then the newest, then those used last."""
 
 
-KEY_PAGES: Final = 1_000
-"""Pages after which a read of keys ends, in case that they change as fast as they are read."""
+MAX_KEY_PAGES: Final = 1_000
+"""The most pages of one read. Without a limit, it would not end if keys changed as fast as they are read."""
 
 
 @reads
 def read_keys(
     keys: ObjectKeys, busiest: int, latest: int = 0, skip: int = 0, *, items: int = 1, waiters: int = 0
 ) -> Flow[KeysStatus]:
-    """Read up to `busiest` busy keys of a keyed object after the first `skip`, and up to `latest` that were used last.
+    """Read some keys of a keyed object: the busiest ones, those used last, or both.
 
-    `items` limits the holders, arrivals or members that are listed of each key, and `waiters` its waiters. The keys are
-    read in pages, between which Redis serves other clients.
+    A key is busy if it is held or waited for. Up to `busiest` busy keys are read, after the first `skip` of them, and
+    up to `latest` keys that were used last. `items` limits the holders, arrivals or members that are listed of each
+    key, and `waiters` its waiters. The keys are read in pages, between which Redis serves other clients.
     """
     limits = (waiters,) if keys.kind is Kind.GATE else (items, waiters)
     pages = (yield from _key_pages(keys, "busy", skip, busiest, limits)) if busiest or not latest else []
     pages += (yield from _key_pages(keys, "latest", 0, latest, limits)) if latest else []
     statuses = {status.key: status for page in pages for status in page.statuses}
-    last = pages[-1]
-    changes = [max(0, page.now_ms + page.next_change_ms - last.now_ms) for page in pages if page.next_change_ms >= 0]
-    return replace(last, next_change_ms=min(changes, default=-1), statuses=tuple(statuses.values()))
+    last_page = pages[-1]
+    changes = [
+        max(0, page.now_ms + page.next_change_ms - last_page.now_ms) for page in pages if page.next_change_ms >= 0
+    ]
+    return replace(last_page, next_change_ms=min(changes, default=-1), statuses=tuple(statuses.values()))
 
 
-def _key_pages(keys: ObjectKeys, which: str, rank: int, count: int, limits: tuple[int, ...]) -> Flow[list[KeysStatus]]:
-    """Read `count` keys of the list `which` from a rank on, and the newest key with the first of the latest."""
+def _key_pages(
+    keys: ObjectKeys, list_name: str, rank: int, count: int, limits: tuple[int, ...]
+) -> Flow[list[KeysStatus]]:
+    """Read up to `count` keys of the list `busy` or `latest`, from position `rank` on.
+
+    The first page of `latest` also has the key that was created last. `limits` are the arguments with which each key is
+    read.
+    """
     pages: list[KeysStatus] = []
     end = rank + count
-    while len(pages) < KEY_PAGES:
-        answer = yield Call(FUNCTIONS["keys_read"], keys.meta, (which, rank, end - rank, *limits))
+    while len(pages) < MAX_KEY_PAGES:
+        answer = yield Call(FUNCTIONS["keys_read"], keys.meta, (list_name, rank, end - rank, *limits))
         _, next_change_ms, now_ms, total, busy, longest, rank, *rows = answer.reply
         statuses = tuple(
             _status(ObjectKeys(keys.namespace, keys.kind, keys.name, unescaped(escaped)), reply)
             for escaped, reply in zip(rows[::2], rows[1::2], strict=True)
         )
         pages.append(KeysStatus(int(total), int(busy), float(longest), int(now_ms), int(next_change_ms), statuses))
-        if rank >= min(end, int(busy if which == "busy" else total)):
+        if rank >= min(end, int(busy if list_name == "busy" else total)):
             break
     return pages
