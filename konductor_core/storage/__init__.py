@@ -1,1 +1,1 @@
-"""The layout of Redis: keys, reply codes, scripts, and the rights of users."""
+"""What Konductor has in Redis: its keys, its Redis Functions and their reply codes, and the rights of its users."""

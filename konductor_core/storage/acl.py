@@ -1,10 +1,13 @@
-"""ACL rules for Redis users: one that is limited to a namespace, and the controller's.
+"""The ACL rules for the controller's Redis user, and for a *tenant*: a user that is limited to one namespace.
 
-    ACL SETUSER team-a on >password <tenant("team-a"), word by word>
+The functions return arguments of ACL SETUSER:
+
+    redis.execute_command("ACL", "SETUSER", "team-a", "on", ">password", *tenant("team-a"))
 
 Redis checks the keys and channels that a function touches against the user who calls it, so a tenant reaches nothing
-beyond its own namespace, with any arguments. It can neither send scripts nor load functions: one that never ends would
-stop the server for all. No command that shows keys, users, connections or settings of others is among these.
+beyond its own namespace, with any arguments. A tenant can neither send scripts nor load functions, because code that
+never ends would stop the server for all. Nor has it a command that shows keys, users, connections or settings of
+others.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ CLIENT_COMMANDS: Final = (
     "client|setname",  # the URL's client_name
     "cluster|slots",
     "fcall",
-    "persist",  # to a replica: it refuses
+    "persist",  # a write, which a replica refuses
     "ping",  # the URL's health_check_interval
     "select",  # the URL's database
     "smembers",  # the list of all objects
@@ -41,7 +44,7 @@ CLIENT_COMMANDS: Final = (
     "xrange",
     "xrevrange",
 )
-"""Commands that the drivers send."""
+"""Commands that the library's clients send."""
 
 FUNCTION_COMMANDS: Final = (
     *("get", "persist", "pexpire", "pexpireat", "pttl", "set", "time", "type", "unlink"),
@@ -50,10 +53,10 @@ FUNCTION_COMMANDS: Final = (
     *("zadd", "zcard", "zcount", "zrange", "zrangebyscore", "zrank", "zrem", "zremrangebyrank"),
     "zscore",
 )
-"""Commands that the functions call; a test compares them with `lua/`."""
+"""Commands that the Redis Functions call; a test compares them with `lua/`."""
 
 SCRIPT_COMMANDS: Final = ("del", "eval", "evalsha", "zremrangebyscore")
-"""Further commands of releases that sent scripts."""
+"""Further commands for clients of earlier releases, which sent scripts."""
 
 CONTROLLER_COMMANDS: Final = (
     *("acl|deluser", "acl|getuser", "acl|list", "acl|save", "acl|setuser", "acl|users"),  # a user for each namespace
@@ -62,7 +65,7 @@ CONTROLLER_COMMANDS: Final = (
     *("function|delete", "function|list", "function|load", "script|flush"),
     *("psubscribe", "punsubscribe"),  # the nudges of all namespaces
     "role",  # replicas have users of their own
-    "scard",  # to list no namespace with too many objects
+    "scard",  # to see if a namespace has too many objects to list
 )
 """Further commands of the controller."""
 
@@ -70,27 +73,30 @@ BUNDLED_COMMANDS: Final = ("config|get", "config|set")
 """Further commands of the controller in the chart's Redis: for its certificate, its plain port and its reserve."""
 
 COMMANDS: Final = ("-@all", *(f"+{name}" for name in sorted({*CLIENT_COMMANDS, *FUNCTION_COMMANDS})))
-"""The commands of a tenant, as words of ACL SETUSER."""
+"""The commands of a tenant, as arguments of ACL SETUSER."""
 
 READ_INSTALLATION: Final = f"%R~{keys.INSTALLATION}"
-"""The word that lets `koncli doctor` and `explain` see which installation Redis belongs to."""
+"""The rule that lets `koncli doctor` and `explain` see which installation Redis belongs to."""
 
 
 def keys_and_channels(namespace: str) -> tuple[str, str]:
-    """Return the words that give a user access to one more namespace."""
+    """Return the arguments of ACL SETUSER that give a user access to one more namespace."""
     everything = keys.everything(namespace)
     return f"~{everything}", f"&{everything}"
 
 
 def tenant(namespace: str, *, scripts: bool = False) -> tuple[str, ...]:
-    """Return the words of ACL SETUSER that limit a user to one namespace. With `scripts`, it may send scripts."""
-    more = [f"+{name}" for name in SCRIPT_COMMANDS] if scripts else []
-    return ("resetkeys", "resetchannels", "clearselectors", *COMMANDS, *more, *keys_and_channels(namespace))
+    """Return the arguments of ACL SETUSER that limit a user to one namespace. With `scripts`, it may send scripts."""
+    script_commands = [f"+{name}" for name in SCRIPT_COMMANDS] if scripts else []
+    return ("resetkeys", "resetchannels", "clearselectors", *COMMANDS, *script_commands, *keys_and_channels(namespace))
 
 
 def controller(*, bundled: bool = False) -> tuple[str, ...]:
-    """Return the words of ACL SETUSER for the controller: all namespaces, and the right to create users."""
+    """Return the arguments of ACL SETUSER for the controller: all namespaces, and the right to create users.
+
+    `bundled` is for the Redis of the Helm chart, which the controller also configures.
+    """
     commands = (*COMMANDS, *(f"+{name}" for name in (*CONTROLLER_COMMANDS, *(BUNDLED_COMMANDS if bundled else ()))))
-    # A pattern may be subscribed to only where a user's rule is that very pattern.
-    places = ("~konductor:*", "&konductor:*", f"&{keys.ALL_NUDGES}")
-    return ("resetkeys", "resetchannels", "clearselectors", *commands, *places)
+    # Redis allows PSUBSCRIBE only if a rule has exactly that pattern, so `&konductor:*` does not cover the nudges.
+    patterns = ("~konductor:*", "&konductor:*", f"&{keys.ALL_NUDGES}")
+    return ("resetkeys", "resetchannels", "clearselectors", *commands, *patterns)

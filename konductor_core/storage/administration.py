@@ -1,4 +1,8 @@
-"""The administrative commands of the controller, which managed services often lack, and what each is needed for."""
+"""The administrative commands of the controller, and what does not work without each.
+
+Managed Redis services often lack or deny these commands. The controller and `koncli doctor` find out by sending each
+one with harmless arguments.
+"""
 
 from __future__ import annotations
 
@@ -9,49 +13,53 @@ if TYPE_CHECKING:
 
 __all__ = ["OF_USERS", "Trial", "sentence", "trials"]
 
-_USERS: Final = "namespaces get no Redis users, so set controller.tenancy=shared"
-_QUOTAS: Final = "namespaces have no quotas in Redis"
-OF_USERS: Final = (_USERS, _QUOTAS)
-"""Losses that do not matter where all namespaces share one user."""
-_NOBODY: Final = "konductor-_trial"
-"""The user of no namespace."""
+_NO_USERS: Final = "namespaces get no Redis users, so set controller.tenancy=shared"
+_NO_QUOTAS: Final = "namespaces have no quotas in Redis"
+OF_USERS: Final = (_NO_USERS, _NO_QUOTAS)
+"""The losses that do not matter if all namespaces share one Redis user."""
+_UNUSED_NAME: Final = "konductor-_trial"
+"""A name that no namespace's user has, because the name of a namespace cannot contain `_`."""
 
 
 class Trial(NamedTuple):
-    """A command, arguments with which it changes nothing, and the `loss` without it."""
+    """A harmless call that shows whether Redis allows a command."""
 
     command: str
     arguments: tuple[str, ...]
+    """Arguments with which the command changes nothing."""
     loss: str
+    """What does not work without the command, as a clause for users."""
 
     @property
     def words(self) -> tuple[str, ...]:
-        """The whole command."""
+        """The command with its arguments, as it is sent."""
         return (*self.command.split(), *self.arguments)
 
 
 def trials(key: str) -> tuple[Trial, ...]:
-    """Return a trial of each command. `key` is one that the server owns."""
+    """Return a trial of each command. `key` must be served by the server that is tried, which matters in a cluster."""
     return (
-        Trial("ACL SETUSER", (_NOBODY, "no-rule"), _USERS),
-        Trial("ACL GETUSER", (_NOBODY,), _USERS),
-        Trial("ACL DELUSER", (_NOBODY,), _USERS),
-        Trial("ACL USERS", (), _USERS),
-        Trial("ACL LIST", (), _QUOTAS),
-        Trial("CLIENT KILL", ("USER", _NOBODY), _QUOTAS),
-        Trial("CLIENT LIST", ("ID", "1"), _QUOTAS),
-        Trial("EVAL", ("return 0", "0"), _QUOTAS),
-        Trial("MEMORY USAGE", (key,), _QUOTAS),
-        Trial("SCAN", ("0", "COUNT", "1"), _QUOTAS),
+        Trial("ACL SETUSER", (_UNUSED_NAME, "no-rule"), _NO_USERS),
+        Trial("ACL GETUSER", (_UNUSED_NAME,), _NO_USERS),
+        Trial("ACL DELUSER", (_UNUSED_NAME,), _NO_USERS),
+        Trial("ACL USERS", (), _NO_USERS),
+        Trial("ACL LIST", (), _NO_QUOTAS),
+        Trial("CLIENT KILL", ("USER", _UNUSED_NAME), _NO_QUOTAS),
+        Trial("CLIENT LIST", ("ID", "1"), _NO_QUOTAS),
+        Trial("EVAL", ("return 0", "0"), _NO_QUOTAS),
+        Trial("MEMORY USAGE", (key,), _NO_QUOTAS),
+        Trial("SCAN", ("0", "COUNT", "1"), _NO_QUOTAS),
         Trial("INFO", ("cluster",), "eviction and memory use go unnoticed"),
         Trial("ROLE", (), "only the master gets the users of namespaces"),
         Trial("FUNCTION LOAD", ("",), "another user must load the functions"),
-        Trial("FUNCTION LIST", ("LIBRARYNAME", _NOBODY), "lost functions are loaded only when they are called"),
-        Trial("FUNCTION DELETE", (_NOBODY,), "functions of earlier releases stay"),
+        Trial("FUNCTION LIST", ("LIBRARYNAME", _UNUSED_NAME), "lost functions are loaded only when they are called"),
+        Trial("FUNCTION DELETE", (_UNUSED_NAME,), "functions of earlier releases stay"),
     )
 
 
 def sentence(missing: Collection[Trial]) -> str:
-    """Return the missing commands, with the consequence of each."""
-    losses = {each.loss: [other.command for other in missing if other.loss == each.loss] for each in missing}
-    return "; ".join(f"without {', '.join(commands)}, {loss}" for loss, commands in losses.items())
+    """Return a text like `without ACL LIST, SCAN, namespaces have no quotas in Redis`, with a part for each loss."""
+    commands_by_loss = {
+        trial.loss: [other.command for other in missing if other.loss == trial.loss] for trial in missing
+    }
+    return "; ".join(f"without {', '.join(commands)}, {loss}" for loss, commands in commands_by_loss.items())

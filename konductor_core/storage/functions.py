@@ -1,7 +1,8 @@
-"""The Redis Functions that do all the work. The header of each file in `lua/` lists its key, arguments and reply.
+"""The names of the Redis Functions. The header of each file in `lua/` lists a function's key, arguments and reply.
 
-`make generate` builds them into one text, which the module `library` keeps in memory. So a process can load them,
-and release its leases, after the package was upgraded or removed on disk, or with no file descriptor left.
+`make generate` builds the functions into one library, whose text the module `library` keeps in memory. So a process can
+still load them, and release its leases, after the package was upgraded or removed on disk, or when it has no file
+descriptor left.
 """
 
 from __future__ import annotations
@@ -13,10 +14,10 @@ from konductor_core.storage.library import NAME, OPERATIONS
 __all__ = ["AT_MAXMEMORY", "FUNCTIONS", "LAST_USED"]
 
 FUNCTIONS: Final = {operation: f"{NAME}_{operation}" for operation in OPERATIONS}
-"""The function of each operation. Its name begins with that of the library's version."""
+"""An operation, such as `permit_acquire` → its function. The prefix is the library's name, which has its version."""
 
 AT_MAXMEMORY: Final = "_at_maxmemory"
-"""The end of the name of a function's twin, which does what it can without memory."""
+"""The suffix of a function's variant that also runs at `maxmemory`, and rejects only what needs more memory."""
 
 LAST_USED: Final = "_used"
-"""The end of the name of the function that returns when the version was last called, in ms."""
+"""The suffix of the function that returns when this version of the library was last called, in ms."""
