@@ -143,11 +143,11 @@ _LAZY = {
     "Settings": "settings.config",
     "WaitGroup": "handles._sync.latches",
 }
-"""Imported when first used: each needs many modules."""
+"""A public name → its module, which is imported at the first use of the name, because it needs many other modules."""
 
 keep_former_modules()
 
-if not TYPE_CHECKING:  # a type checker would take any name for one of these
+if not TYPE_CHECKING:  # a type checker that saw `__getattr__` would accept any misspelt name
 
     def __getattr__(name: str) -> object:
         if name not in _LAZY:

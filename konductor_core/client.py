@@ -23,8 +23,8 @@ class Konductor(client.Konductor):
     of redis-py, valkey-py or fakeredis, and opens connections like that client's; it never uses or closes the client.
 
     An argument that is not given comes from `KONDUCTOR_*` variables, then from the config file, then from the pod.
-    Without a `holder`, each lease gets a holder of its own. `credential_provider` is one as redis-py has them:
-    each new connection asks it for user name and password. `call_timeout` limits each call to Redis, with its
+    Without a `holder`, each lease gets a holder of its own. `credential_provider` is a `CredentialProvider` of
+    redis-py: each new connection asks it for user name and password. `call_timeout` limits each call to Redis, with its
     retries. Raises `InvalidInput`.
     """
 

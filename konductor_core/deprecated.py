@@ -1,4 +1,9 @@
-"""Import paths of earlier releases, and the warning about a former name."""
+"""Keeps the import paths and names of earlier releases working, with a `DeprecationWarning`.
+
+`konductor_core.acl`, for example, has moved to `konductor_core.storage.acl`. No file is left at the former path.
+Instead, a finder on `sys.meta_path` looks that path up in the tables below, and makes a module with the names of the
+present one.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +38,7 @@ _SUBFOLDERS: Final = {
     "flows.reading": "obstacles snapshots",
     "flows.maintenance": "guests presence pulse restore",
 }
-"""Folder → its modules that were once in the folder at the top of its path."""
+"""Folder → its modules that were once directly in the top folder, as `flows.protocol.steps` was `flows.steps`."""
 MOVED: Final = {
     **{
         f"{folder.partition('.')[0]}.{name}": f"{folder}.{name}"
@@ -127,7 +132,7 @@ RENAMED: Final = {
     "handles.holding": {"_copy": "handles.lease_base:_copy"},  # the pickle of a lease names this function
     "handles.permits": {"Asking": "handles._sync.permits:AcquireOptions"},
 }
-"""Former module → its names that the present one lacks → their module and name."""
+"""Former module → its names that the present module lacks → where each is now, as `module:name`."""
 
 FORMER_NAMES: Final = {
     "AcquireReply": "Reply",
@@ -182,13 +187,20 @@ FORMER_NAMES: Final = {
     "state_from_status": "fact_of",
     "stateful_set_state": "stateful_set_fact",
 }
-"""Present name → the former one. A former module that has the present name has the former one too."""
+"""Present name → the former one. Where the present module has the present name, its former module gets both."""
 
-_UPKEEP: Final = ("dirty_set", "gated_waiters", "namespace_markers", "object_metadata", "pod_arrivals", "reclaiming")
-_SPLIT: Final = {"flows.upkeep": _UPKEEP, "flows.maintenance.upkeep": _UPKEEP}
-"""Former module that `MOVED` leads to a folder → the modules in that folder that have its names."""
+_UPKEEP_PARTS: Final = (
+    "dirty_set",
+    "gated_waiters",
+    "namespace_markers",
+    "object_metadata",
+    "pod_arrivals",
+    "reclaiming",
+)
+_SPLIT_MODULES: Final = {"flows.upkeep": _UPKEEP_PARTS, "flows.maintenance.upkeep": _UPKEEP_PARTS}
+"""Former module that was split into a folder → the modules of that folder that now have its names."""
 
-_CONSTANTS: Final[dict[str, dict[str, object]]] = {
+_DROPPED_CONSTANTS: Final[dict[str, dict[str, object]]] = {
     "keys": {
         "LATCH_PARTS": ("waiters", "events"),
         "PARTS_OF": {"barrier": ("arrivals", "cycles"), "waitgroup": ("members", "finished")},
@@ -204,12 +216,15 @@ def warn_renamed(former: str, present: str, *, stacklevel: int = 3) -> None:
 
 
 def moved_name(former: str, name: str, *modules: str) -> object:
-    """Return what a module that was split had under `name`, from one of `modules`, with a warning."""
+    """Return `name` from the first of `modules` that has it, with a warning. Raises `AttributeError`.
+
+    This is for the `__getattr__` of the module `former`, which still exists, but some of whose names have moved.
+    """
     for module in () if name.startswith("_") else modules:
-        found = vars(import_module(PACKAGE + module))
-        if name in found:
+        module_names = vars(import_module(PACKAGE + module))
+        if name in module_names:
             warn_renamed(f"{former}.{name}", f"{PACKAGE}{module}.{name}", stacklevel=4)
-            return found[name]
+            return module_names[name]
     raise AttributeError(f"module {former!r} has no attribute {name!r}")
 
 
@@ -252,10 +267,11 @@ class _FormerModules:
         """Let Python create an empty module."""
 
     def exec_module(self, module: ModuleType) -> None:
+        """Fill the empty former module with the names of the present one, and warn."""
         present = import_module(cast("str", self._present_name(module.__name__)))
         warn_renamed(module.__name__, "the names in konductor_core" if "._" in present.__name__ else present.__name__)
         former = module.__name__.removeprefix(PACKAGE)
-        parts = [import_module(f"{present.__name__}.{part}") for part in _SPLIT.get(former, ())]
+        parts = [import_module(f"{present.__name__}.{part}") for part in _SPLIT_MODULES.get(former, ())]
 
         names = vars(module)
         exported: list[str] = []
@@ -263,6 +279,7 @@ class _FormerModules:
             names.update({name: value for name, value in vars(source).items() if _is_offered(name)})
             exported += getattr(source, "__all__", ())
 
+        # Add the former names of renamed classes, functions and constants.
         for present_name, former_name in self._former_names.items():
             if present_name in names:
                 names.setdefault(former_name, names[present_name])
@@ -271,7 +288,8 @@ class _FormerModules:
         if exported:
             names["__all__"] = exported
 
-        names.update(_CONSTANTS.get(former, {}))
+        # Add the names that have no counterpart in the present module.
+        names.update(_DROPPED_CONSTANTS.get(former, {}))
         for name, target in RENAMED.get(former, {}).items():
             path, _, present_name = target.partition(":")
             names[name] = getattr(import_module(PACKAGE + path), present_name)
