@@ -160,7 +160,8 @@ class KonductorHook(BaseHook):
         client._caller = client._caller._replace(task=task)  # noqa: SLF001 - the client is of this package
         if context["ti"].try_number > 1:
             try:
-                for ref in (yield from tries.release_killed(client.namespace, task)):
+                released_objects = yield from tries.release_killed(client.namespace, task)
+                for ref in released_objects:
                     self.log.info("released %s for an earlier try, whose process has ended", ref)
             except KonductorError as error:
                 self.log.warning("the locks of earlier tries stay until their TTL: %s", error)
@@ -218,4 +219,5 @@ def _redis_url(host: str | None, port: int | None) -> str | None:
     if not port:
         return url
     parts = urlsplit(url)
-    return parts._replace(netloc=f"{parts.netloc.removesuffix(f':{port}')}:{port}").geturl()
+    netloc_without_port = parts.netloc.removesuffix(f":{port}")
+    return parts._replace(netloc=f"{netloc_without_port}:{port}").geturl()

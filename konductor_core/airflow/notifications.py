@@ -67,7 +67,8 @@ class _BarrierNotifier(BaseNotifier):
 
     def _report(self, context: Context) -> None:
         """Have Airflow render the templates and call `notify`. May change `context`."""
-        if "dag" not in context or ("dag_run" not in context and self.run == templates.DAY):
+        can_render_run = "dag" in context and ("dag_run" in context or self.run != templates.DAY)
+        if not can_render_run:
             raise InvalidInput(
                 f"Airflow has not told this DAG's callback its run, so barrier/{self.barrier} learns nothing: "
                 "with Airflow 3.0, use KonductorFailOperator or task_callbacks"
@@ -134,8 +135,10 @@ class FailNotifier(_BarrierNotifier):
         reason = f"the Airflow {subject} {self.participant(context)} failed in {context['run_id']}"
         if _is_dag_callback(context):
             reason += f": {context['reason']}"
-        elif isinstance(error := context.get("exception"), BaseException):
-            reason += f": {type(error).__name__}"
+        else:
+            error = context.get("exception")
+            if isinstance(error, BaseException):
+                reason += f": {type(error).__name__}"
         self.hook.fail(self.barrier, reason)
 
 

@@ -81,7 +81,8 @@ class KonductorSensor(BaseSensorOperator):
             with KonductorHook(self.konductor_conn_id, run=self.run).plain_client() as client:
                 latch_of(client, self.target).wait(0)
         except KonductorError as error:
-            if isinstance(error, WaitTimeout) or (isinstance(error, Unavailable) and error.is_transient):
+            is_outage = isinstance(error, Unavailable) and error.is_transient
+            if isinstance(error, WaitTimeout) or is_outage:
                 self.log.info("%s", str(error).removeprefix("timed out after 0s "))  # a poke is no timeout
             else:
                 self.execute_complete(context, event_of(error))
@@ -90,7 +91,8 @@ class KonductorSensor(BaseSensorOperator):
 
     def execute_complete(self, context: Context, event: dict[str, str]) -> None:
         """Let the task succeed if the event's `status` is `open`. Otherwise raise the exception for that status."""
-        status, message = event["status"], event["message"]
+        status = event["status"]
+        message = event["message"]
         self.log.info("%s", message)  # with `soft_fail`, Airflow drops the exception's text
         if status == "open":
             return

@@ -39,7 +39,9 @@ def task_name(task: str, run_id: str) -> str:
     encoded = name.encode()
     if len(encoded) <= _MAX_NAME_BYTES:
         return name
-    return f"{encoded[:_MAX_NAME_BYTES].decode(errors='ignore')}-{sha256(encoded).hexdigest()[:10]}"
+    prefix = encoded[:_MAX_NAME_BYTES].decode(errors="ignore")  # the cut may split a character
+    digest = sha256(encoded).hexdigest()[:10]
+    return f"{prefix}-{digest}"
 
 
 def release_killed(namespace: str, task: str) -> Flow[list[str]]:
@@ -57,7 +59,10 @@ def release_killed(namespace: str, task: str) -> Flow[list[str]]:
             keys = ObjectKeys(status.namespace, status.kind, status.name, status.key)
             for lease in status.holders:
                 _, holder = split_guest(lease.holder)
-                if holder.startswith(f"{task}/") and (yield from _release_if_ended(keys, lease)):
+                if not holder.startswith(f"{task}/"):
+                    continue
+                has_ended = yield from _release_if_ended(keys, lease)
+                if has_ended:
                     released.append(keys.id)
     return released
 

@@ -74,7 +74,8 @@ def latch_of(client: Konductor | AsyncKonductor, target: str) -> Any:
             f"{quoted(target)} never opens: a sensor waits for a barrier, gate, waitgroup or once",
             hint="acquire it in the task that needs it, with pod_annotations or KonductorHook",
         )
-    return getattr(client.in_namespace(ref.namespace), kind.key)(ref.name, key=ref.key or None)
+    make_handle = getattr(client.in_namespace(ref.namespace), kind.key)  # such as the client's method `barrier`
+    return make_handle(ref.name, key=ref.key or None)
 
 
 def event_of(error: KonductorError) -> dict[str, str]:
