@@ -46,7 +46,10 @@ def publish(namespace: str, pods: Iterable[GatedPod]) -> Flow[None]:
     pods_by_unmet: dict[tuple[Unmet, ...], dict[str, int]] = {}
     for pod in sorted(pods, key=lambda pod: pod.since_ms)[:MAX_NOTED_PODS]:
         pods_by_unmet.setdefault(pod.unmet, {})[pod.name] = pod.since_ms
-    note = [{"pods": since_by_pod, "unmet": [*map(_encode, unmet)]} for unmet, since_by_pod in pods_by_unmet.items()]
+    note = [
+        {"pods": since_by_pod, "unmet": [_encode(condition) for condition in unmet]}
+        for unmet, since_by_pod in pods_by_unmet.items()
+    ]
     key = layout.gated(namespace)
     yield Command(("SET", key, json.dumps(note), "PX", WAITER_TTL) if note else ("UNLINK", key))
 
@@ -69,15 +72,15 @@ def read(namespace: str) -> Flow[tuple[GatedPod, ...]]:
 
 def _encode(unmet: Unmet) -> dict[str, object]:
     check = unmet.check
-    texts = {name: getattr(check, name) or "" for name in _CHECK_TEXT_FIELDS}
-    texts |= {"outlook": unmet.outlook, "word": unmet.summary}
-    other_fields = {
+    return {
+        **{name: getattr(check, name) or "" for name in _CHECK_TEXT_FIELDS},
+        "outlook": unmet.outlook,
+        "word": unmet.summary,
         "value": check.value or 0,
         "superseded": check.is_superseded,
         "jobs": unmet.jobs,
         "pods": unmet.has_pods,
     }
-    return {**texts, **other_fields}
 
 
 def _decode(row: dict[str, Any]) -> Unmet:
@@ -85,5 +88,6 @@ def _decode(row: dict[str, Any]) -> Unmet:
         raise ValueError(row["outlook"])
     texts = {name: printable(row[name]) for name in _CHECK_TEXT_FIELDS}
     check = Check(**texts, value=int(row["value"]) or None, met=False, is_superseded=bool(row["superseded"]))
-    jobs, has_pods = tuple(map(printable, row.get("jobs", ())[:NAMED])), row.get("pods")
-    return Unmet(check, row["outlook"], printable(row["word"]), jobs, None if has_pods is None else bool(has_pods))
+    jobs = tuple(map(printable, row.get("jobs", ())[:NAMED]))
+    has_pods = None if row.get("pods") is None else bool(row["pods"])
+    return Unmet(check, row["outlook"], printable(row["word"]), jobs, has_pods)

@@ -47,7 +47,8 @@ def publish(namespace: str, idle: IdleWork) -> Flow[None]:
     key = layout.idle(namespace)
     jobs = [{"name": job.name, "owes": job.pending_arrivals} for job in idle.jobs[:MOST]]
     note = {"jobs": jobs, "pods": [pod._asdict() for pod in idle.pods[:MOST]]}
-    yield Command(("SET", key, json.dumps(note), "PX", WAITER_TTL) if any(idle) else ("UNLINK", key))
+    has_entries = bool(idle.jobs or idle.pods)
+    yield Command(("SET", key, json.dumps(note), "PX", WAITER_TTL) if has_entries else ("UNLINK", key))
 
 
 def read(namespace: str) -> Flow[IdleWork]:

@@ -33,7 +33,8 @@ def lease_events(keys: ObjectKeys, *, is_keyed: bool) -> Flow[list[Event]]:
     if keys.key:
         # The shared stream outlives a key, but busy keys push a quiet key out of it.
         own_events = yield from _own_events(keys)
-        if own_events and (not shared_events or own_events[0].at_ms < shared_events[0].at_ms):
+        own_reach_further = own_events and (not shared_events or own_events[0].at_ms < shared_events[0].at_ms)
+        if own_reach_further:
             # The key may have expired before, so its creation does not prove that the history is whole.
             return [replace(event, key=keys.key) for event in own_events if event.type != "created"]
     return shared_events
@@ -43,7 +44,10 @@ def _own_events(keys: ObjectKeys) -> Flow[list[Event]]:
     """Return the recent events, after those that `lua/lib/saved_events.lua` has saved."""
     recent = yield from read_stream(keys.events, EVENTS_READ)
     saved_until = yield Command(("HGET", keys.meta, "saveduntil"))
-    if not recent or not saved_until or tuple(map(int, saved_until.split("-"))) < recent[0].order:
-        return recent  # nothing was saved, or events between the two streams are lost
+    if not recent or not saved_until:
+        return recent
+    saved_until_order = tuple(map(int, saved_until.split("-")))  # a stream's ID is `<ms>-<sequence number>`
+    if saved_until_order < recent[0].order:
+        return recent  # events between the two streams are lost
     saved = yield from read_stream(keys.saved, EVENTS_READ)
     return [event for event in saved if event.order < recent[0].order] + recent

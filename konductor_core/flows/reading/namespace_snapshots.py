@@ -153,27 +153,27 @@ def complete(snapshot: NamespaceSnapshot, what: str = "") -> Flow[NamespaceSnaps
     host_snapshots = yield from read_hosts(snapshot.namespace, what, _locks_of_failures(snapshot.statuses))
     hold_ends = [ref for host in host_snapshots for ref in _ends_of_holds(host.statuses)]
     idle_keys = yield from _read_idle_keys(snapshot.statuses, hold_ends)
-    vacancy = yield from election.read_vacancy(snapshot.notes.now_ms)
+    missing_controller = yield from election.read_vacancy(snapshot.notes.now_ms)
     return replace(
         snapshot,
         statuses=(*snapshot.statuses, *idle_keys),
         hosts=tuple(host_snapshots),
-        missing_controller=vacancy,
+        missing_controller=missing_controller,
     )
 
 
 def _read_objects(namespace: str, first: ObjectRef | None) -> Flow[NamespaceSnapshot]:
     """Return a snapshot that has only the objects and their busy keys. `first` is read before all others."""
     kinds_and_names = yield from list_objects(namespace, None)
-    kinds_and_names.sort(key=lambda kind_and_name: first is None or kind_and_name != (first.kind, first.name))
+    if first is not None:
+        kinds_and_names.sort(key=lambda kind_and_name: kind_and_name != (first.kind, first.name))
     statuses: list[Status] = []
     unread = max(0, len(kinds_and_names) - OBJECTS_READ)
     for kind, name in kinds_and_names[:OBJECTS_READ]:
         ref = ObjectRef(kind, namespace, name)
+        named_key = first.key if first and first.parent == ref else ""
         with suppress(NotFound):  # deleted since it was listed
-            object_statuses, unread_keys = yield from read_object(
-                ref, first.key if first and first.parent == ref else ""
-            )
+            object_statuses, unread_keys = yield from read_object(ref, named_key)
             statuses += object_statuses
             unread += unread_keys
     return NamespaceSnapshot(namespace, tuple(statuses), unread=unread)
@@ -181,17 +181,28 @@ def _read_objects(namespace: str, first: ObjectRef | None) -> Flow[NamespaceSnap
 
 def _complete_namespace(snapshot: NamespaceSnapshot, guest_locks: Sequence[ObjectRef] = ()) -> Flow[NamespaceSnapshot]:
     """Return the snapshot with all that a diagnosis needs of its own namespace."""
-    namespace, statuses = snapshot.namespace, list(snapshot.statuses)
+    namespace = snapshot.namespace
+    statuses = list(snapshot.statuses)
+
+    # Add the idle keys that gates and holds wait for, that failed participants acquire, and that `wait-for` names.
     statuses += yield from _read_idle_keys(statuses, [*_awaited_by_gates(statuses), *_ends_of_holds(statuses)])
-    contested = _locks_with_on_conflict(statuses, [*_locks_of_failures(statuses), *guest_locks])
-    statuses += yield from _read_idle_keys(statuses, contested)
+    conflict_locks = _locks_with_on_conflict(statuses, [*_locks_of_failures(statuses), *guest_locks])
+    statuses += yield from _read_idle_keys(statuses, conflict_locks)
     notes = yield from read_wait_notes(namespace)
-    statuses += yield from _read_idle_keys(statuses, [unmet.check.ref for pod in notes.gated for unmet in pod.unmet])
+    awaited_by_pods = [unmet.check.ref for pod in notes.gated for unmet in pod.unmet]
+    statuses += yield from _read_idle_keys(statuses, awaited_by_pods)
+
     failed_waits = yield from read_failed_waits(statuses)
     unknown_pods = yield from unknown_among(namespace, _holder_uids_to_check(statuses)[:PODS_CHECKED])
     pod_origins = yield from origins.read(namespace)
     return NamespaceSnapshot(
-        namespace, tuple(statuses), notes, snapshot.unread, failed_waits, (), unknown_pods, pod_origins
+        namespace,
+        tuple(statuses),
+        notes=notes,
+        unread=snapshot.unread,
+        failed_waits=failed_waits,
+        unknown_pods=unknown_pods,
+        origins=pod_origins,
     )
 
 
@@ -200,7 +211,8 @@ def _awaited_by_gates(statuses: list[Status]) -> list[ObjectRef]:
     refs: list[ObjectRef] = []
     for gate in statuses:
         if isinstance(gate, GateStatus) and gate.phase == "Waiting":
-            refs += [check.ref for check in gate.checks if not check.met] or references(gate.spec, gate.namespace)
+            unmet_refs = [check.ref for check in gate.checks if not check.met]
+            refs += unmet_refs or references(gate.spec, gate.namespace)
     return refs
 
 
@@ -245,7 +257,8 @@ def _read_idle_keys(statuses: Sequence[Status], refs: list[ObjectRef]) -> Flow[l
     read_refs = {status.ref for status in statuses}
     keyed_objects = {status.ref for status in statuses if status.spec.keyed}
     idle_keys = []
-    for ref in [ref for ref in dict.fromkeys(refs) if ref.parent in keyed_objects and ref not in read_refs][:KEYS_READ]:
+    unread_refs = [ref for ref in dict.fromkeys(refs) if ref.parent in keyed_objects and ref not in read_refs]
+    for ref in unread_refs[:KEYS_READ]:
         with suppress(NotFound, InvalidInput, Unreadable):  # the key is unused, or Konductor did not write it
             keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
             idle_keys.append((yield from READERS[keys.kind](keys, waiters=WAITERS_READ)))
@@ -271,7 +284,8 @@ def _holder_uids_to_check(statuses: Iterable[Status]) -> list[str]:
 def read_failed_waits(statuses: Iterable[Status]) -> Flow[dict[str, ObjectRef]]:
     """Return, for each pod or other waiter, the failed object that has ended its wait. Raises `Unavailable`."""
     failed_waits: dict[str, ObjectRef] = {}
-    for status in [status for status in statuses if status.phase == "Failed"][:LATEST_READ]:
+    failed_statuses = [status for status in statuses if status.phase == "Failed"]
+    for status in failed_statuses[:LATEST_READ]:
         keys = ObjectKeys(status.namespace, status.kind, status.name, status.key)
         try:
             history = yield from events(keys, ITEMS_READ, None)
@@ -302,7 +316,8 @@ def read_hosts(guest: str, what: str = "", locks: Sequence[ObjectRef] = ()) -> F
     Raises `Unavailable`.
     """
     host_snapshots = []
-    for host in (yield from hosts(guest)):
+    host_names = yield from hosts(guest)
+    for host in host_names:
         try:
             host_snapshots.append((yield from read_namespace_snapshot(host, named_object(what, host), locks)))
         except Unreadable:
@@ -331,15 +346,21 @@ def read_object(ref: ObjectRef, named: str = "") -> Flow[tuple[list[Status], int
 def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
     """Read an object's busy keys, its recently failed keys, and the key `named`. Count the busy keys not read."""
     kind = Kind(ref.kind)
-    busy_keys = yield from read_keys(
-        ObjectKeys(ref.namespace, kind, ref.name), KEYS_READ, items=ITEMS_READ, waiters=WAITERS_READ
-    )
+    object_keys = ObjectKeys(ref.namespace, kind, ref.name)
+    busy_keys = yield from read_keys(object_keys, KEYS_READ, items=ITEMS_READ, waiters=WAITERS_READ)
     statuses = list(busy_keys.statuses)
-    further_keys = {named}
+
+    # A failed key need not be busy. Search the latest keys without their lists, and read the failed ones in full below.
+    further_keys = {named} if named else set()
     if kind.opens and busy_keys.total > len(statuses):
-        latest_keys = yield from read_keys(ObjectKeys(ref.namespace, kind, ref.name), 0, LATEST_READ, items=0)
-        further_keys |= {s.key for s in latest_keys.statuses if getattr(s, "failures", ()) or s.phase == "Failed"}
-    for key in sorted(further_keys - {"", *(status.key for status in statuses)}):
+        latest_keys = yield from read_keys(object_keys, 0, LATEST_READ, items=0)
+        for status in latest_keys.statuses:
+            has_failure = getattr(status, "failures", ()) or status.phase == "Failed"
+            if has_failure and status.key:
+                further_keys.add(status.key)
+
+    further_keys -= {status.key for status in statuses}
+    for key in sorted(further_keys):
         with suppress(NotFound):
             keys = ObjectKeys(ref.namespace, kind, ref.name, key)
             statuses.append((yield from READERS[kind](keys, waiters=WAITERS_READ)))
@@ -350,13 +371,20 @@ def read_wait_notes(namespace: str) -> Flow[WaitNotes]:
     """Read the waiters for objects that do not exist, and the controller's notes. Raises `Unavailable`."""
     answer = yield Call(FUNCTIONS["awaited_read"], layout.awaited(namespace), (OBJECTS_READ, WAITERS_READ))
     reply = to_record(answer.reply, 2)
-    queues, listening = (_by_object(rows_of(reply, name), namespace) for name in ("waiters", "listeners"))
-    waiters = {ref: waiters_of(ref, rows) for ref, rows in queues.items()}
-    listeners = {ref: named for ref, rows in listening.items() if (named := listeners_of(rows))}
+    waiter_rows = _by_object(rows_of(reply, "waiters"), namespace)
+    listener_rows = _by_object(rows_of(reply, "listeners"), namespace)
+    waiters = {ref: waiters_of(ref, rows) for ref, rows in waiter_rows.items()}
+    listeners = {}
+    for ref, rows in listener_rows.items():
+        named_listeners = listeners_of(rows)
+        if named_listeners:
+            listeners[ref] = named_listeners
+
     hold_shortages = yield from shortages.read(namespace)
     idle_work = yield from idle.read(namespace)
     gated = yield from gated_pods.read(namespace)
-    obstacles = (*parse(reply["obstacles"]), *(yield from read_refused(namespace)))
+    obstacles = parse(reply["obstacles"])
+    obstacles += yield from read_refused(namespace)
     return WaitNotes(int(reply["now"]), waiters, listeners, obstacles, hold_shortages, idle_work, gated)
 
 

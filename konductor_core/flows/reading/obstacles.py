@@ -47,7 +47,10 @@ class Obstacle(NamedTuple):
     @property
     def is_workload(self) -> bool:
         """True for a workload whose pods are refused."""
-        return "/" in self.who and not split_guest(self.who)[0]
+        if "/" not in self.who:
+            return False
+        guest_namespace, _ = split_guest(self.who)  # the name of another namespace's pod has a slash too
+        return not guest_namespace
 
     @property
     def is_quota(self) -> bool:
@@ -57,8 +60,10 @@ class Obstacle(NamedTuple):
     @property
     def names(self) -> set[str]:
         """The names by which users may ask for a workload."""
+        if not self.is_workload:
+            return {self.who}
         kind, _, name = self.who.partition("/")
-        return {self.who, name, Origin(kind.capitalize(), name).group} if self.is_workload else {self.who}
+        return {self.who, name, Origin(kind.capitalize(), name).group}
 
     @property
     def node(self) -> str:

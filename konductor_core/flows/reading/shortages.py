@@ -53,7 +53,8 @@ class Shortage(NamedTuple):
 
 def publish(namespace: str, shortages: Sequence[Shortage]) -> Flow[None]:
     """Replace the shortages of a namespace. They vanish after a minute, unless they are published again."""
-    key, rows = layout.shortages(namespace), []
+    key = layout.shortages(namespace)
+    rows = []
     for shortage in shortages[:MOST]:
         occupants = [occupant._asdict() for occupant in shortage.occupants]
         rows.append(shortage._asdict() | {"text": printable(shortage.text), "occupants": occupants})

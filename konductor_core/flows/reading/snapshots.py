@@ -100,6 +100,7 @@ def _status(keys: ObjectKeys, words: list[Any]) -> Any:  # noqa: ANN401 - the st
     # An earlier release leaves the overrides behind when it replaces a keyed semaphore with one that is not keyed.
     if not meta.get("keyttl"):
         meta.pop("overrides", None)
+    fields_of_kind = _latch_fields if keys.kind in _LATCH_KINDS else _permit_fields
     return decoder(STATUSES[keys.kind])(
         meta | reply,
         namespace=keys.namespace,
@@ -108,7 +109,7 @@ def _status(keys: ObjectKeys, words: list[Any]) -> Any:  # noqa: ANN401 - the st
         labels={str(name): str(value) for name, value in json.loads(meta.get("labels", "{}")).items()},
         next_change_ms=int(words[1]),
         spec=decoder(SPECS[keys.kind])(meta, keyed=bool(meta.get("keyttl"))),
-        **(_latch_fields if keys.kind in _LATCH_KINDS else _permit_fields)(keys, reply, meta),
+        **fields_of_kind(keys, reply, meta),
     )
 
 
@@ -182,7 +183,9 @@ _PERMIT_COUNTERS: Final = {
 
 def _members(names: str) -> tuple[LeaseMember, ...]:
     """Return the pods or clients that share a lease or a request, from their stored names, one on each line."""
-    return tuple(LeaseMember(**split_member(name)) for name in sorted(names.split("\n")) if name) if names else ()
+    if not names:
+        return ()
+    return tuple(LeaseMember(**split_member(name)) for name in sorted(names.split("\n")) if name)
 
 
 def _client_fields(resource: ObjectKeys | ObjectRef, row: dict[str, Any]) -> dict[str, Any]:
@@ -224,7 +227,8 @@ def _has_later_success(reply: dict[str, Any], meta: dict[str, str]) -> bool:
     Runs are compared by the creation of their oldest Jobs or pods, if those times are known and differ, and otherwise
     by the epochs of their keys. Epochs alone can mislead: an old run may create its key late, by its failure.
     """
-    own_ms, succeeded_ms = int(meta.get("began") or 0), int(reply.get("succeededbegan") or 0)
+    own_ms = int(meta.get("began") or 0)
+    succeeded_ms = int(reply.get("succeededbegan") or 0)
     if own_ms and succeeded_ms and own_ms != succeeded_ms:
         return succeeded_ms > own_ms
     return int(reply.get("succeeded") or 0) > int(meta["epoch"])
@@ -237,25 +241,41 @@ def _latch_fields(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str])
     if meta["phase"] not in {"Waiting", "Failed"}:
         values["is_superseded"] = False
     if keys.kind is Kind.GATE:
-        if meta["verdict"] == "Waiting":  # a reset by an earlier release leaves these fields behind
-            values["is_outdated"] = False
-        if meta["verdict"] != "Failed":
-            values["present_checks"] = ()
-        if indexes := meta.get("supersededchecks", "").split():
-            checks = enumerate(json.loads(meta.get("checks") or "[]"))
-            values["checks"] = tuple(Check(**check, is_superseded=str(index) in indexes) for index, check in checks)
-        return values
+        return values | _gate_fields(meta)
     if keys.kind is Kind.WAITGROUP:
         for name in ("members", "finished"):
             values[name] = tuple(map(decoder(Member), rows_of(reply, name)))
     else:
-        values["arrivals"] = tuple(map(decoder(Arrival), rows_of(reply, "arrivals")))
-        values["arrivals_total"] = reply["arrived"]
-        if meta["cyclic"] == "1":
-            values["last_opened_cycle"] = int(meta.get("lastcycle") or 0)
-        else:
-            values |= {"cycle": None, "last_opened_cycle": None}
+        values |= _barrier_fields(reply, meta)
     return values | _participant_fields(rows_of(reply, "coming"), meta)
+
+
+def _gate_fields(meta: dict[str, str]) -> dict[str, Any]:
+    values: dict[str, Any] = {}
+    # A reset by an earlier release leaves these two fields behind.
+    if meta["verdict"] == "Waiting":
+        values["is_outdated"] = False
+    if meta["verdict"] != "Failed":
+        values["present_checks"] = ()
+    superseded_indexes = meta.get("supersededchecks", "").split()
+    if superseded_indexes:
+        checks = json.loads(meta.get("checks") or "[]")
+        values["checks"] = tuple(
+            Check(**check, is_superseded=str(index) in superseded_indexes) for index, check in enumerate(checks)
+        )
+    return values
+
+
+def _barrier_fields(reply: dict[str, Any], meta: dict[str, str]) -> dict[str, Any]:
+    values: dict[str, Any] = {
+        "arrivals": tuple(map(decoder(Arrival), rows_of(reply, "arrivals"))),
+        "arrivals_total": reply["arrived"],
+    }
+    if meta["cyclic"] == "1":
+        values["last_opened_cycle"] = int(meta.get("lastcycle") or 0)
+    else:
+        values |= {"cycle": None, "last_opened_cycle": None}
+    return values
 
 
 def _participant_fields(coming: list[dict[str, Any]], meta: dict[str, str]) -> dict[str, Any]:
@@ -324,7 +344,8 @@ READERS: Final[dict[Kind, Callable[..., Flow[Any]]]] = {
 def read_summary(keys: ObjectKeys) -> Flow[Any]:
     """Return a snapshot with short or empty lists, which takes less time."""
     list_limits = {Kind.BARRIER: (0, 0), Kind.WAITGROUP: (0, 0), Kind.GATE: (0,)}
-    return READERS[keys.kind](keys, *list_limits.get(keys.kind, (1, 0)))
+    one_holder_no_waiters = (1, 0)
+    return READERS[keys.kind](keys, *list_limits.get(keys.kind, one_holder_no_waiters))
 
 
 # ------------------------------------------------------------------------- keys
@@ -363,9 +384,13 @@ def read_keys(
     key, and `waiters` its waiters. The keys are read in pages, between which Redis serves other clients.
     """
     limits = (waiters,) if keys.kind is Kind.GATE else (items, waiters)
-    pages = (yield from _key_pages(keys, "busy", skip, busiest, limits)) if busiest or not latest else []
-    pages += (yield from _key_pages(keys, "latest", 0, latest, limits)) if latest else []
-    statuses = {status.key: status for page in pages for status in page.statuses}
+    pages: list[KeysStatus] = []
+    if busiest or not latest:  # even if no key is asked for, one page is needed for the counts
+        pages += yield from _key_pages(keys, "busy", skip, busiest, limits)
+    if latest:
+        pages += yield from _key_pages(keys, "latest", 0, latest, limits)
+    statuses = {status.key: status for page in pages for status in page.statuses}  # a key may be in both lists
+    # Each page counts the time to its next change from its own read. Count all from the last read.
     last_page = pages[-1]
     changes = [
         max(0, page.now_ms + page.next_change_ms - last_page.now_ms) for page in pages if page.next_change_ms >= 0
@@ -391,6 +416,7 @@ def _key_pages(
             for escaped, reply in zip(rows[::2], rows[1::2], strict=True)
         )
         pages.append(KeysStatus(int(total), int(busy), float(longest), int(now_ms), int(next_change_ms), statuses))
-        if rank >= min(end, int(busy if list_name == "busy" else total)):
+        list_length = int(busy if list_name == "busy" else total)
+        if rank >= min(end, list_length):
             break
     return pages
