@@ -96,7 +96,9 @@ def controller(*, bundled: bool = False) -> tuple[str, ...]:
 
     `bundled` is for the Redis of the Helm chart, which the controller also configures.
     """
-    commands = (*COMMANDS, *(f"+{name}" for name in (*CONTROLLER_COMMANDS, *(BUNDLED_COMMANDS if bundled else ()))))
+    further_commands = [f"+{name}" for name in CONTROLLER_COMMANDS]
+    if bundled:
+        further_commands += [f"+{name}" for name in BUNDLED_COMMANDS]
     # Redis allows PSUBSCRIBE only if a rule has exactly that pattern, so `&konductor:*` does not cover the nudges.
     patterns = ("~konductor:*", "&konductor:*", f"&{keys.ALL_NUDGES}")
-    return ("resetkeys", "resetchannels", "clearselectors", *commands, *patterns)
+    return ("resetkeys", "resetchannels", "clearselectors", *COMMANDS, *further_commands, *patterns)

@@ -59,7 +59,7 @@ def trials(key: str) -> tuple[Trial, ...]:
 
 def sentence(missing: Collection[Trial]) -> str:
     """Return a text like `without ACL LIST, SCAN, namespaces have no quotas in Redis`, with a part for each loss."""
-    commands_by_loss = {
-        trial.loss: [other.command for other in missing if other.loss == trial.loss] for trial in missing
-    }
+    commands_by_loss: dict[str, list[str]] = {}
+    for trial in missing:
+        commands_by_loss.setdefault(trial.loss, []).append(trial.command)
     return "; ".join(f"without {', '.join(commands)}, {loss}" for loss, commands in commands_by_loss.items())
