@@ -220,11 +220,12 @@ def moved_name(former: str, name: str, *modules: str) -> object:
 
     This is for the `__getattr__` of the module `former`, which still exists, but some of whose names have moved.
     """
-    for module in () if name.startswith("_") else modules:
-        module_names = vars(import_module(PACKAGE + module))
-        if name in module_names:
-            warn_renamed(f"{former}.{name}", f"{PACKAGE}{module}.{name}", stacklevel=4)
-            return module_names[name]
+    if not name.startswith("_"):
+        for module in modules:
+            module_names = vars(import_module(PACKAGE + module))
+            if name in module_names:
+                warn_renamed(f"{former}.{name}", f"{PACKAGE}{module}.{name}", stacklevel=4)
+                return module_names[name]
     raise AttributeError(f"module {former!r} has no attribute {name!r}")
 
 
@@ -269,7 +270,8 @@ class _FormerModules:
     def exec_module(self, module: ModuleType) -> None:
         """Fill the empty former module with the names of the present one, and warn."""
         present = import_module(cast("str", self._present_name(module.__name__)))
-        warn_renamed(module.__name__, "the names in konductor_core" if "._" in present.__name__ else present.__name__)
+        is_private = "._" in present.__name__  # such as `handles._sync.locks`, which users should not import
+        warn_renamed(module.__name__, "the names in konductor_core" if is_private else present.__name__)
         former = module.__name__.removeprefix(PACKAGE)
         parts = [import_module(f"{present.__name__}.{part}") for part in _SPLIT_MODULES.get(former, ())]
 
