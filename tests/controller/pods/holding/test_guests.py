@@ -34,7 +34,9 @@ async def checked(stage, *living):
 
 @pytest.fixture(autouse=True)
 def _frequent_sweeps(monkeypatch):
-    monkeypatch.setattr("konductor_core.controller.controller.Reclaim", partial(LeaseReclaimer, sweep_interval=0.5))
+    monkeypatch.setattr(
+        "konductor_core.controller.controller.LeaseReclaimer", partial(LeaseReclaimer, sweep_interval=0.5)
+    )
 
 
 @pytest.mark.parametrize("labelled", [True, False])
