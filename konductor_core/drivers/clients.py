@@ -155,12 +155,11 @@ def _describe_pool(pool: Any, rest_of_url: str) -> ClientDescription:  # noqa: A
     # Keep only the most derived ones, which bring their own ancestors.
     bases = tuple(base for base in usable_classes if not any(base in other.__mro__[1:] for other in usable_classes))
     is_tls = any(issubclass(base, _TLS) for base in bases)
+    # A value that is a plain `object()` marks a default.
     arguments = {
         name: value
         for name, value in given.items()
-        if not (
-            name.startswith(_CLIENT_BOUND_PREFIXES) or name in FIXED or type(value) is object
-        )  # that marks a default
+        if not (name.startswith(_CLIENT_BOUND_PREFIXES) or name in FIXED or type(value) is object)
     }
     if _is_from_valkey(pool.connection_class):
         arguments.pop("client_class", None)

@@ -284,7 +284,7 @@ class Lease(LeaseBase):
 
     def _lose(self, reason: str, *, tell: bool = False) -> None:
         """Note the loss. With `tell`, call `on_lost` once, in a thread of its own."""
-        # One assignment, or two threads could both find the loss new, and call `on_lost` twice.
+        # No other thread comes between reading `reason` and setting it, so only one finds the loss new.
         is_new, self._state.reason, self._state.deadline = not self._state.reason, self._state.reason or reason, -inf
         if self._renewal is not None:
             self._renewal.stop()

@@ -21,7 +21,10 @@ class Code(StrEnum):
     ABSENT = "absent"
     CANCELLED = "cancelled"
     PROBING = "probing"
-    """Another request of the same holder is queued, and has been asked whether it is alive. Ask again later."""
+    """The request cannot queue yet, and must ask again later.
+
+    For example, another request of the same holder is queued, and has been asked whether it is alive.
+    """
     DUPLICATE = "duplicate"
     """Another request of the same holder keeps its place in the queue."""
     HELD = "held"

@@ -253,7 +253,7 @@ class _NamespaceListener:
         self._joining.append(mailbox)
         self._has_work.set()
         try:
-            has_started, self._has_started = self._has_started, True  # one line, or two threads could both start it
+            has_started, self._has_started = self._has_started, True  # no other thread comes in between
             if not has_started:
                 self._spawn(self._serve)
         except BaseException:  # of a signal: later waiters would join a listener that never runs
@@ -266,7 +266,7 @@ class _NamespaceListener:
         self._not_in_front.pop(mailbox, None)
 
     def send(self, key: str, text: str) -> None:
-        """Queue a message, which the listener's next call pushes to the list `key`."""
+        """Queue a message, which the listener soon pushes to the list `key`."""
         self._unsent_messages.append((key, text))
         self._has_work.set()
 

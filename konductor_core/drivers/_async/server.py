@@ -135,9 +135,9 @@ class AsyncServer:
     async def _wait_for_replicas(self, connection: AsyncConnection, call: Call, until: float) -> int:
         """Return the number of replicas that have acknowledged a call.
 
-        With too few, this raises `UnacknowledgedError`, unless the call is `REPORTED` and so leaves that to its flow.
-        Behind Sentinels it always raises, so that the call is repeated: a master without replicas may be about to be
-        replaced.
+        Behind Sentinels, too few raise `UnacknowledgedError`, so that the call is repeated: a master without replicas
+        may be about to be replaced. Elsewhere they do so only for a `CONFIGURED` call. A `REPORTED` one leaves the
+        decision to its flow, and a `BEHIND_SENTINELS` one returns 0 without waiting.
         """
         pool = self.pool
         is_required = call.replicas == CONFIGURED or pool.sentinels

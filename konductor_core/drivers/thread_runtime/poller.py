@@ -41,7 +41,7 @@ class _Poller:
     def run(self) -> None:
         checks: list[Check] = []
         while True:
-            # Reset both before taking the new checks, so that a check that is added from now on ends the sleep below.
+            # Reset both before taking the new checks, or one that is added in between could be called too late.
             self._wake, self._wakes_at = Flag(), inf
             if self._is_ending:
                 break

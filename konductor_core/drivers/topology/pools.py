@@ -92,7 +92,7 @@ class PoolState(Generic[C]):
         """Until when waits open no connection, because one was refused. 0 if none ever was."""
         self._closed = False
         self.term = 0
-        """Grows with each `leave`. Only connections of the present term are reused."""
+        """Grows when `leave` ends the present term. Connections of earlier terms are not reused."""
         self.latency = 0.0
         """Seconds that the last call took."""
         self.may_use_resp3 = True
