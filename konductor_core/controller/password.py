@@ -32,12 +32,12 @@ KEY: Final = "password"
 
 async def ensure(api: KubernetesClient, namespace: str, name: str) -> bool:
     """Create the Secret `name` with a random password; return False if it exists."""
-    key = ObjectRef("Secret", namespace, name)
-    if await api.get(key) is not None:
+    secret_ref = ObjectRef("Secret", namespace, name)
+    if await api.get(secret_ref) is not None:
         return False
     content = {"type": "Opaque", "stringData": {KEY: secrets.token_urlsafe(32)}}
     try:
-        await api.create(key, content, {"app.kubernetes.io/part-of": "konductor"})
+        await api.create(secret_ref, content, {"app.kubernetes.io/part-of": "konductor"})
     except Conflict:  # another replica was faster
         return False
     return True

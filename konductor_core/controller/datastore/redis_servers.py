@@ -73,6 +73,7 @@ class RedisServers:
 
     async def servers(self, *, masters: bool = False) -> dict[str, AsyncServer]:
         """Return all servers, or all masters, by the names that `run` uses. Raises `OSError` and `RedisError`."""
+        # Ask the master that has the keys of the controller's own namespace.
         master = await self._driver.servers.owner(keys.index(self._settings.namespace))
         try:
             return await self._listed_by(master, masters=masters)

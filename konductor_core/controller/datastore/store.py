@@ -2,6 +2,9 @@
 
 Most methods run a *flow*, a generator from `konductor_core.flows` that yields Redis calls. A *snapshot* is the state of
 one object, read atomically. A *nudge* is the Pub/Sub message with which Redis announces that an object has changed.
+
+A *keyed* object has many independent copies, its *keys*, such as `orders` in `mutex/table/orders`. Those are no Redis
+keys. An *epoch* lasts until an object is reset or created again.
 """
 
 from __future__ import annotations
@@ -70,9 +73,9 @@ POLL_INTERVAL: Final = 30.0
 """Seconds between two checks for changed objects, if Redis does not let the controller subscribe."""
 
 
-def keys_of(key: ObjectRef) -> ObjectKeys:
+def keys_of(ref: ObjectRef) -> ObjectKeys:
     """Return the Redis keys of an object, or of one key of a keyed object."""
-    return ObjectKeys(key.namespace, Kind(key.kind), key.name, key.key)
+    return ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
 
 
 class RedisStore:
@@ -127,7 +130,10 @@ class RedisStore:
         return None
 
     async def resolve(self, ref: ObjectRef, run: str) -> ObjectRef:
-        """Return the object, or the key of a keyed object, that `ref` means for a pod of the pipeline run `run`."""
+        """Return the object, or the key of a keyed object, that `ref` means for a pod of the pipeline run `run`.
+
+        A *run* names one execution of a pipeline, such as tonight's date.
+        """
         return await self.run(objects.resolve(ref, run))
 
     async def delete(self, key: ObjectRef, owner: str) -> bool:
@@ -143,7 +149,7 @@ class RedisStore:
         return [ObjectRef(kind, namespace, name) for kind, name in kinds_and_names if kind in SPECS]
 
     async def scan(self, pattern: str) -> set[str]:
-        """Return the keys of all masters that match a pattern; none if Redis does not let this user search."""
+        """Return the Redis keys of all masters that match a pattern; none if Redis does not let this user search."""
         matches: set[str] = set()
         try:
             for server in await self.driver.servers.masters():
@@ -187,7 +193,7 @@ class RedisStore:
 
     async def reconciled(self, namespace: str, moments: Mapping[ObjectRef, int]) -> None:
         """Record that objects of a namespace were reconciled, each with the `now_ms` of its snapshot."""
-        await self.run(dirty_set.clean(namespace, {keys_of(key).id: moment for key, moment in moments.items()}))
+        await self.run(dirty_set.clean(namespace, {keys_of(ref).id: moment for ref, moment in moments.items()}))
 
     async def nudges(self) -> AsyncIterator[ObjectRef | None]:
         """Yield each object of any namespace as it changes, and None after each gap in the messages.
@@ -202,9 +208,9 @@ class RedisStore:
         failures = 0
         while True:
             try:
-                async for key in self._subscription():
+                async for ref in self._subscription():
                     failures = 0
-                    yield key
+                    yield ref
             except (RedisError, OSError) as error:
                 if is_unsupported(error):
                     if not failures:
@@ -228,7 +234,7 @@ class RedisStore:
         received_count = 0
         try:
             connection = await server.pool.borrow_for_wait(inf, shared=True)
-            place = server.pool.master_identity
+            master_identity = server.pool.master_identity
             await connection.send(("PSUBSCRIBE", layout.ALL_NUDGES))
             while True:
                 try:
@@ -236,7 +242,7 @@ class RedisStore:
                 except RedisTimeoutError:
                     # Silence is normal, but check that the server is alive and still the master.
                     await server.probe(channel, PROBE_INTERVAL)
-                    if server.pool.master_identity != place:
+                    if server.pool.master_identity != master_identity:
                         raise ConnectionError("it does not answer as the master") from None
                     continue
                 received_count += 1
@@ -246,9 +252,9 @@ class RedisStore:
                 if message_type == "psubscribe":
                     yield None
                 elif message_type == "pmessage":
-                    key = _parsed(data[0], layout.namespace_of(message_channel))
-                    if key:
-                        yield key
+                    ref = _parsed(data[0], layout.namespace_of(message_channel))
+                    if ref:
+                        yield ref
         except (RedisError, OSError):
             self.driver.servers.lost(server)
             raise

@@ -54,6 +54,7 @@ async def unadopted(settings: ControllerSettings, *, delete: bool) -> None:
     With `delete`, also delete those that are not in use.
     """
     async with _connected(settings) as (cache, store, users):
+        # The *mark* in Redis has the ID of the installation (Konductor in one cluster) that Redis belongs to.
         mark = await store.run(read_mark())
         refusal = mark.refusal(cache.installation) if mark else "no controller has claimed this Redis yet"
         if refusal:

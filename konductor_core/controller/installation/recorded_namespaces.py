@@ -1,6 +1,8 @@
 """Reads which namespaces controllers have recorded in Redis, whatever their release and wherever they ran.
 
 The records show whose a Redis without an installation ID is, and what a takeover must inherit.
+
+An *installation* is Konductor in one cluster. In a *takeover*, this one gets the Redis of another.
 """
 
 from __future__ import annotations
@@ -47,11 +49,13 @@ class RecordedNamespaces(NamedTuple):
         """Return whether Redis has the UID of a namespace or resource of this cluster, which no other cluster has."""
         if any(self.users.get(name) == namespace.uid for name, namespace in cache.namespaces.items.items()):
             return True
-        for key, resource in tuple(cache.resources.items.items()):
+        for ref, resource in tuple(cache.resources.items.items()):
+            # A *mirror* only shows an object that koncli or the library has created. Redis has the mirror's UID apart
+            # from the object's owner, which has the UID of any other resource.
             if resource.is_mirror:
-                is_recorded = await store.run(object_metadata.mirror_of(keys_of(key))) == resource.uid
+                is_recorded = await store.run(object_metadata.mirror_of(keys_of(ref))) == resource.uid
             else:
-                epoch = await store.run(object_metadata.epoch_of(keys_of(key)))
+                epoch = await store.run(object_metadata.epoch_of(keys_of(ref)))
                 is_recorded = epoch is not None and epoch.owner == resource.owner
             if is_recorded:
                 return True

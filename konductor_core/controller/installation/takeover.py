@@ -55,7 +55,7 @@ async def take_over(own: str, store: RedisStore, users: RedisUserManager, settin
                 ) from None
         records = await RecordedNamespaces.read(store)  # the former leader may have added to them
         object_count = await _inherit(records, store)
-        if settings.tenancy == "isolated":
+        if settings.tenancy == "isolated":  # each namespace has its own Redis user
             with suppress(NoRights):  # the controller reports that
                 await users.adopt(records.users)
         await store.run(installation.write_mark(InstallationMarker(own)))

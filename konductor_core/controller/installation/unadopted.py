@@ -49,21 +49,21 @@ async def find_unadopted(store: RedisStore, users: RedisUserManager, existing: C
     marked_namespaces = await store.run(namespace_markers.marked(store.system))
     for namespace in sorted({*uids, *marked_namespaces}):
         objects = []
-        for key in await store.objects(namespace):
-            status = await store.read_summary(key)
+        for ref in await store.objects(namespace):
+            status = await store.read_summary(ref)
             if status is not None and (status.owner == INHERITED_OWNER or namespace not in existing):
-                objects.append(Leftover(namespace, key, await _is_in_use(status, store), status.owner))
+                objects.append(Leftover(namespace, ref, await _is_in_use(status, store), status.owner))
         leftovers += objects
         with suppress(NoRights):  # then no user was made
             if uids.get(namespace) == INHERITED and await users.name_of(namespace):
-                # A guest may hold permits in a shared namespace.
+                # A *guest* may use the locks of another namespace, and so may hold permits there.
                 is_in_use = any(leftover.is_in_use for leftover in objects) or await users.is_guest(namespace)
                 leftovers.append(Leftover(namespace, None, is_in_use))
     return leftovers
 
 
 async def _is_in_use(status: Status, store: RedisStore) -> bool:
-    """Return whether an object or one of its keys is held or waited for."""
+    """Return whether an object is held or waited for. Of a keyed object, any of its copies (*keys*) counts."""
     if status.spec.keyed:
         return bool((await store.keys(status.ref)).busy)
     is_held = isinstance(status, PermitStatus) and status.holders_total > 0

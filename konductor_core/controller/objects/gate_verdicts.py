@@ -5,6 +5,8 @@ from the backup of another cluster. A restore must not open a gate because other
 were met elsewhere. So each status records a hash of the conditions, and the *installation*, which is the cluster's ID.
 
 `lua/lib/gate.lua` has the same rules for the gates that Redis has not lost.
+
+A *keyed* gate has many independent copies, its *keys*, each with its own verdict.
 """
 
 from __future__ import annotations

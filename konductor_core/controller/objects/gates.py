@@ -5,6 +5,10 @@ Waiting is final, and the cluster cache may lag. So before such a verdict is wri
 from the API.
 
 The *targets* of a gate are the objects that its conditions name, such as the Job `migrate` or another gate.
+
+A *snapshot* (`status`) is the state of an object, as read from Redis. A *keyed* gate has many independent copies, its
+*keys*, usually one for each *run*: one execution of a pipeline, such as tonight's. A gate is *superseded* if it has
+failed only because a mutex's `onConflict` has cancelled the awaited work.
 """
 
 from __future__ import annotations
@@ -77,20 +81,20 @@ class GateController:
             for gate in self._targets:
                 self._state_reader.watch(gate, ())
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
         """Queue the gates that name an object, and the object itself if it is a gate."""
-        if key.kind == Kind.GATE:
-            references = gates.references(status.spec, key.namespace) if isinstance(status, GateStatus) else ()
-            self._set_targets(key, tuple(dict.fromkeys(target.parent for target in references)))
+        if ref.kind == Kind.GATE:
+            references = gates.references(status.spec, ref.namespace) if isinstance(status, GateStatus) else ()
+            self._set_targets(ref, tuple(dict.fromkeys(target.parent for target in references)))
             is_followed = isinstance(status, GateStatus) and (_conditions_matter(status) or status.spec.keyed)
-            self._state_reader.watch(key, references if is_followed else ())
+            self._state_reader.watch(ref, references if is_followed else ())
             if not is_followed:
-                self._reported_remedies.pop(key, None)
+                self._reported_remedies.pop(ref, None)
             if status is None:
-                self._queue.forget(key)
+                self._queue.forget(ref)
             else:
-                self._queue.add(key)
-        self._state_reader.changed(key)
+                self._queue.add(ref)
+        self._state_reader.changed(ref)
 
     def problem(self, status: Status) -> Problem | None:
         """Return the dependency cycle that keeps a gate from opening, or None."""
@@ -135,6 +139,7 @@ class GateController:
         return reached - {gate}
 
     def _target_changed(self, dependent: ObjectRef) -> None:
+        """Queue a gate of which a target has changed. The reader also reports pods, which are handled elsewhere."""
         if dependent.kind == Kind.GATE:
             self._queue.add(dependent)
 
@@ -173,6 +178,7 @@ class GateController:
         """Judge the conditions of an undecided gate or key, and write the result to Redis if it is new."""
         if status.verdict != "Waiting":
             return
+        # For a key of the gate, a condition that names a keyed object without a key means the key of the same name.
         spec = await self._store.run(in_run(status))
         verdict = await self._judge(spec, status, fresh=False)
         if verdict.phase != "Waiting":

@@ -3,6 +3,9 @@
 A user who can write to Redis can make the controller create resources, Events, and statuses of half a megabyte. The API
 server keeps all of them, and each version of a status for some minutes, in a store that all namespaces share.
 `observability.events` limits the Events.
+
+A *snapshot* is the state of an object, as read from Redis. That is the `status` of `ObjectLimit`, while the `status` of
+`StatusSizes` is the field of a custom resource.
 """
 
 from __future__ import annotations
@@ -50,31 +53,32 @@ class ObjectLimit:
         """The reason for which an object is refused."""
         return f"This namespace has {self._limit:,} objects already, the limit: delete some, or use keys of one object."
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
         """Count an object. If it is gone (`status` is None), uncount it, and queue a refused object in its place."""
-        admitted = self._admitted[key.namespace]
-        refused = self._refused[key.namespace]
+        admitted = self._admitted[ref.namespace]
+        refused = self._refused[ref.namespace]
         if status is not None:
-            admitted.add(key)
-            refused.pop(key, None)
-        elif key in admitted:
-            admitted.discard(key)
+            admitted.add(ref)
+            refused.pop(ref, None)
+        elif ref in admitted:
+            admitted.discard(ref)
             if refused:
                 last_refused, _ = refused.popitem()
                 self._add(last_refused)
 
-    async def admits(self, key: ObjectRef) -> bool:
+    async def admits(self, ref: ObjectRef) -> bool:
         """Return whether an object may be created, and count it if so. A namespace's first refusal gets an Event."""
-        admitted = self._admitted[key.namespace]
-        refused = self._refused[key.namespace]
-        if key in admitted or len(admitted) < self._limit:
-            admitted.add(key)
+        admitted = self._admitted[ref.namespace]
+        refused = self._refused[ref.namespace]
+        if ref in admitted or len(admitted) < self._limit:
+            admitted.add(ref)
             return True
         if not refused:
-            secret = ObjectRef("Secret", key.namespace, CONNECTION_SECRET)
+            secret = ObjectRef("Secret", ref.namespace, CONNECTION_SECRET)
             await self._recorder.emit(secret, "", "TooManyObjects", self.message)
+        # Remember the object for when another is deleted, but no more of them than the limit.
         if len(refused) < self._limit:
-            refused[key] = None
+            refused[ref] = None
         return False
 
 
@@ -88,26 +92,26 @@ class StatusSizes:
             lambda: TokenBucket(MOST_BYTES, BYTES_PER_SECOND)
         )
 
-    def room(self, key: ObjectRef, status: Mapping[str, Any]) -> int:
+    def room(self, ref: ObjectRef, status: Mapping[str, Any]) -> int:
         """Return the bytes that each list in the next status of an object may have. `status` is the present one."""
-        if key not in self._sizes:
-            self._record_size(key, status)
-        bytes_of_others = self._namespace_sizes[key.namespace] - self._sizes.get(key, 0)
+        if ref not in self._sizes:
+            self._record_size(ref, status)
+        bytes_of_others = self._namespace_sizes[ref.namespace] - self._sizes.get(ref, 0)
         has_room = bytes_of_others + MAX_BYTES <= MOST_BYTES
-        if has_room and self._write_budgets[key.namespace].left >= MAX_BYTES:
+        if has_room and self._write_budgets[ref.namespace].left >= MAX_BYTES:
             return MAX_BYTES
         return SHORT_BYTES
 
-    def wrote(self, key: ObjectRef, status: Mapping[str, Any]) -> None:
+    def wrote(self, ref: ObjectRef, status: Mapping[str, Any]) -> None:
         """Record the size of a status that was written, and charge it to the namespace's rate of writes."""
-        self._record_size(key, status)
-        self._write_budgets[key.namespace].use(self._sizes[key])
+        self._record_size(ref, status)
+        self._write_budgets[ref.namespace].use(self._sizes[ref])
 
-    def forget(self, key: ObjectRef) -> None:
+    def forget(self, ref: ObjectRef) -> None:
         """Stop counting the status of an object, such as a deleted one."""
-        self._namespace_sizes[key.namespace] -= self._sizes.pop(key, 0)
+        self._namespace_sizes[ref.namespace] -= self._sizes.pop(ref, 0)
 
-    def _record_size(self, key: ObjectRef, status: Mapping[str, Any]) -> None:
-        self.forget(key)
-        self._sizes[key] = len(json.dumps(status))
-        self._namespace_sizes[key.namespace] += self._sizes[key]
+    def _record_size(self, ref: ObjectRef, status: Mapping[str, Any]) -> None:
+        self.forget(ref)
+        self._sizes[ref] = len(json.dumps(status))
+        self._namespace_sizes[ref.namespace] += self._sizes[ref]

@@ -52,7 +52,7 @@ class ObservedStateReader:
 
     Each function in `event_handlers` is called with every dependent of which a target may have changed.
 
-    - `known_pods` returns the pods, also deleted ones, that the attempt cache has under the uid of a Job or a pod.
+    - `known_pods` returns the pods, also deleted ones, that the `AttemptCache` has under the uid of a Job or a pod.
     - `kinds` are the further kinds, such as Certificate, that an administrator has allowed in conditions.
     - `is_down` tells whether Redis is known to be unreachable.
     """
@@ -73,7 +73,7 @@ class ObservedStateReader:
         self._store = store
         self._known_pods = known_pods
         self._targets: dict[ObjectRef, frozenset[ObjectRef]] = {}
-        """The targets of each dependent, without the keys of keyed resources."""
+        """The targets of each dependent, each as a whole object: `gate/ready` for its key `gate/ready/v2`."""
         self._dependents: defaultdict[ObjectRef, dict[ObjectRef, None]] = defaultdict(dict)
         """The dependents of each target, the oldest first."""
         self._selectors: defaultdict[str, set[ObjectRef]] = defaultdict(set)
@@ -166,18 +166,19 @@ class ObservedStateReader:
                 self.changed(selector)
 
     def _kind_changed(self, kind: str) -> None:
+        """Report the dependents of all objects of a further kind, because its discovery has a new result."""
         for target in self._dependents:
             if target.kind == kind:
                 self.changed(target)
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, pod_ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         """Report the dependents of a pod and of its Job, if Konductor may stop that pod or has done so."""
         for pod in (before, after):
             if pod is None:
                 continue
             if pod.requested.acquires or (pod.attempt and pod.attempt.is_ended_by_konductor):
-                self.changed(key)
-                self.changed(ObjectRef("Job", key.namespace, pod.job))
+                self.changed(pod_ref)
+                self.changed(ObjectRef("Job", pod_ref.namespace, pod.job))
 
     def _namespace_changed(self, name: str, before: Namespace | None, after: Namespace | None) -> None:
         """Report the dependents of a namespace's objects when its annotation `gates-from` has changed."""
@@ -193,6 +194,7 @@ class ObservedStateReader:
             return gates.forbidden(target, home)
         if target.kind == "Service":
             return await self._awaited_objects.service(target, fresh=fresh)
+        # For a built-in kind, such as Job or Deployment, the state comes from the object's JSON.
         if target.kind in STATE_FROM_BODY:
             if fresh or not await self._watch_suffices(target):
                 return await self._fetch_state(target, may_lack_redis=may_lack_redis)
@@ -223,6 +225,7 @@ class ObservedStateReader:
             return None
         if target.kind == "Job":
             return (await self.of_jobs([SeenJob.of(body)], may_lack_redis=may_lack_redis))[0]
+        # `waits` are the objects in waiting for which a pod has failed.
         observed_state, waits = state_and_fatal_waits(target.kind, body, [])
         is_superseded = await self._are_superseded(target.namespace, waits, may_lack_redis=may_lack_redis)
         return _with_cause(observed_state, is_superseded=is_superseded)
@@ -287,7 +290,7 @@ class ObservedStateReader:
             if is_gone and not watched.ended and watched.requested.acquires:
                 lagging_uids.add(watched.job_uid)
 
-        # Merge in what the attempt cache has.
+        # Merge in what the `AttemptCache` has, which includes deleted pods.
         for job_uid, pods in pods_by_job.items():
             for cached in await self._known_pods(job_uid):
                 pods[cached.uid] = pods[cached.uid].after(cached) if cached.uid in pods else cached

@@ -2,6 +2,11 @@
 
 A status has no field that changes by itself, such as the time of the snapshot, so an idle object is never patched. In
 this module, *conditions* are the entries of `status.conditions`, such as `Ready`. Does no I/O.
+
+A *snapshot* (type `Status`) is the state of an object, as read from Redis. A `status` that is a mapping is the field of
+a custom resource. A *keyed* object has many independent copies, its *keys*, usually one for each *run*: one execution
+of a pipeline, such as tonight's. A *past failure* is a failed run that nothing waits for, and after which a later run
+has succeeded. *Superseded* means cancelled in favour of another Job by a mutex's `onConflict`.
 """
 
 from __future__ import annotations
@@ -72,6 +77,7 @@ class Problem:
 class _StatusCondition:
     type: str
     holds: bool
+    """Whether the condition's `status` is `True`."""
     reason: str
     message: str
 
@@ -100,7 +106,8 @@ def project(
     document = _status_fields(shown, before, room)
 
     if keys is not None:
-        # The lists are in the entries of `keys`. The epoch, the creation time and the holds are the whole object's.
+        # The lists are in the entries of `keys`. The epoch (which a reset changes), the creation time and the
+        # `hold-until` holds are the whole object's.
         lists = {*_TOTAL_FIELD_OF_LIST, "competitors"}
         document = {name: value for name, value in document.items() if name not in lists}
         document |= {"epoch": status.epoch, "createdAt": rfc3339(status.created_ms), **_key_fields(keys, room)}
@@ -108,7 +115,8 @@ def project(
         if isinstance(status, PermitStatus) and status.holds:
             document["holds"] = _status_fields(status, {}, room)["holds"]
 
-    # `blockedBy` describes the shown key if that is blocked, and else another key. A superseded key comes last.
+    # `blockedBy` describes the shown key if that is blocked, and else another key. If the shown key is superseded, the
+    # other keys come first.
     unsuperseded_keys = [key for key in current_keys if not _is_superseded(key)]
     for candidate in sorted((shown, *unsuperseded_keys), key=_is_superseded):
         if blocked_by := _blocked_by(candidate):
@@ -131,11 +139,11 @@ def _has_cut_list(document: Mapping[str, Any]) -> bool:
     )
 
 
-def _is_past(key: Status) -> bool:
+def _is_past(key_status: Status) -> bool:
     """Return whether a key's run has failed or was superseded, a later run has succeeded, and nothing waits for it."""
-    if isinstance(key, BarrierStatus | WaitGroupStatus | GateStatus) and key.is_superseded:
-        return key.has_later_success and not key.waiting
-    return is_past_failure(key)
+    if isinstance(key_status, BarrierStatus | WaitGroupStatus | GateStatus) and key_status.is_superseded:
+        return key_status.has_later_success and not key_status.waiting
+    return is_past_failure(key_status)
 
 
 def _is_superseded(status: Status) -> bool:
@@ -151,6 +159,7 @@ def _blocked_by(status: Status) -> str:
         return ""
     # A barrier with a quorum can open without some of its arrivals.
     spare_arrivals = status.spec.expected - status.spec.needed if isinstance(status, BarrierStatus) else 0
+    # `lost` is the number of arrivals that the failed Job or pod would have made.
     missing_arrivals = sum(max(1, failure.lost) for failure in status.failures)
     if missing_arrivals <= spare_arrivals:
         return ""

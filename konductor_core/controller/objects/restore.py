@@ -1,10 +1,14 @@
 """Restores the objects that Redis has lost, from the statuses of their custom resources.
 
-Each namespace has a *marker*, a key in Redis. If the marker is missing, Redis has lost the namespace's data. Until an
+Each namespace has a *marker*, a Redis key. If the marker is missing, Redis has lost the namespace's data. Until an
 object is back, its holders keep trying to renew their leases, and its waiters keep asking.
 
 A status is slightly behind Redis, so the changes just before the loss cannot be restored. Neither can the entries that
 were cut from a status' lists, which the Event `Degraded` reports.
+
+A `status` is the field of a custom resource. A *keyed* object has many independent copies, its *keys*, such as `orders`
+in `mutex/table/orders`. An *epoch* lasts until an object is reset or created again. A *hold* is a lock with
+`hold-until`. *Superseded* means cancelled in favour of another Job by a mutex's `onConflict`.
 """
 
 from __future__ import annotations
@@ -116,7 +120,7 @@ class NamespaceRestorer:
             if await self._store.run(namespace_markers.is_marked(namespace)):
                 return  # another task has restored it while this one waited for the lock
             resources = [
-                resource for key, resource in self._cache.resources.items.items() if key.namespace == namespace
+                resource for ref, resource in self._cache.resources.items.items() if ref.namespace == namespace
             ]
             restored_count = 0
             for resource in resources:
@@ -137,6 +141,7 @@ class NamespaceRestorer:
         if isinstance(spec, GateSpec):
             now_ms = await self._store.now_ms(resource.key.namespace)
             resource = replace(resource, status=restorable_status(resource, spec, self._cache.installation, now_ms))
+        # A *mirror* only shows an object that koncli or the library has created, and does not own it.
         owner = "cli" if resource.is_mirror else resource.owner
         if spec.keyed:
             await self._restore_keys(resource, spec, owner)
@@ -282,6 +287,7 @@ def _with_leases(
             token_to_stop = str(lease["token"])
         elif status.get("holderOutdated"):
             token_to_stop = legacy.deferred_stop(holder["token"])
+    # A mutex with `onConflict` stores its newest request, and the lease that must stop for it, in one field.
     newest = Newest(
         moment_ms(status.get("newestAt")), status.get("newestUid", ""), token_to_stop, status.get("newest", "")
     )

@@ -77,7 +77,7 @@ async def refresh(cache: ClusterCache, api: KubernetesClient) -> int:
     """Update Konductor's resources in the cache by complete lists; return the number of changes. Raises `ApiError`."""
     change_count = 0
     for kind in SPECS:
-        earlier = {key: resource for key, resource in cache.resources.items.items() if key.kind == kind}
+        earlier = {ref: resource for ref, resource in cache.resources.items.items() if ref.kind == kind}
         resources = await api.list(kind, partial(Resource.of, kind))
         change_count += cache.resources.replace(earlier, {resource.key: resource for resource in resources})
     return change_count
@@ -133,13 +133,13 @@ class Sweeper:
         """Refresh the cache from the API, then queue all resources, and all objects in Redis that have no resource."""
         if change_count := await refresh(self._cache, self._api):
             log.debug("the lists had %d changes that the watches had not reported", change_count)
-        for key in tuple(self._cache.resources.items):
-            self._add(key)
+        for ref in tuple(self._cache.resources.items):
+            self._add(ref)
         # Redis may still have objects of a namespace that the cluster no longer has.
         marked_namespaces = await self._store.run(namespace_markers.marked(self._store.system))
         for namespace in {*self._cache.namespaces.items, *marked_namespaces}:
             async with self._error_reporter.contained(namespace, "cannot list the objects"):
-                for key in await self._store.objects(namespace):
-                    if self._cache.resource(key) is None:
-                        self._add(key)
+                for ref in await self._store.objects(namespace):
+                    if self._cache.resource(ref) is None:
+                        self._add(ref)
         self.done_at = asyncio.get_running_loop().time()

@@ -45,18 +45,18 @@ class Series(NamedTuple):
 def longest_waits(
     pods: Mapping[ObjectRef, Pod], waits: Mapping[ObjectRef, Sequence[Unmet]], now_ms: int
 ) -> dict[Series, float]:
-    """Return the seconds of the longest wait of each series. `waits` has the unmet conditions of the gated `pods`."""
+    """Return the seconds of the longest wait of each series. `waits` has the unmet conditions of the waiting `pods`."""
     chains = _WaitChains(pods, waits)
     longest: dict[Series, float] = {}
-    for key in waits.keys() & (pods.keys() - chains.optional_pods):
-        pod = pods[key]
-        for unmet in waits[key]:
+    for pod_ref in waits.keys() & (pods.keys() - chains.optional_pods):
+        pod = pods[pod_ref]
+        for unmet in waits[pod_ref]:
             if unmet.outlook == "absent":  # that has its own metric and alert
                 continue
             target = unmet.check.ref
-            name = target.target if target.namespace == key.namespace else f"{target.namespace}/{target.target}"
+            name = target.target if target.namespace == pod_ref.namespace else f"{target.namespace}/{target.target}"
             waiter: Literal["app", "batch"] = "batch" if pod.can_fail else "app"
-            series = Series(target.kind, key.namespace, name, _state(unmet, chains), waiter)
+            series = Series(target.kind, pod_ref.namespace, name, _state(unmet, chains), waiter)
             longest[series] = max(longest.get(series, 0.0), (now_ms - pod.created_ms) / SECOND)
 
     # Keep the worst and longest series of each namespace.
@@ -72,6 +72,7 @@ def longest_waits(
 def _state(unmet: Unmet, chains: _WaitChains) -> State:
     """Return whether a wait has failed, is for something that should not take long (`stalled`), or is ordinary."""
     check = unmet.check
+    # A condition has a `remedy` if a user must act.
     if unmet.outlook == "failed" or check.remedy:
         return "failed"
     if check.type in {*REPLICATED, "Service"} or (check.type, check.state) == ("Pod", "Ready"):
@@ -86,22 +87,24 @@ class _WaitChains:
     """The chains of pods that wait for Jobs and pods that are themselves waiting."""
 
     def __init__(self, pods: Mapping[ObjectRef, Pod], waits: Mapping[ObjectRef, Sequence[Unmet]]) -> None:
-        waiting = {key: pod for key, pod in pods.items() if _waits_for_its_turn(pod)}
-        self._refs_of_pod = {key: {key, key._replace(kind="Job", name=pod.job)} for key, pod in waiting.items()}
+        waiting = {pod_ref: pod for pod_ref, pod in pods.items() if _waits_for_its_turn(pod)}
+        self._refs_of_pod = {
+            pod_ref: {pod_ref, pod_ref._replace(kind="Job", name=pod.job)} for pod_ref, pod in waiting.items()
+        }
         """For each waiting pod, the two references by which others can await it: its own, and its Job's."""
-        self._awaited_refs: dict[ObjectRef, set[ObjectRef]] = {key: set() for key in waiting}
+        self._awaited_refs: dict[ObjectRef, set[ObjectRef]] = {pod_ref: set() for pod_ref in waiting}
         """For each waiting pod, the waiting pods and Jobs that it waits for."""
         self._dependents: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)
         """The reverse of `_awaited_refs`: the pods that wait for each pod or Job."""
         waiting_refs = {ref for own_refs in self._refs_of_pod.values() for ref in own_refs}
         optional = []
-        for key in waiting.keys() & waits.keys():
-            for unmet in waits[key]:
+        for pod_ref in waiting.keys() & waits.keys():
+            for unmet in waits[pod_ref]:
                 if unmet.may_stay_unmet:
-                    optional.append(key)
+                    optional.append(pod_ref)
                 for ref in waiting_refs.intersection(unmet.subjects):
-                    self._awaited_refs[key].add(ref)
-                    self._dependents[ref].add(key)
+                    self._awaited_refs[pod_ref].add(ref)
+                    self._dependents[ref].add(pod_ref)
         self.optional_pods = self._with_all_dependents(optional)
         """The pods that need never start, because a condition of theirs, or one further up their chain, may stay
         unmet."""

@@ -193,9 +193,9 @@ class EventWriter(_Writer):
         reported = self._cursor_of(resource).reported
         return {"observedEvent": reported} if reported else {}
 
-    def forget(self, key: ObjectRef) -> None:
+    def forget(self, ref: ObjectRef) -> None:
         """Remove the cursor of a deleted object."""
-        self._cursors.pop(key, None)
+        self._cursors.pop(ref, None)
 
     async def write(self, resource: Resource, status: Status) -> float | None:
         """Report new history; return the seconds until the rest may be reported, or None if nothing is left."""
@@ -211,6 +211,7 @@ class EventWriter(_Writer):
 
         # Report the recent events of this object whose type is worth an Event, grouped by type.
         if cursor.first_ms is None:
+            # If nothing was reported yet, skip the history from before the object's creation.
             cursor.first_ms = 0 if cursor.reported else status.created_ms
         oldest_ms = max(status.now_ms - OLDEST, cursor.first_ms)
         reasons = _reasons_for(resource.key)
@@ -219,11 +220,12 @@ class EventWriter(_Writer):
         for _, group in groupby(reportable, key=_event_type):
             for batch in _batches(list(group)):
                 if self._namespace_budgets[resource.key.namespace].left < 1:
-                    return REFILL  # the retry repeats no Event, because the names of those are taken
+                    return REFILL  # the retry repeats no Event, because the API refuses a second of one name
                 cursor.token_bucket.use()
                 if not await self._write_event(resource, batch):
                     return None
         cursor.reported = events[-1].id
+        # After a full page, more history may follow at once.
         return 0.0 if len(events) == HISTORY_PAGE else None
 
     def _cursor_of(self, resource: Resource) -> _EventCursor:
@@ -239,7 +241,7 @@ class EventWriter(_Writer):
         first, last = events[0], events[-1]
         reason, severity, text = _reasons_for(resource.key)[first.type]
         if first.type == "failed":
-            # A failure that only superseded work has caused needs no warning.
+            # No warning is needed if the only cause is *superseded* work, which a mutex's `onConflict` has cancelled.
             failed_ids = {resource.key._replace(key=event.key or "").id for event in events}
             if await self._store.run(are_superseded(resource.key.namespace, failed_ids)):
                 severity = NORMAL
@@ -259,8 +261,8 @@ class EventWriter(_Writer):
         return True
 
 
-def _reasons_for(key: ObjectRef) -> Mapping[str, tuple[str, Severity, str]]:
-    return REASONS_OF_GATES if key.kind == Kind.GATE else REASONS
+def _reasons_for(ref: ObjectRef) -> Mapping[str, tuple[str, Severity, str]]:
+    return REASONS_OF_GATES if ref.kind == Kind.GATE else REASONS
 
 
 def _event_type(event: Event) -> str:

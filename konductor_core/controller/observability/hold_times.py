@@ -1,6 +1,9 @@
 """The metric `konductor_held_seconds`: for each object, a histogram of how long its leases were held.
 
 A short lease may begin and end between two snapshots, so the times come from the object's history of events in Redis.
+
+A *snapshot* (`status`) is the state of an object, as read from Redis. A *keyed* object has many independent copies, its
+*keys*, which share one histogram.
 """
 
 from __future__ import annotations
@@ -46,7 +49,8 @@ class _Histogram:
     cursor: str
     """The stream ID after which the next read of the history starts."""
     state: tuple[str, int, int] | None = None
-    """The object's epoch, number of grants and number of holders at the last read. A change shows new events."""
+    """The object's epoch (which a reset changes), number of grants and number of holders at the last read. A change
+    shows new events."""
     log: LeaseLog = field(default_factory=LeaseLog)
     """Replays the history, and has the leases that have begun and not yet ended."""
     counts: list[int] = field(default_factory=lambda: [0] * (len(BUCKET_BOUNDS_SECONDS) + 1))
@@ -81,6 +85,7 @@ class HoldTimeRecorder:
             return
         # Add the leases that began before the part of the history that has been read.
         for holder in status.holders:
+            # `log.open` has the leases by key and holder. The key is empty for an object without keys.
             if ("", holder.holder) not in histogram.log.open:
                 histogram.log.adopt("", holder)
         with suppress(Unreadable):  # a metric is no reason to report the object as broken

@@ -109,13 +109,13 @@ class Metrics:
             OBJECT,
         )
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
-        """Store the metrics of an object's snapshot, or remove them if it is None."""
-        self._objects.note(key, status)
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
+        """Store the metrics of an object's snapshot from Redis, or remove them if `status` is None."""
+        self._objects.note(ref, status)
 
-    def note_keys(self, key: ObjectRef, keys: KeysStatus) -> None:
-        """Store the metrics of the keys of a keyed object."""
-        self._objects.note_keys(key, keys)
+    def note_keys(self, ref: ObjectRef, keys: KeysStatus) -> None:
+        """Store the metrics of the keys of a keyed object, which are its independent copies."""
+        self._objects.note_keys(ref, keys)
 
     def forget_objects(self) -> None:
         """Remove the metrics of all objects and namespaces, because another replica exports them now."""

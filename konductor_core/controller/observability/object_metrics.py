@@ -1,6 +1,9 @@
 """The Prometheus metrics of locks, barriers and the other objects, computed from their latest snapshots in Redis.
 
 Users can create any number of objects, so the number of series is limited for each kind.
+
+A *snapshot* (`status`) is the state of one object. A *keyed* object has many independent copies, its *keys*. A *capped*
+object is a semaphore with `maxPerNamespace`.
 """
 
 from __future__ import annotations
@@ -187,24 +190,25 @@ class ObjectMetrics:
         """Of each shared or capped object, its use by the namespaces of its holders and waiters."""
         self._keys_used_ratios: dict[ObjectRef, float] = {}
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
         """Store the metrics of an object's snapshot, or remove them if it is None."""
         if status is None:
-            self._values.pop(key, None)
-            self.hold_times.forget(key)
+            self._values.pop(ref, None)
+            self.hold_times.forget(ref)
         else:
-            self._values[key] = _metric_values(status)
+            self._values[ref] = _metric_values(status)
         if status is None or not status.spec.keyed:
-            self._keys_used_ratios.pop(key, None)
+            self._keys_used_ratios.pop(ref, None)
         if rows := _use_by_namespace(status):
-            self._namespaces[key] = rows
+            self._namespaces[ref] = rows
         else:
-            self._namespaces.pop(key, None)
+            self._namespaces.pop(ref, None)
 
-    def note_keys(self, key: ObjectRef, keys: KeysStatus) -> None:
+    def note_keys(self, ref: ObjectRef, keys: KeysStatus) -> None:
         """Store how near a keyed object is to its limit of keys. A lock's idle keys make room, so they are left out."""
-        kind = Kind(key.kind)
-        self._keys_used_ratios[key] = (keys.total if kind.opens else keys.busy) / keys_limit(kind)
+        kind = Kind(ref.kind)
+        # A kind that `opens`, such as a barrier, is no lock.
+        self._keys_used_ratios[ref] = (keys.total if kind.opens else keys.busy) / keys_limit(kind)
 
     def clear(self) -> None:
         """Remove the metrics of all objects."""
@@ -215,7 +219,7 @@ class ObjectMetrics:
 
     def summary(self) -> Mapping[str, int]:
         """Return the number of known objects of each kind."""
-        count_by_kind = Tally(key.kind for key in self._values)
+        count_by_kind = Tally(ref.kind for ref in self._values)
         return {str(kind): count_by_kind[kind] for kind in SPECS}
 
     def describe(self) -> list[Any]:
@@ -229,19 +233,19 @@ class ObjectMetrics:
         """
         ranks: Tally[tuple[str, str]] = Tally()
         ranked = []
-        for key in self._values:
-            ranked.append((ranks[key.namespace, key.kind], key))
-            ranks[key.namespace, key.kind] += 1
-        return [key for _, key in sorted(ranked, key=itemgetter(0))]
+        for ref in self._values:
+            ranked.append((ranks[ref.namespace, ref.kind], ref))
+            ranks[ref.namespace, ref.kind] += 1
+        return [ref for _, ref in sorted(ranked, key=itemgetter(0))]
 
     def collect(self) -> Iterable[Metric]:
         """Yield the metrics of objects as of their latest snapshots."""
         count_by_kind: Tally[str] = Tally()
         shown_refs = []
-        for key in self._refs_in_turns():
-            count_by_kind[key.kind] += 1
-            if count_by_kind[key.kind] <= self._limit:
-                shown_refs.append(key)
+        for ref in self._refs_in_turns():
+            count_by_kind[ref.kind] += 1
+            if count_by_kind[ref.kind] <= self._limit:
+                shown_refs.append(ref)
         yield from self._snapshot_families(shown_refs)
         yield self.hold_times.family(shown_refs, OBJECT)
         yield from self._alert_families()
@@ -267,14 +271,14 @@ class ObjectMetrics:
             name: GaugeMetricFamily(f"konductor_{name}", text, labels=(*LABELS, "holder_namespace"))
             for name, text in _GAUGES_BY_HOLDER_NAMESPACE.items()
         }
-        for key in refs:
-            for name, value in self._values[key].items():
+        for ref in refs:
+            for name, value in self._values[ref].items():
                 # The longest wait may be one that is still going on, and has grown since the snapshot.
-                ongoing_wait = self._stalls.waited(key) if name.endswith("_longest_wait_seconds") else 0
-                families[name].add_metric((key.namespace, key.name), max(value, ongoing_wait))
-            for use in self._namespaces.get(key, ()):
-                labels = (key.namespace, key.name, use.namespace)
-                prefix = f"{Kind(key.kind).key}_namespace"
+                ongoing_wait = self._stalls.waited(ref) if name.endswith("_longest_wait_seconds") else 0
+                families[name].add_metric((ref.namespace, ref.name), max(value, ongoing_wait))
+            for use in self._namespaces.get(ref, ()):
+                labels = (ref.namespace, ref.name, use.namespace)
+                prefix = f"{Kind(ref.kind).key}_namespace"
                 families[f"{prefix}_in_use"].add_metric(labels, use.in_use)
                 families[f"{prefix}_waiting"].add_metric(labels, use.waiting)
         return families.values()
@@ -299,11 +303,11 @@ class ObjectMetrics:
             ),
         ):
             family = GaugeMetricFamily(f"konductor_{name}", text, labels=OBJECT)
-            for key, value in nlargest(self._limit, values.items(), key=itemgetter(1)):
-                family.add_metric((str(key.kind), key.namespace, key.name), value)
+            for ref, value in nlargest(self._limit, values.items(), key=itemgetter(1)):
+                family.add_metric((str(ref.kind), ref.namespace, ref.name), value)
             yield family
         text = "1 if a waiter has the node or the quota that a hold of the object needs."
         family = GaugeMetricFamily("konductor_deadlocked", text, labels=OBJECT)
-        for key in self._stalls.deadlocked()[: self._limit]:
-            family.add_metric((str(key.kind), key.namespace, key.name), 1)
+        for ref in self._stalls.deadlocked()[: self._limit]:
+            family.add_metric((str(ref.kind), ref.namespace, ref.name), 1)
         yield family

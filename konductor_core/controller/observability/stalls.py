@@ -6,6 +6,10 @@ wait.
 
 Among pods with `early-release: ready`, progress is a holder that becomes ready. Konductor deletes broken holders, and
 their replacements queue again, so counting their grants would hide that no pod ever starts.
+
+A *snapshot* (`status`) is the state of an object, as read from Redis. A *keyed* object has many independent copies, its
+*keys*, each with snapshots of its own. An *arrival* is the counting of a pod at a barrier. An object's *epoch* changes
+when it is reset or created again.
 """
 
 from __future__ import annotations
@@ -59,17 +63,17 @@ class StallDetector:
         """By namespace, the awaited objects that do not exist, each with the time at which the wait began."""
         self._deadlocked: dict[str, set[ObjectRef]] = {}
 
-    def note(self, key: ObjectRef, status: Status | None, *, awaits_readiness: bool = False) -> None:
+    def note(self, ref: ObjectRef, status: Status | None, *, awaits_readiness: bool = False) -> None:
         """Record the waits in an object's snapshot. If `status` is None or has no waiters, forget the object.
 
         `awaits_readiness` is true if all holders of the object release when they become ready.
         """
         if status is None or not _has_waiters(status):
-            self._waits.pop(key, None)
+            self._waits.pop(ref, None)
             return
         now = self._clock()
         progress = _progress_counters(status)
-        before = self._waits.get(key)
+        before = self._waits.get(ref)
         since = now - _age_seconds(status, _oldest_wait_start_ms(status))
         if before is None:
             stalled_since = max(since, now - _age_seconds(status, _last_progress_ms(status)))
@@ -80,18 +84,18 @@ class StallDetector:
             stalled_since = before.stalled_since  # a grant is no progress here: see `note_ready`
         else:
             stalled_since = now
-        is_excused = self._is_excused(key, status, awaits_readiness=awaits_readiness)
-        self._waits[key] = _ObjectWaits(progress, since, stalled_since, is_excused, awaits_readiness)
+        is_excused = self._is_excused(ref, status, awaits_readiness=awaits_readiness)
+        self._waits[ref] = _ObjectWaits(progress, since, stalled_since, is_excused, awaits_readiness)
 
-    def note_ready(self, key: ObjectRef) -> None:
+    def note_ready(self, ref: ObjectRef) -> None:
         """Count it as progress that a holder of an object has become ready."""
-        if key in self._waits:
-            self._waits[key].stalled_since = self._clock()
+        if ref in self._waits:
+            self._waits[ref].stalled_since = self._clock()
 
     def note_undefined(self, namespace: str, waited: Mapping[ObjectRef, float]) -> None:
         """Record the awaited objects of a namespace that do not exist, each with the seconds that it was waited for."""
         now = self._clock()
-        self._undefined_since[namespace] = {key: now - seconds for key, seconds in waited.items()}
+        self._undefined_since[namespace] = {ref: now - seconds for ref, seconds in waited.items()}
 
     def note_deadlocks(self, namespace: str, locks: set[ObjectRef]) -> None:
         """Record the locks whose waiters occupy the node or quota that a `hold-until` hold of the namespace needs."""
@@ -110,49 +114,50 @@ class StallDetector:
         self._undefined_since.clear()
         self._deadlocked.clear()
 
-    def waited(self, key: ObjectRef) -> float:
+    def waited(self, ref: ObjectRef) -> float:
         """Return for how many seconds the oldest waiter of an object has waited; 0 if there is none."""
-        waits = self._waits.get(key)
+        waits = self._waits.get(ref)
         return 0.0 if waits is None else max(0.0, self._clock() - waits.since)
 
     def stalled(self) -> dict[ObjectRef, float]:
         """Return for how many seconds each object has been stalled. For a keyed object, its worst key counts."""
         now = self._clock()
         stalled_seconds: dict[ObjectRef, float] = {}
-        for key, wait in self._waits.items():
+        for ref, wait in self._waits.items():
             if not wait.is_excused:
                 seconds = max(0.0, now - wait.stalled_since)
-                stalled_seconds[key.parent] = max(seconds, stalled_seconds.get(key.parent, 0.0))
+                stalled_seconds[ref.parent] = max(seconds, stalled_seconds.get(ref.parent, 0.0))
         return stalled_seconds
 
     def undefined(self) -> dict[ObjectRef, float]:
         """Return, for each awaited object that does not exist, for how many seconds it has been waited for."""
         now = self._clock()
-        return {key: max(0.0, now - since) for waits in self._undefined_since.values() for key, since in waits.items()}
+        return {ref: max(0.0, now - since) for waits in self._undefined_since.values() for ref, since in waits.items()}
 
     def namespaces(self, seconds: float) -> set[str]:
         """Return the namespaces in which a request, other than a standby's, has waited for at least `seconds`."""
         start = self._clock() - seconds
-        return {key.namespace for key, wait in self._waits.items() if wait.since <= start and not self._is_standby(key)}
+        return {ref.namespace for ref, wait in self._waits.items() if wait.since <= start and not self._is_standby(ref)}
 
     def waited_for(self, namespace: str, seconds: float) -> list[ObjectRef]:
         """Return a namespace's objects and keys with a wait of at least `seconds`, other than a standby's."""
         start = self._clock() - seconds
-        waits = [(key, wait.since) for key, wait in self._waits.items() if key.namespace == namespace]
-        return [key for key, since in waits if since <= start and not self._is_standby(key)]
+        waits = [(ref, wait.since) for ref, wait in self._waits.items() if ref.namespace == namespace]
+        return [ref for ref, since in waits if since <= start and not self._is_standby(ref)]
 
-    def _is_excused(self, key: ObjectRef, status: Status, *, awaits_readiness: bool) -> bool:
+    def _is_excused(self, ref: ObjectRef, status: Status, *, awaits_readiness: bool) -> bool:
         """Return whether waits are on purpose: a pause will end by itself, or the waiters stand by to take over."""
         if is_paused(status):
             return resumes_by_itself(status)
-        return self._is_standby(key) and not awaits_readiness
+        return self._is_standby(ref) and not awaits_readiness
 
-    def _is_standby(self, key: ObjectRef) -> bool:
+    def _is_standby(self, ref: ObjectRef) -> bool:
         """Return whether the waiters of an object stand by on purpose, to take over when its holder ends."""
-        return key.kind in PATIENT or key == self._standby
+        return ref.kind in PATIENT or ref == self._standby
 
 
 def _has_waiters(status: Status) -> bool:
+    """Return whether anything waits for an object: a request, or a listener that only waits for its result."""
     return bool(getattr(status, "waiting", 0) or getattr(status, "listening", 0))
 
 

@@ -11,9 +11,9 @@ The Redis Functions are told who is still invited, and grant nothing new to the 
 the invitations counts only once Redis has it. So a guest with new access is never refused, and no guest acquires after
 the search for its last lease.
 
-Guests of a deleted host keep their access for as long as its leases wait for a successor, so that they can renew. After
-this cluster has taken Redis over from another, the guests of the former cluster (*inherited* ones) count as invited
-until the new host has invitations of its own.
+Redis keeps the leases of a deleted host for a while, in case it is created again. Its guests keep their access that
+long, so that they can renew. After this cluster has taken Redis over from another, the guests of the former cluster
+(*inherited* ones) count as invited until the new host has invitations of its own.
 """
 
 from __future__ import annotations
@@ -182,7 +182,7 @@ class GuestAccessManager:
                     await self._check_wanted.wait()
 
     def _namespace_changed(self, name: str, before: Namespace | None, after: Namespace | None) -> None:
-        # A host was deleted. Its guests keep their access for as long as its leases wait for a successor.
+        # A host was deleted. Its guests keep their access while Redis keeps its leases for a new host of that name.
         if before and before.guests and (after is None or after.uid != before.uid):
             self._deleted[name] = _DeletedHost(before.guests, time.monotonic() + MEMORY_TTL / SECOND)
             self._check_wanted.set()
@@ -288,7 +288,7 @@ class GuestAccessManager:
         After a loss of data, return all of them until the host is restored: their leases may yet come back.
         """
         namespace_by_pod_uid = {
-            pod.uid: key.namespace for key, pod in self._cache.pods.items.items() if key.namespace in among
+            pod.uid: pod_ref.namespace for pod_ref, pod in self._cache.pods.items.items() if pod_ref.namespace in among
         }
         holding: set[str] = set()
         async for status in self._statuses(host):
@@ -299,17 +299,17 @@ class GuestAccessManager:
         return among & holding if has_its_data else among
 
     async def _statuses(self, host: str) -> AsyncIterator[Status]:
-        """Yield the status of each object of a namespace, and of each key in use."""
-        for key in await self._store.objects(host):
-            status = await self._store.read(key)
+        """Yield the state in Redis of each object of a namespace. Of a keyed object, yield each copy in use."""
+        for ref in await self._store.objects(host):
+            status = await self._store.read(ref)
             if status is None:
                 continue
             if not status.spec.keyed:
                 yield status
                 continue
-            first_page = await self._store.keys(key)
+            first_page = await self._store.keys(ref)
             for skip in range(0, first_page.busy, BUSY_KEYS):
-                page = await self._store.keys(key, skip)
+                page = await self._store.keys(ref, skip)
                 for key_status in page.statuses:
                     yield key_status
 

@@ -94,7 +94,7 @@ class QuotaEnforcer:
                 await self._disabled.disable(namespace, excess, remedy, user=user)
 
         without_login = [client for client in clients if _lacks_login(client)]
-        # Only the bundled Redis has that setting. On another server, such connections may be other programs'.
+        # Only the bundled Redis has `redis_maxmemory`. On another server, such connections may be other programs'.
         if not self._settings.redis_maxmemory or not without_login:
             return
         await self._usage.close_clients(server, without_login)

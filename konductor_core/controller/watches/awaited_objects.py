@@ -73,6 +73,7 @@ class AwaitedObjectWatcher:
     def want(self, scopes: Collection[tuple[str, str]]) -> None:
         """Watch these pairs of a kind and a namespace, and no others."""
         self._scopes = scopes
+        # `STATE_FROM_BODY` has the built-in kinds, such as Job. All others need discovery.
         self._kinds.want({kind for kind, _ in scopes if kind not in STATE_FROM_BODY})
         namespaces: defaultdict[str, set[str]] = defaultdict(set)
         for kind, namespace in scopes:
@@ -128,6 +129,7 @@ class AwaitedObjectWatcher:
         return None if body is None else awaited_state(target.kind, body)
 
     def _kind_discovered(self, kind: str) -> None:
+        """Start or stop the watches of a further kind whose discovery has a new result, and report that kind."""
         self.want(self._scopes)
         self._kind_changed(kind)
 
@@ -144,6 +146,7 @@ class AwaitedObjectWatcher:
                 self._changed(key._replace(kind=kind))
 
     def _slice_changed(self, _key: ObjectRef, before: EndpointSlice | None, after: EndpointSlice | None) -> None:
+        """Keep `_slices_of` up to date, and report the Service of a changed EndpointSlice."""
         if before:
             self._slices_of[before.service].discard(before)
             if not self._slices_of[before.service]:

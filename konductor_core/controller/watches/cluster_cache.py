@@ -2,6 +2,9 @@
 
 Watches and lists keep it current. It has one `Table` each for Konductor's custom resources, pods, namespaces, and the
 objects that conditions name. Only the fields that the controller reads are stored.
+
+The `key` of an entry is its `ObjectRef`, or the name of a namespace. A *run* (`konductor.io/run`) names one execution
+of a pipeline, such as tonight's date. A *guest* is a namespace that may use the objects of another, its *host*.
 """
 
 from __future__ import annotations
@@ -126,7 +129,8 @@ class AwaitedObject:
     """The state against which conditions are judged."""
     uid: str = ""
     waiting_generation: int = 0
-    """Of a workload whose pods have `wait-for`: its `observedGeneration`, for which a revision exists. Else 0."""
+    """Of a workload whose pods have `wait-for`: its `observedGeneration`, for which a revision, such as a
+    ReplicaSet, exists. Else 0."""
     job: SeenJob | None = None
     """Of a Job: the details that `wait-for` needs. None for other kinds."""
     template: Template | None = None

@@ -6,6 +6,10 @@ the object's last state, which the webhook writes during the deletion.
 
 An `Attempt` is such a pod, or a *template* that stands for the pods that a Job will make. A *place* is where a pod
 arrives: a barrier or wait group, together with a key or the pod's run.
+
+To *arrive* is to be counted there. A *key* is one copy of a keyed object, such as `v2` in `barrier/ready/v2`, and a
+*run* names one execution of a pipeline, such as tonight's date. A pod is *ended by Konductor* if it was stopped after
+the loss of a lease, or *superseded*: cancelled in favour of another Job by a mutex's `onConflict`.
 """
 
 from __future__ import annotations
@@ -97,7 +101,7 @@ class AttemptCache:
             tasks.create_task(self._tombstone_watch.run())
             while True:
                 await asyncio.sleep(CLEANUP_INTERVAL_S)
-                self._forget()
+                self._forget_expired()
 
     async def clear_tombstones(self) -> None:
         """Delete the tombstones that no later replica needs."""
@@ -114,8 +118,8 @@ class AttemptCache:
         if pod.is_template:
             return False
         # A pod's Job may stay active for good, as when it is suspended. This cache keeps the pod that long, but its
-        # tombstone goes once Redis has had the outcome for a while. The exception is a pod that Konductor has ended,
-        # because its Job takes that for an ordinary success or failure.
+        # tombstone goes once Redis has had the pod's result for a while. A pod that Konductor has ended keeps its
+        # tombstone, because its Job's status shows only an ordinary success or failure.
         is_long_gone = self._gone.get(uid, now) + RETENTION_S < now
         return is_long_gone and not pod.is_ended_by_konductor and not self._is_unreported(pod)
 
@@ -127,7 +131,8 @@ class AttemptCache:
     def find_jobs(self, namespace: str, name: str) -> list[tuple[Job, list[Attempt]]]:
         """Return the known Jobs that match a name or a selector, each with its pods.
 
-        Of several Jobs that have the same name or, for a selector, do the same work, only the newest is returned.
+        Of several Jobs that have the same name or, for a selector, the same `Job.work` (as a Job and its
+        repetition do), only the newest is returned.
         """
         jobs = [job for job in self.jobs.values() if job.namespace == namespace]
         jobs.sort(key=lambda job: (job.created_ms, not job.gone))
@@ -138,11 +143,13 @@ class AttemptCache:
         return [(job, self._pods_of(job.uid)) for job in newest.values()]
 
     def _pods_of(self, uid: str) -> list[Attempt]:
+        """Return the pods of the Job with this UID, without templates. For a pod's UID, return that pod."""
         pods = (self.pods.items.get(pod_uid) for pod_uid in self._job_pods.get(uid, {uid}))
         return [pod for pod in pods if pod and not pod.is_template]
 
     def crowded(self) -> list[str]:
         """Return the namespaces that have reached their limit of tombstones."""
+        # A tombstone that names no deleted object is counted under the empty name, which the result leaves out.
         weights: Counter[str] = Counter()
         for tombstone in self._tombstones.items.values():
             weights[tombstone.deleted.namespace if tombstone.deleted else ""] += tombstone.weight
@@ -151,7 +158,8 @@ class AttemptCache:
     async def fetch_job(self, pod: Attempt) -> None:
         """Read the Job of a pod that an earlier release has injected, unless that Job is known.
 
-        Such a pod lacks the webhook's annotation about its work, so the Job's `completions` decide its arrival ID.
+        Such a pod has no `work`: the name, from the webhook, that a pod shares with its retries. So the Job's
+        `completions` decide the ID under which the pod is counted.
         """
         if not pod.job_uid or pod.work or pod.is_template or pod.job_uid in self.jobs:
             return
@@ -214,6 +222,7 @@ class AttemptCache:
             self._put_job(after)
 
     def _tombstone_changed(self, _ref: ObjectRef, _before: Tombstone | None, after: Tombstone | None) -> None:
+        """Store the pod or Job of a tombstone. For a Job that the watch still shows, prefer the watch's state."""
         deleted = None if after is None else after.deleted
         if isinstance(deleted, Job):
             living = self.living.items.get(deleted.key)
@@ -222,6 +231,7 @@ class AttemptCache:
             self._put_pod(deleted)
 
     def _resource_changed(self, ref: ObjectRef, *_: object) -> None:
+        """Watch the Jobs of each namespace that has a barrier or wait group."""
         if ref.kind in ARRIVES:
             self.watch(ref.namespace)
 
@@ -249,6 +259,7 @@ class AttemptCache:
         is_gone = pod.is_template or self._note_presence(pod.uid, cached_pod.attempt if cached_pod else None)
         pod = replace(pod, gone=is_gone)
         if before and not pod.is_template:
+            # Merge the earlier state of the pod into the new one.
             pod = pod.after(before)
         if pod == before:
             return
@@ -270,6 +281,7 @@ class AttemptCache:
         if before is None or before.templates != job.templates:
             for template in job.templates:
                 self._put_pod(template)
+        # A template is gone when its Job is.
         if before is None or before.gone != job.gone:
             for template in job.templates:
                 self._note_presence(template.uid, None if job.gone else template)
@@ -290,8 +302,8 @@ class AttemptCache:
             if not keys:
                 del self.places[place.parent]
 
-    def _forget(self) -> None:
-        """Forget deleted pods and Jobs whose outcome Redis has, and stop watching the Jobs of deleted namespaces."""
+    def _forget_expired(self) -> None:
+        """Forget deleted pods and Jobs whose result Redis has, and stop watching the Jobs of deleted namespaces."""
         expired = self._expired_uids()
         for uid in expired:
             pod = self.pods.items.get(uid)
@@ -346,4 +358,5 @@ class AttemptCache:
         return self._is_unreported(pod)
 
     def _is_unreported(self, pod: Attempt) -> bool:
+        """Return whether Redis lacks a change of one of the pod's places. Always False on a standby."""
         return self.is_reported is not None and not all(self.is_reported(place) for place, _ in places_of(pod))

@@ -2,6 +2,10 @@
 
 A *past failure* is a failed run that nothing waits for, and after which a later run has succeeded. The metric leaves it
 out, so that it raises no alert.
+
+A *run* is one execution of a pipeline, such as tonight's. It has its own *key*: its own copy of a keyed barrier or wait
+group. An *arrival* is the counting of a pod there, and is *lost* if the pod's Job has failed for good. A `status` is a
+snapshot of an object or a key, as read from Redis.
 """
 
 from __future__ import annotations
@@ -33,7 +37,8 @@ class BlockedLatches:
         self._recorder = recorder
         self._metrics = metrics
         self._missing_arrivals: dict[ObjectRef, int] = {}
-        """For each, the lost arrivals that the metric counts. A past failure stays with 0, as a waiter may still come.
+        """For each object or key that cannot open, the lost arrivals that the metric counts. A past failure stays with
+        0, as a waiter may still come.
         """
         self._awaited_by_gates: dict[ObjectRef, set[ObjectRef]] = {}
         """For each Gate with waiters, the objects of its unmet conditions."""
@@ -51,7 +56,7 @@ class BlockedLatches:
             self._awaited_by_gates.pop(gate, None)
 
     async def note(self, target: ObjectRef, lost: int) -> None:
-        """Record how many arrivals failures have cost an object that cannot open without them; 0 if it can open."""
+        """Record the number of `lost` arrivals without which an object or key cannot open. 0 means that it can."""
         if lost:
             status = await self._store.read_summary(target)
             self._missing_arrivals[target] = 0 if await self._is_past_failure(target, status) else lost
@@ -62,6 +67,7 @@ class BlockedLatches:
             self._event_identities.pop(target, None)
 
     async def _is_past_failure(self, target: ObjectRef, status: Status | None) -> bool:
+        """Return whether the failure in `status` is a past one, which no pod with `wait-for` and no Gate awaits."""
         if not is_past_failure(status):  # then the pods with `wait-for` need not be read
             return False
         waiting_pods = await self._store.run(gated_pods.read(target.namespace))

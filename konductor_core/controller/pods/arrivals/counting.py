@@ -6,6 +6,16 @@ the known pods and Jobs, and this module writes the result to Redis.
 
 A *place* is where pods arrive: a barrier or wait group, or one key of it. A *stand-in* takes the part of a Job's pod
 that is not known, so that the Job's status can count for it.
+
+Other terms:
+
+- To *arrive* is to be counted at a place.
+- A *key* is one copy of a keyed object. By default a pod uses the key of its *run*, such as tonight's date.
+- An *epoch* lasts until the object is reset or created again. Pods that ended in an earlier epoch do not count.
+- A pod's *work* is the name that it shares with its retries, such as its Job's name. Each of them is an *attempt*.
+- A *snapshot* (`status`) is the state of an object or a key, as read from Redis.
+- A *tombstone* is a ConfigMap with the last state of a deleted pod or Job.
+- *Superseded* means cancelled in favour of another Job by a mutex's `onConflict`.
 """
 
 from __future__ import annotations
@@ -93,7 +103,7 @@ class ArrivalReporter:
         whichever epoch is current when it ends.
         """
         self._settled: defaultdict[str, set[str]] = defaultdict(set)
-        """What need not be done again for each pod, by its UID. An entry is an object that has the pod's outcome,
+        """What need not be done again for each pod, by its UID. An entry is an object that has the pod's result,
         `left OBJECT` for a final withdrawal, or the message of an Event about a missing object.
         """
         self._withdrawn: defaultdict[str, set[str]] = defaultdict(set)
@@ -171,6 +181,7 @@ class ArrivalReporter:
                 self._enqueue_keys(parent)
 
     def _pod_changed(self, uid: str, _before: Attempt | None, after: Attempt | None) -> None:
+        """Remember a pod that is seen unfinished, and drop all that is kept of a pod that the cache has forgotten."""
         if after is None:
             self._seen_running.discard(uid)
             self._settled.pop(uid, None)
@@ -184,6 +195,7 @@ class ArrivalReporter:
         self._by_status.pop(place, None)
 
     def _enqueue(self, place: ObjectRef) -> None:
+        """Queue a report. Until it is done, the `AttemptCache` keeps the deleted pods of the place."""
         self._unreported.add(place)
         self._queue.add(place)
 
@@ -196,6 +208,7 @@ class ArrivalReporter:
 
     async def _serve_place(self, place: ObjectRef) -> float | None:
         """Report to one object or key; return the seconds until the next report, or None."""
+        # The epoch is None if the object does not exist. Only a keyed object has a `key_ttl_ms`.
         parent_epoch = await self._store.run(object_metadata.epoch_of(keys_of(place.parent)))
         pods = self._pods_at(place, is_keyed=parent_epoch is None or parent_epoch.key_ttl_ms > 0)
         for pod, _ in pods:
@@ -213,11 +226,13 @@ class ArrivalReporter:
         self._unreported.discard(place)
 
         if is_missing:
+            # An object that does not exist is not reported as unable to open.
             await self._blocked.note(place, 0)
             if pods:
                 await self._report_missing_object(place, pods)
                 return RETRY_INTERVAL_S
         self._absent_since.pop(place, None)
+        # Forget a place at which no pod arrives any more.
         if not pods:
             self._listed_at.pop(place, None)
             self._failures.pop(place, None)
@@ -234,6 +249,7 @@ class ArrivalReporter:
         """
         targets_by_key = self._attempt_cache.places.get(place.parent, {})
         groups = [targets_by_key.get(place.key, {})] if is_keyed or place.key else targets_by_key.values()
+        # The pods that are filed under this run arrive at the object itself, so that needs a report.
         if place.key and not is_keyed:
             self._enqueue(place.parent)
         return [
@@ -292,6 +308,7 @@ class ArrivalReporter:
         """Write who is at work and who has failed. Return the number of lost arrivals that keep the place closed."""
         earlier_failures = self._failures.get(place, ())
         find_jobs = partial(self._attempt_cache.find_jobs, place.namespace)
+        # `with_followers` marks the failures that only follow from superseded work, and so need no action.
         expected = await self._store.run(
             with_followers(place, place_roster.expected.values(), earlier_failures, find_jobs)
         )
@@ -320,7 +337,7 @@ class ArrivalReporter:
         """Take back the arrivals that no longer stand."""
         keys = keys_of(place)
 
-        # The arrivals for work that a new attempt does again.
+        # The arrivals for work that a new attempt does again, as when the Job `load` is deleted and created anew.
         repeats = set(place_roster.repeats.values())
         new_repeats = repeats - self._repeats.get(place, set())
         await self._withdraw_repeated(place, sorted(new_repeats))
@@ -333,6 +350,7 @@ class ArrivalReporter:
             mark = f"left {target.object}"
             if mark in self._settled[pod.uid]:
                 continue
+            # A *gang* is a group of pods that wait for each other at the barrier, so that they start together.
             if target.on == "gang":
                 await self._store.run(barriers.withdraw(keys, participant, pod.uid))
             else:
@@ -348,6 +366,9 @@ class ArrivalReporter:
 
         Redis keeps an arrival that is later than the creation of the new attempt. But this replica may have arrived
         that late for work that had ended before. For such work, the present time is sent in place of the creation.
+
+        For example, `load` succeeds at 10:00 and is created again at 10:01, but its first success reaches Redis only at
+        10:02. That arrival must be withdrawn too.
         """
         ended_ms = self._work_ended_ms[place]
         repeats_of_own_arrivals = {repeat for repeat in repeats if ended_ms.get(repeat.work, inf) <= repeat.created_ms}
@@ -362,7 +383,10 @@ class ArrivalReporter:
             ended_ms.pop(repeat.work, None)
 
     async def _arrive_for_pod(self, place: ObjectRef, entry: Entry, start: EpochStart) -> None:
-        """Arrive for a pod that is done, if Redis lacks its arrival or has it only under a UID. Raises `NotFound`."""
+        """Arrive for a pod that is done, if Redis lacks its arrival or has it only under a UID. Raises `NotFound`.
+
+        `start` is the start of the current epoch, and `start.includes(pod)` says whether the pod ended after it.
+        """
         pod, target, participant = entry
         keys = keys_of(place)
         if entry.is_by_controller:
@@ -390,6 +414,8 @@ class ArrivalReporter:
         attempt_record = await self._store.run(
             pod_arrivals.attempt_record_of(keys_of(place), first_participant.id, pod.job_uid)
         )
+        # `has_counted`: the Job has counted as one participant. The number of pods is not compared for a stand-in with
+        # a completion index.
         if attempt_record.has_counted or (attempt_record.pods >= len(stand_ins) and not pod.index):
             return
         for entry in stand_ins:
@@ -415,6 +441,7 @@ class ArrivalReporter:
             text = f"{error}: {error.hint}" if error.hint else str(error)
             await self._recorder.emit(*subject, "NotCounted", text)
             return
+        # Only an arrival that this call has counted is logged, and reported if the object has failed.
         if not arrival.counted:
             return
         log.info("%s: arrived for pod %s, %s", place, pod.name, arrival.summary)

@@ -2,6 +2,8 @@
 
 An *epoch* lasts until the object is reset or created again. A pod that ended before the epoch began has worked for an
 earlier one, and must not count: the pods of last night's run may still exist when the barrier is reset for tonight's.
+
+A *key* is one copy of a keyed object, such as `v2` in `barrier/ready/v2`, and has an epoch of its own.
 """
 
 from __future__ import annotations
@@ -40,9 +42,11 @@ class EpochStart(NamedTuple):
 
     def includes(self, pod: Attempt) -> bool:
         """Return whether a pod ended in this epoch. For a pod that has not ended, its creation counts instead."""
-        # Allow for differing clocks, unless a user has discarded the pod by a deletion, or its arrival by a reset.
+        # Allow for differing clocks, so that a pod that seems to end just before the epoch still counts. Do not if a
+        # user has deleted the pod or reset the object, and so has discarded the pod's arrival on purpose.
         skew_ms = 0 if self.is_reset or pod.gone else MAX_CLOCK_SKEW_MS
         pod_ms = pod.ended_ms if pod.ended else pod.created_ms
+        # A time of 0 is unknown, and such a pod counts.
         is_earlier = 0 < pod_ms < self.at_ms - skew_ms
         return not is_earlier
 

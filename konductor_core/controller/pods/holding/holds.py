@@ -4,6 +4,8 @@ A *hold* is a lock that belongs to a whole Job or pipeline run, rather than to o
 sidecar renews its leases, so the controller does. The hold's holder name says which Job or barrier ends it.
 
 Redis lists the holds of each namespace, so that another replica can continue them.
+
+A *snapshot* (`status`) is the state of a lock or barrier, as read from Redis.
 """
 
 from __future__ import annotations
@@ -90,18 +92,24 @@ class HoldManager:
     def _is_tended(self, ref: ObjectRef, holder: str) -> bool:
         """Return whether this replica already renews a hold's lease of an object. If not, make the hold due."""
         hold = self._holds.get(ref.namespace, {}).get(holder)
+        # `hold.seen` has the objects of which the hold is known to have leases.
         if hold and hold.is_held and any(keys.id == ref.id for keys in hold.seen):
             return True
         self._renew_at.pop((ref.namespace, holder), None)
         return False
 
     def _queue_holds_ended_by(self, end: ObjectRef) -> None:
+        """Have the holds judged now that the Job or barrier `end` would end, because it has changed."""
         for namespace, holder in self._ended_by.get(end, ()):
             self._renew_at.pop((namespace, holder), None)
             self._queue.add(namespace)
 
     def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        """Look for holds that no snapshot shows: those of a busy object, and those of superseded pods."""
+        """Look for new holds when a pod with `hold-until` changes its phase.
+
+        Snapshots do not show all holds: not those of a busy object, and not those of superseded pods, which a mutex's
+        `onConflict` has cancelled in favour of another Job.
+        """
         pod = after or before
         if pod is None or Annotation.HOLD_UNTIL not in pod.annotations:
             return
@@ -109,6 +117,7 @@ class HoldManager:
         new_phase = after.phase if after else None
         if old_phase == new_phase:
             return
+        # The *host* is the namespace of the pod's locks. `invites` says whether the pod may use them.
         host = pod.annotations.get(Annotation.ACQUIRE_NAMESPACE, "").strip() or ref.namespace
         if self._cache.invites(host, ref.namespace):
             self._queue.add(host)
@@ -116,6 +125,7 @@ class HoldManager:
     async def _serve_namespace(self, namespace: str) -> float | None:
         """Renew and judge the due holds of a namespace. Return the seconds until the next is due, or None."""
         known_holds = self._holds[namespace]
+        # `hold.seen` has the objects of which a hold has leases. A hold without any is forgotten below.
         if not self._cache.is_in_use(namespace, ENABLED_LABEL):
             for hold in known_holds.values():
                 hold.seen.clear()
@@ -165,12 +175,15 @@ class HoldManager:
     async def _judge(self, hold: TendedHold, *, is_api_up: bool) -> Verdict:
         """Return whether a hold goes on, or how it ends.
 
+        `keep` lets it go on. With `give-up`, it counts as lost for later pods. Any other verdict ends it.
+
         Raises `TimeoutError` if the verdict needs the API, and the API is slow or has just failed.
         """
         end = HoldEnd.of(hold.holder, hold.namespace)
-        if end is None:
+        if end is None:  # the holder name names no Job or barrier
             return "Unknown"
-        # Users of a namespace can list any hold there, also one that names a Job or barrier of another team.
+        # Users of a namespace can list any hold there, also one that names a Job or barrier of another team. Give it up
+        # unless that team's namespace may use this one's locks.
         if not self._cache.invites(hold.namespace, end.ref.namespace):
             return "give-up"
         self._ended_by[end.ref.parent].add((hold.namespace, hold.holder))

@@ -3,6 +3,9 @@
 The pod's `on-lost` annotation says whether it should stop. Normally its sidecar (the *keeper*) reports the loss, but
 the keeper may be down or cut off. So a lease that the pod's annotations acquire also counts as lost without a report:
 if it expires, if it is released by force, or if its object begins a new epoch.
+
+An *epoch* lasts until the object is reset or created again. A *snapshot* (`status`) is the state of an object, as read
+from Redis. A lease's `token` is its fencing token, which is higher for each new holder.
 """
 
 from __future__ import annotations
@@ -88,7 +91,7 @@ class LostLeaseHandler:
 
     async def run(self) -> None:
         """Report losses until cancelled."""
-        # The statuses of the resources list the leases that the previous leader has seen.
+        # The `.status` of each custom resource lists the leases that the previous leader has seen.
         for ref, resource in self._cache.resources.items.items():
             for lease in resource.status.get("holders") or []:
                 for member in lease.get("members") or [lease]:
@@ -142,6 +145,7 @@ class LostLeaseHandler:
             self._objects[ref].uids[lease.holder].add(uid)
 
     def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        """Forget a pod that is gone. Queue a pod that has lost a lease, if it must be stopped in its new state."""
         if before is not None and (after is None or after.uid != before.uid):
             self._forget(before.uid)
         if after is not None:
@@ -150,6 +154,7 @@ class LostLeaseHandler:
                 self._queue.add(ref)
 
     def _node_changed(self, name: str, *_: object) -> None:
+        """Queue the pods of a node that have lost a lease, because their Event says whether the node is ready."""
         for uid in self._lost:
             pod = self._live_pod(uid)
             if pod and pod.node == name:
@@ -180,12 +185,13 @@ class LostLeaseHandler:
             self._hear_lease_end(ref, event)
 
     def _hear_keeper_report(self, ref: ObjectRef, event: Event) -> None:
+        """Act on a keeper's report of a loss. If no snapshot has shown that lease, have it compared with Redis."""
         uid = pod_of_loss(event.detail or "")
         pod = self._live_pod(uid or "")
         if pod is None:
             return
-        # All guests of a shared namespace can see the pod's UID, so a report counts only in the pod's own namespace
-        # and in that of its locks.
+        # All namespaces that share the locks of another can see the pod's UID. So a report counts only in the keys of
+        # `pod.names`: the pod's own namespace, and that of its locks.
         if ref in self._held.get(pod.uid, ()) and ref.namespace in pod.names:
             self.lose(pod, ref, cause_of(event))
         elif ref in pod.acquires:
@@ -194,10 +200,12 @@ class LostLeaseHandler:
             log.warning("%s: ignored a report that it lost %s, which it never held", pod.key, ref.id)
 
     def _hear_lease_end(self, ref: ObjectRef, event: Event) -> None:
+        """Act on the expiry or the forced release of a lease, for each pod that relies on it."""
         for pod, lease in self._pods_relying_on(ref, event.holder or ""):
             # The event of an expiry has no token, so only its time shows whether it concerns this lease.
             is_after_grant = (event.until_ms or event.at_ms) > lease.since_ms
-            if pod.is_bound and event.type == "expired":  # a recreated resource may have the pod's lease again
+            # A pod that `is_bound` has no keeper. A recreated resource may have its expired lease again, so ask Redis.
+            if pod.is_bound and event.type == "expired":
                 self._request_audit(pod)
             elif event.token == lease.token or (not event.token and is_after_grant):
                 self.lose(pod, ref, cause_of(event))
@@ -221,6 +229,7 @@ class LostLeaseHandler:
     def lose(self, pod: Pod, ref: ObjectRef, cause: str) -> None:
         """Act on the loss of a pod's lease, once."""
         cached_pod = self._live_pod(pod.uid)
+        # A pod with `early-release: ready` gives up its leases once it is ready, which is no loss.
         if cached_pod and cached_pod.lease_use.is_release_recorded:  # it has released while the caller read Redis
             return
         if ref not in self._lost.setdefault(pod.uid, {}):

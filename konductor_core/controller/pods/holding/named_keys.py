@@ -3,6 +3,9 @@
 A *key* is one copy of a keyed resource, such as `v2` in `gate/migrated/v2`. Redis deletes a key that nothing has used
 for its `keyTTL`. A pod that has passed its wait does not use the key again. But the pod that replaces it a week later
 needs the same key.
+
+A pod's *run* names one execution of a pipeline, such as tonight's date, and is its default key. A *snapshot* (`status`)
+is the state of an object, as read from Redis.
 """
 
 from __future__ import annotations
@@ -40,6 +43,7 @@ def keys_named_by(pod: Pod | None) -> set[ObjectRef]:
     requested, namespace = pod.requested, pod.key.namespace
     refs = [target.ref(namespace) for target in (*requested.waits, *requested.arrives)]
     refs += [reference_of(condition, namespace) for condition in requested.conditions]
+    # `hold-until` may name a barrier too.
     if end := HoldEnd.of(requested.hold_until, namespace):
         refs.append(end.ref)
     keys = {ref._replace(key=ref.key or requested.run) for ref in refs if ref.kind in OPENING}
@@ -79,6 +83,7 @@ class KeyRenewer:
                     self._queue.add(key)
 
     def _pod_changed(self, pod_ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        """Count the pods of each key. Renew a key when a namespace's first pod names it, and when its last one ends."""
         old_keys, new_keys = keys_named_by(before), keys_named_by(after)
         for key in new_keys - old_keys:
             counts = self._pods.setdefault(key, Counter())

@@ -92,6 +92,7 @@ class ControllerHeartbeat:
             log.debug("%s: cannot send the pulse: %s", namespace, error)
 
     def _pod_changed(self, _ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        """Keep `_pod_counts` up to date, and wake `run` for the first pod of a namespace."""
         old_namespace, new_namespace = _renewing_namespace(before), _renewing_namespace(after)
         if old_namespace == new_namespace:
             return
@@ -105,6 +106,7 @@ class ControllerHeartbeat:
 
 def _renewing_namespace(pod: Pod | None) -> str:
     """Return the namespace in which a pod's sidecar renews permits; empty if it renews none or the pod has ended."""
+    # A pod that `is_bound` has no sidecar, and its leases have no TTL.
     if pod is None or pod.ended or not pod.requested.acquires or pod.is_bound:
         return ""
     return pod.lock_namespace

@@ -56,6 +56,7 @@ class KnownPods:
         await self._notes.run()
 
     def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        """Remember each pod in the cluster cache. For a pod that leaves the cache, start its `REMEMBER_FOR_S`."""
         if after is not None:
             self.refs_by_uid[after.uid] = ref
             self._last_seen.pop(after.uid, None)
@@ -88,9 +89,11 @@ class KnownPods:
 
     async def is_noted(self, namespace: str, uid: str) -> bool:
         """Return whether a namespace has a note that a pod is of this cluster. Raises `Unavailable`."""
+        # An *installation* is Konductor in one cluster.
         return await self._store.run(pod_notes.installation_of(namespace, uid)) == self._cache.installation
 
     async def _write_note(self, note: tuple[str, str]) -> float | None:
+        """Write the note of a pod, unless it holds nothing any more. Return the seconds until the refresh, or None."""
         namespace, uid = note
         if uid not in self.refs_by_uid or not self._has_holdings(self.refs_by_uid[uid]):
             self._notes.forget(note)

@@ -2,6 +2,9 @@
 
 A *holding* is one lease or one queued request of one pod. A *guest* is a pod that acquires in another namespace, which
 is shared with its own.
+
+A *snapshot* (`status`) is the state of a lock or semaphore, as read from Redis. Here a `key` is the `ObjectRef` of such
+an object, and no Redis key.
 """
 
 from __future__ import annotations
@@ -56,6 +59,7 @@ class LeaseOrRequest:
     @property
     def is_shared_name(self) -> bool:
         """True if a later pod of the same name would have the same holder name, and so take over the lease."""
+        # Only a bound lease has a `grace_ms`.
         if self.is_shared or self.grace_ms:
             return False
         return _pod_name_in(self.holder) == split_guest(self.holder)[1]
@@ -127,6 +131,7 @@ class LeaseIndex:
         }
         requests = set()
         for waiter in status.waiters:
+            # The ID of a request that the controller has made for an unscheduled pod contains that pod's UID.
             uid = parked.pod_of(waiter.request)
             pod = self._pod_of(key, waiter, waiter.pod, uid)
             requests.add(LeaseOrRequest(key, waiter.holder, pod, uid, request=waiter.request))
@@ -140,7 +145,8 @@ class LeaseIndex:
         # A holder name that claims another namespace counts only where guests are expected.
         if entry.namespace and not has_guests:
             return ObjectRef("Pod", key.namespace, "")
-        # There, a name without a namespace may still be that of a guest with a client of an earlier release.
+        # In a namespace with guests, a holder that names no namespace may still be a guest, if its client is of an
+        # earlier release.
         if has_guests and uid and not entry.namespace:
             return ObjectRef("Pod", key.namespace, "")
         if not pod_name and not uid:

@@ -36,6 +36,8 @@ class ReadinessRecorder:
             await self._queue.run()
 
     def _pod_changed(self, ref: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
+        # `is_bound`: the pod has no sidecar that would release its leases. `has_released` is true as soon as the pod is
+        # ready, and `is_release_recorded` once it has the annotation.
         if after and after.is_bound and after.lease_use.has_released and not after.lease_use.is_release_recorded:
             self._unrecorded[ref] = after.uid
             self._queue.add(ref)

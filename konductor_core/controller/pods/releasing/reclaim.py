@@ -8,6 +8,9 @@ last for their TTL. The queued requests of ended pods are cancelled too. A *hold
 A *bound* lease has neither a TTL nor a keeper. It ends when the kubelet reports that the containers have stopped, or
 one termination grace period after the pod has vanished without that report. With `early-release: ready`, it ends as
 soon as `ReadinessRecorder` has recorded the release on the pod.
+
+A *snapshot* (`status`) is the state of a lock or semaphore, as read from Redis. A holding's `key` is the `ObjectRef` of
+that object. A *note* in Redis says that a pod is of this cluster, for a replica that starts after the pod has gone.
 """
 
 from __future__ import annotations
@@ -129,6 +132,7 @@ class LeaseReclaimer:
             self._partly_listed.discard(ref)
         for holding in new_holdings:
             self._known_pods.keep_noted(ref.namespace, holding.uid)
+            # Without a name, only the sweep's list of all pods can find the pod.
             if not holding.pod.name and self._needs_locating(holding):
                 self._sweep_requested.set()
             elif (holding.pod.name or holding.uid) and not self._is_alive(holding):
@@ -141,6 +145,7 @@ class LeaseReclaimer:
                 self._known_pods.keep_noted(namespace, holding.uid, again=True)
 
     def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        """Queue a pod with holdings that has ended, is gone, was replaced, or has just recorded its release."""
         is_replaced = before is not None and after is not None and before.uid != after.uid
         had_released = before is not None and before.lease_use.is_release_recorded
         has_just_released = after is not None and after.lease_use.is_release_recorded and not had_released
@@ -153,6 +158,7 @@ class LeaseReclaimer:
             self._queue.add(ref)
 
     def _leases_in_annotations(self, pod: Pod) -> Iterator[LeaseOrRequest]:
+        """Yield the bound leases that a pod's annotations list, except in namespaces that the pod may not use."""
         grace_ms = max(pod.grace_ms, SHORTEST_GRACE)
         for ref, grant in zip(pod.acquires, pod.bound_leases, strict=True):
             if self._cache.invites(ref.namespace, pod.key.namespace):
@@ -206,6 +212,7 @@ class LeaseReclaimer:
             self._queue.add(pod_ref)
 
     async def _read_again(self, ref: ObjectRef) -> None:
+        """Apply a new snapshot of an object, with up to `ALL_HOLDERS` holders."""
         async with self._error_reporter.contained(ref.namespace, f"cannot read the holders of {ref.id}"):
             self.note(ref, await self._store.read(ref, holders=ALL_HOLDERS))
 
@@ -233,7 +240,8 @@ class LeaseReclaimer:
 
     async def _is_of_this_cluster(self, holding: LeaseOrRequest) -> bool:
         """Return whether the vanished pod of a holding was of this cluster."""
-        # A bound lease names its cluster itself. Otherwise it would last for ever if Redis lost the note of its pod.
+        # A bound lease has the ID of its cluster as `installation`. Without that, it would last for ever if Redis lost
+        # the note of its pod.
         if holding.installation == self._cache.installation:
             return True
         return await self._known_pods.is_noted(holding.key.namespace, holding.uid)
@@ -243,7 +251,8 @@ class LeaseReclaimer:
 
         If an ended pod may still be working, return the seconds until the next check.
         """
-        # Prefer the annotations: a snapshot from before a lease was bound would end it without its grace period.
+        # Prefer the leases in the pod's annotations. A snapshot from before a lease was bound lacks its `grace_ms`, so
+        # the lease would end while the pod may still be shutting down.
         annotated_leases = set(self._annotated_leases.get(pod_ref, ()))
         annotated_ids = {(lease.key, lease.token) for lease in annotated_leases}
         indexed_holdings = self._lease_index.of(pod_ref)
@@ -265,6 +274,7 @@ class LeaseReclaimer:
                 self._unwatched[pod_ref] = pod.uid
 
         delays = [await self._end_if_due(holding, pod) for holding in holdings]
+        # Keep the annotated leases if one must be checked again, or if more have come during this check.
         if not any(delays) and self._annotated_leases.get(pod_ref) == annotated_leases:
             del self._annotated_leases[pod_ref]
         return min((delay for delay in delays if delay), default=None)
@@ -276,7 +286,7 @@ class LeaseReclaimer:
         """
         if self._needs_locating(holding):
             self._sweep_requested.set()
-        elif holding.request:
+        elif holding.request:  # only a queued request has a request ID
             await self._end_request(holding, pod)
         elif self._has_pod_ended(holding, pod):
             return await self._end_lease(holding, pod)
@@ -355,6 +365,7 @@ def _is_cache_conclusive(holding: LeaseOrRequest, pod: Pod | None) -> bool:
 
     It does if it shows the pod's end or the lease's release, because neither is ever taken back.
     """
+    # A holding without a fencing token is a queued request.
     if pod is None or not holding.token or holding.uid != pod.uid:
         return False
     return pod.ended or _is_released(holding, pod)

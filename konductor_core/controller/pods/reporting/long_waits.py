@@ -3,6 +3,10 @@
 A wait for an object that does not exist is reported sooner, and also in the metrics, because the name may be misspelt.
 
 While Redis refuses writes, pods cannot even queue. The pods that have not started yet then get an Event that says so.
+
+A *gated* pod is one that a scheduling gate keeps unscheduled. A *snapshot* (`status`) is the state of an object, as
+read from Redis. The `notes` of a namespace are what Redis has about waits besides the snapshots, such as the unmet
+conditions of gated pods.
 """
 
 from __future__ import annotations
@@ -111,7 +115,7 @@ class LongWaitReporter:
         statuses = []
         for ref in self._stalls.waited_for(namespace, LONG):
             status = await self._store.read(ref)
-            self._stalls.note(ref, status)  # a waiter that was killed leaves without a message
+            self._stalls.note(ref, status)  # Redis announces no change when a killed waiter expires
             if status is not None:
                 statuses.append(status)
         graph = WaitGraph(NamespaceSnapshot(namespace, tuple(statuses), notes))
@@ -144,6 +148,7 @@ class LongWaitReporter:
     async def _explain(self, graph: WaitGraph, wait: Wait, diagnoses: dict[object, Diagnosis]) -> str:
         """Return the text of a wait's Event. `diagnoses` caches the reads of one check, by the flow that has read."""
         # A guest from another namespace may not see the shared namespaces that this namespace itself uses.
+        # Only a guest's wait has a `namespace`. `read_with_hosts` also reads those shared namespaces.
         is_guest = bool(wait.namespace)
         read = read_namespace_snapshot if is_guest else read_with_hosts
         if read not in diagnoses:
@@ -179,7 +184,7 @@ def _waits_for_missing_objects(graph: WaitGraph, notes: WaitNotes) -> dict[Objec
     """Return for each object that does not exist the seconds of the longest wait for it."""
     longest_waits = {ref: max(_seconds_waited(graph, wait) for wait in graph.waiting_for(ref)) for ref in graph.absent}
     # Add the objects that `wait-for` names, except for pods that may rightly never start: those that wait for a
-    # failure, or for superseded work.
+    # failure, or for superseded work, which a mutex's `onConflict` has cancelled in favour of another Job.
     excused_pods = {pod.name for pod in notes.gated if any(unmet.may_stay_unmet for unmet in pod.unmet)}
     for wait in graph.waits():
         if wait.condition and wait.condition.outlook == "absent" and wait.pod not in excused_pods:

@@ -44,6 +44,7 @@ class NotePublisher(Generic[Entry]):
         self._queue.add(namespace)
 
     async def _publish(self, namespace: str) -> float | None:
+        """Write a namespace's note. Return the seconds until it is written again, or None if it is empty."""
         await self._write(namespace, self._notes.setdefault(namespace, {}))
         if self._notes[namespace]:
             return REPUBLISH_INTERVAL_S

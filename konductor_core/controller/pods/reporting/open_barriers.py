@@ -2,6 +2,8 @@
 
 The webhook gives the same warning to kubectl. But no user sees that one if a CronJob or a deployment tool makes the
 Job.
+
+A *run* is one execution of a pipeline. If last night's run has left its barrier open, tonight's Jobs do not wait there.
 """
 
 from __future__ import annotations
@@ -73,7 +75,7 @@ class OpenBarrierReporter:
         if pod is None or pod.ended or not pod.job_uid or (before and before.uid == pod.uid):
             return
         attempt = pod.attempt
-        if attempt is None:  # the pod arrives nowhere, but may have a hold
+        if attempt is None:  # no barrier counts the pod, but its `hold-until` may name one
             hold = pod.requested.hold_until
             awaited = tuple(wait.id for wait in pod.requested.waits)
             attempt = Attempt(
@@ -82,6 +84,7 @@ class OpenBarrierReporter:
         self._add(ObjectRef("Job", ref.namespace, pod.job), pod.job_uid, attempt)
 
     def _add(self, job: ObjectRef, uid: str, pod: Attempt) -> None:
+        """Queue a check of each barrier that the Job with this UID uses. `pod` is one of its pods, or its template."""
         if len(self._checked) >= MAX_REMEMBERED_CHECKS:
             self._checked.clear()
         for use in barrier_uses(pod):
@@ -90,6 +93,7 @@ class OpenBarrierReporter:
                 self._queue.add(_JobUse(job, uid, use))
 
     async def _check(self, job_use: _JobUse) -> None:
+        """Warn about a Job if its barrier is open from an earlier run."""
         ref = await self._store.resolve(job_use.use.ref.parent, job_use.use.ref.key)
         latch = await self._store.run(gated_waiters.latch(keys_of(ref)))
         if latch and latch.phase == "Open":  # checked first, to spare a first run the snapshot and the API call
@@ -97,6 +101,7 @@ class OpenBarrierReporter:
         self._queue.forget(job_use)
 
     async def _warn(self, job_use: _JobUse, ref: ObjectRef) -> None:
+        """Write the Event if an earlier run has opened the barrier `ref`, and the Job still exists."""
         job = KubeJob(await self._api.get(job_use.job) or {})
         barrier = await self._store.read(ref)
         if job.uid != job_use.uid or not isinstance(barrier, BarrierStatus):

@@ -1,6 +1,9 @@
 """Writes an Event about each pod whose wait or arrival has failed.
 
 The init container's log has the cause too, but tools such as Airflow show a pod's Events, and not that log.
+
+An *arrival* is the counting of a pod at a barrier or wait group. *Superseded* means cancelled in favour of another Job
+by a mutex's `onConflict`.
 """
 
 from __future__ import annotations
@@ -74,6 +77,7 @@ class PodFailureReporter:
         """
         if pod.failed_wait.code == Superseded.exit_code:
             return True
+        # The init container's termination message names the object for which it has waited.
         wait = legacy.object_in(pod.failed_wait.message)
         return pod.can_fail and await self._store.run(are_superseded(pod.key.namespace, [wait]))
 
@@ -85,6 +89,7 @@ def _event_for(pod: Pod) -> tuple[str, str] | None:
         reason, text = EVENTS_BY_EXIT_CODE[code]
         return reason, message or f"{text}: kubectl -n {pod.key.namespace} logs pod/{pod.key.name} -c {container}"
     # A pod that should arrive is not counted if its annotations are malformed. Parse them to get the error.
+    # Such a pod has no `attempt`, which would describe its arrivals.
     if pod.ended and pod.attempt is None and any(annotation in pod.annotations for annotation in ARRIVES.values()):
         try:
             _ = pod.parsed_annotations

@@ -43,6 +43,7 @@ class PodOriginPublisher:
     def note_waits(self, ref: ObjectRef, created_ms: int, waits: Sequence[PastWait]) -> None:
         """Record that waits of a pod's `wait-for` have ended, because they are met or the pod is over."""
         noted_pod, cached_pod = self._notes.get(ref.namespace, ref.name), self._cache.pod(ref)
+        # Another creation time means another pod of the same name.
         if noted_pod and noted_pod.created_ms == created_ms:
             is_met = cached_pod is not None and cached_pod.is_active
             origin = noted_pod.origin._replace(waited=tuple(wait._replace(is_met=is_met) for wait in waits))
@@ -55,6 +56,7 @@ class PodOriginPublisher:
             after = replace(before, origin=before.origin._replace(result=result, gone_ms=wall_clock_ms()))
         if after is None or (before is not None and before.origin == after.origin):
             return
+        # `names` has the pod's name as a holder, for its own namespace and for that of its locks.
         for namespace, name in after.names.items():
             noted_pod = self._notes.get(namespace, name)
             merged_origin = after.origin.after(noted_pod.origin if noted_pod else None)
@@ -68,6 +70,7 @@ class PodOriginPublisher:
             if self._cache.invites(namespace, pod.key.namespace):
                 published[name] = pod.origin_in(namespace)
         if published and not self._cache.is_terminating(namespace):
+            # With a time, `publish` marks all other pods of the namespace as gone. That is needed once per leader.
             complete_at_ms = 0 if namespace in self._swept else wall_clock_ms()
             await self._store.run(origins.publish(namespace, published, complete_at_ms))
             self._swept.add(namespace)

@@ -1,6 +1,8 @@
 """Writes an Event about each gated pod that needs Redis, while Redis is unreachable.
 
 Every replica does this, because the election needs Redis, and so no replica leads during an outage.
+
+A *gated* pod is one that Konductor's scheduling gate keeps unscheduled.
 """
 
 import asyncio

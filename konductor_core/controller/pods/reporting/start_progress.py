@@ -2,6 +2,8 @@
 
 Such a pod holds its locks until it is ready. The detector needs to know which objects wait only for their holders to
 become ready, and when a holder does.
+
+A *snapshot* (`status`) is the state of an object, as read from Redis.
 """
 
 from konductor_core.controller.observability.stalls import StallDetector
@@ -36,6 +38,7 @@ class StartProgressTracker:
         return pod.requested.releases_when_ready and ref in pod.acquires
 
     def _pod_changed(self, _ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        """Report progress at each lock of a pod with `early-release: ready` that has just started."""
         if before is None or after is None or not after.requested.releases_when_ready:
             return
         if _has_started(after) and not _has_started(before):

@@ -5,6 +5,10 @@ function `judge_start` decides about such a pod. This module gathers its inputs,
 
 - `UnstartedHolderChecker` covers pods without a sidecar that get no node or no sandbox.
 - `StuckPodChecker` covers pods with a container that fails to start.
+
+A *sandbox* is what the kubelet sets up for a pod before its first container. The leases of a pod without a sidecar are
+*bound*: they have no TTL, and last until the pod ends. A *hold* is a lock with `hold-until`, which a Job keeps between
+its pods. A `status` is the state of a lock, as read from Redis.
 """
 
 import asyncio
@@ -80,6 +84,7 @@ class UnstartedHolderChecker:
         if (start := self._starts.get(pod_ref)) is None:
             self._queue.forget(pod_ref)
             return None
+        # `verdict.left` is the seconds until the timeout, or None if no timeout runs.
         _, verdict = judge_start(start, (), _now())
         if verdict.left != 0:  # Redis is not read before the timeout
             return verdict.left
@@ -107,6 +112,7 @@ class UnstartedHolderChecker:
 
 
 def _holds_without_sandbox(pod: Pod) -> bool:
+    """Return whether an active pod without a sidecar has its leases, and no sandbox yet."""
     # After the reboot of its node, a pod that has released may lack a sandbox again.
     return bool(pod.bound_leases) and pod.relies_on_leases and pod.is_active and not pod.containers.has_sandbox
 
@@ -145,6 +151,7 @@ class StuckPodChecker:
             old_start = self._stuck[namespace].pop(before.uid, None)
         if after is None:
             return
+        # `follow_start` returns the pod's failed start as of this change, or None if the pod has none.
         if start := decisions.follow_start(old_start, after, _now()):
             self._stuck[namespace][after.uid] = start
             if after.containers.stuck:
@@ -166,7 +173,9 @@ class StuckPodChecker:
         stuck_pods = [start.pod for start in self._stuck.get(namespace, {}).values() if start.pod.containers.stuck]
         for pod in stuck_pods:
             held_objects = await self._held_by(pod, statuses)
-            if not pod.containers.runs_again:  # else `explain` would say that a migrating pod cannot start
+            # Leave out a pod whose crashed container runs again. Else `explain` would say that a pod cannot start
+            # while it is running a migration.
+            if not pod.containers.runs_again:
                 holds_nothing = not held_objects
                 obstacles.append((holds_nothing, Obstacle(pod.key.name, pod.containers.reason)))
             await self._enforce_timeout(pod, held_objects)
@@ -203,7 +212,8 @@ class StuckPodChecker:
         starts[pod.uid], verdict = judge_start(starts[pod.uid], held, _now())
         if verdict.action == "delete":
             message = f"{_timeout_message(held, verdict)}: {pod.containers.reason}"
-            # The pods of the same hold that cannot start go too, or each would leave the hold to the next.
+            # Also delete the other pods of the same hold that cannot start. If they went one at a time, the next such
+            # pod would keep the lock each time.
             pods_to_delete = [start.pod for start in starts.values() if decisions.goes_with(pod, start.pod)]
             for pod_to_delete in pods_to_delete:
                 await self._delete_stuck_pod(pod_to_delete, message)

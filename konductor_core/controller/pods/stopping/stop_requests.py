@@ -3,6 +3,9 @@
 Such a pod gets its grace period, and keeps its lease until it has ended. Usually it is deleted. A Job's pod that has
 worked past `maxHold` gets an `activeDeadlineSeconds` instead, so that its log stays. That pod is deleted after all if
 the API refuses the deadline, or if no kubelet acts on it.
+
+A holder is *superseded* if `onConflict: Replace` stops it for another Job, and *overdue* if it has passed
+`maxHold`. A *snapshot* (`status`) is the state of a lock, as read from Redis.
 """
 
 from __future__ import annotations
@@ -82,6 +85,7 @@ class StopRequestHandler:
                 delay = await self._check_expiry(pod)
             elif stop := self._decide(pod, statuses):
                 delay = await self._stop(pod, stop)
+        # Keep a request that has come during the awaits above.
         if self._stop_requests.get(ref) is statuses:
             del self._stop_requests[ref]
         if delay is None:
@@ -112,6 +116,7 @@ class StopRequestHandler:
         return await self._check_expiry(pod)
 
     def _expiry_of(self, pod: Pod) -> _Expiry | None:
+        """Return the pod's expiry, or None if it has none. That of an earlier pod with the same name does not count."""
         expiry = self._expiries.get(pod.key)
         return expiry if expiry and expiry.uid == pod.uid else None
 

@@ -1,4 +1,7 @@
-"""The one place where the controller stops a pod: by deleting it, setting its deadline, or setting its phase."""
+"""The one place where the controller stops a pod: by deleting it, setting its deadline, or setting its phase.
+
+A *gated* pod is one that a scheduling gate keeps unscheduled, so that it has no kubelet yet.
+"""
 
 from contextlib import suppress
 
@@ -57,6 +60,7 @@ async def delete_gated_pod(api: KubernetesClient, pod: Pod) -> str:
         raise
     except ApiError as error:
         return str(error)
+    # The deletion has had no effect if the pod is gone, or if it has changed. Find out which.
     current_body = None if is_deleted else await api.get(pod.key)
     if current_body and Pod.of(current_body).uid == pod.uid:
         raise Conflict(f"{pod.key} has changed")
@@ -74,6 +78,7 @@ async def fail_gated_pod(api: KubernetesClient, pod: Pod, reason: str, message: 
     condition = {"type": "PodScheduled", "status": "False", "lastTransitionTime": now, **explanation}
     status: dict[str, object] = {"phase": "Failed", "conditions": [condition], **explanation}
     if reason == SUPERSEDED:
+        # A mutex's `onConflict` has cancelled the pod in favour of another Job.
         # With this exit code, the Job's `podFailurePolicy` treats the pod as it would with a sidecar.
         state = {"terminated": {"exitCode": Superseded.exit_code, "finishedAt": now, **explanation}}
         status["containerStatuses"] = [{"name": pod.first_container, "state": state, "started": False}]

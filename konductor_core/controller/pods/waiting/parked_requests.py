@@ -10,6 +10,9 @@ not scheduled in time, or its node does not start it, the permits go to others, 
 
 A pod without a sidecar has no such container. Its grant becomes a *bound* lease, which has no TTL and lasts until the
 pod ends. This module forgets such a pod when its scheduling gate is removed.
+
+The other waits are the conditions of `wait-for`, and the *latches*: objects that must open, such as barriers. A request
+is *superseded* if a mutex's `onConflict` has cancelled it in favour of another Job.
 """
 
 from __future__ import annotations
@@ -87,7 +90,10 @@ class _ParkedPod:
     state: str = ""
     """The last known state of the request: a reply `Code`, `TAKEN` or `BOUND`. Empty until the first heartbeat."""
     due_at: float = 0.0
-    """When to send the next heartbeat, or the request if Redis lacks it. By the clock of the event loop."""
+    """When to send the next heartbeat, or the request if Redis lacks it. By the clock of the event loop.
+
+    0 means at once. `inf` means that no call is planned.
+    """
     is_ready: bool = False
     """True once the pod's conditions are met and its latches are open."""
     scheduled_at: float | None = None
@@ -191,7 +197,7 @@ class ParkedRequestManager:
             self._make_due(parked_pod)
 
     def hear(self, namespace: str, uid: str) -> None:
-        """Check a pod's request now, because a message on the namespace's `nudge` channel names the pod.
+        """Check a pod's request now, because a message on the namespace's Pub/Sub channel `nudge` names the pod.
 
         Any pod of the namespace can publish such a message, so it must not make a pod ask before its waits have ended.
         """
@@ -231,12 +237,13 @@ class ParkedRequestManager:
         elif parked_pod.pod.is_bound and SCHEDULING_GATE not in after.gates:
             # If the pod records no leases, a user has removed the scheduling gate by hand.
             self._forget(parked_pod, cancels=not after.bound_leases)
-        elif after.phase == "Running":
+        elif after.phase == "Running":  # its acquire container has finished, and so has taken over
             self._forget(parked_pod, cancels=False)
         else:
             # Keep the first annotations, because a later edit does not change the request.
             parked_pod.pod = replace(after, annotations=parked_pod.pod.annotations)
-            # Without another tool's scheduling gate the pod may ask, and with a node it has a new time limit.
+            # Once another tool's scheduling gate is removed, the pod may ask. Once the pod has a node, `start-timeout`
+            # applies in place of `schedule-timeout`.
             if (before.gates, before.node) != (after.gates, after.node):
                 self.hear(parked_pod.namespace, after.uid)
                 if parked_pod.is_ready:
@@ -250,12 +257,14 @@ class ParkedRequestManager:
             self._queue.add(parked_pod.namespace)
 
     def _node_changed(self, name: str, *_: object) -> None:
+        """Check the granted pods of a node now, because their timeout depends on whether the node is ready."""
         for parked_pods in self._parked_pods.values():
             for parked_pod in parked_pods.values():
                 if parked_pod.pod.node == name and parked_pod.state == Code.GRANTED:
                     self._make_due(parked_pod)
 
     def _forget(self, parked_pod: _ParkedPod, *, cancels: bool) -> None:
+        """Stop looking after a pod. With `cancels`, also have its request cancelled in Redis."""
         del self._parked_pods[parked_pod.namespace][parked_pod.pod.uid]
         del self._asks_in[parked_pod.pod.uid]
         if cancels:
@@ -347,6 +356,7 @@ class ParkedRequestManager:
         self._on_news(parked_pod.pod.key)
 
     async def _send_heartbeats(self, namespace: str, parked_pods: list[_ParkedPod]) -> None:
+        """Send the heartbeats of these pods in one call, and react to the states in the reply."""
         for parked_pod in parked_pods:
             parked_pod.due_at = inf  # before the call, so that a message during the call makes it due again
         try:
@@ -361,6 +371,7 @@ class ParkedRequestManager:
             if parked_pod.state in {BOUND, Code.SUPERSEDED}:  # only its scheduling gate is left to deal with
                 parked_pod.due_at = inf
                 continue
+            # `look_ms` is the time after which Redis wants the next heartbeat. Negative means the regular interval.
             next_heartbeat_s = parked_state.look_ms / SECOND if parked_state.look_ms >= 0 else HEARTBEAT
             parked_pod.due_at = min(parked_pod.due_at, self._now() + min(HEARTBEAT, next_heartbeat_s))
             await self._apply_state(parked_pod, parked_state)
@@ -373,6 +384,7 @@ class ParkedRequestManager:
         if parked_state.state == Code.GRANTED:
             if not was_granted:
                 self._on_news(parked_pod.pod.key)
+            # No timeout runs while the removal of the scheduling gate is still to come.
             if parked_pod.pod.node or not is_gated or parked_pod.is_gate_removal_refused:
                 await self._enforce_start_timeouts(parked_pod, parked_state.age_ms)
         elif parked_state.state == Code.LOST:
@@ -437,6 +449,8 @@ class ParkedRequestManager:
 
 def _parked_pod_for(pod: Pod, installation: str) -> _ParkedPod | None:
     """Return a pod with its request; None if it acquires nothing before it is scheduled, or has run already."""
+    # A pod without a sidecar (`is_bound`) needs the request until its scheduling gate is removed. A pod with a sidecar
+    # needs it if its plan is that the controller queues for it.
     needs_request = SCHEDULING_GATE in pod.gates if pod.is_bound else pod.plan.custody is Custody.PARKED
     if not needs_request or pod.phase not in {"", "Pending"} or not pod.is_active:
         return None

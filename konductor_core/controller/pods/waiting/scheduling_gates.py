@@ -11,6 +11,14 @@ is `Always`. After a timeout it fails only the pod of a CronJob, which would hol
 
 Only the active replica checks the pods whose steps need Redis. Every replica checks the other pods, so that those start
 without Redis and without a leader. Each write to a pod is safe to repeat, because it names the `resourceVersion`.
+
+Other terms:
+
+- A *snapshot* (`status`) is the state of an object, as read from Redis.
+- A *key* is one copy of a keyed latch. By default a pod uses the key of its *run*, such as tonight's date.
+- A pod without a sidecar (`is_bound`) gets *bound* leases, which have no TTL and last until the pod ends.
+- *Superseded* means cancelled in favour of another Job by a mutex's `onConflict`.
+- A Job's *outcome* is its last state, stored so that `wait-for` can be met after the Job is deleted.
 """
 
 from __future__ import annotations
@@ -82,7 +90,8 @@ class _WaitingPod:
     is_inherited: bool = False
     """True for a pod without a sidecar whose leases an earlier leader may have bound."""
     cycles: dict[ObjectRef, int] = field(default_factory=dict)
-    """For each latch, the last cycle that had opened at the pod's first check. A later cycle lets the pod go."""
+    """For each latch, the last cycle that had opened at the pod's first check. A cyclic barrier closes again after each
+    opening, so the pod may go as soon as a later cycle has opened."""
     reported_messages: set[str] = field(default_factory=set)
     """The messages of the Events that were written about the pod."""
     counted_at: set[ObjectRef] = field(default_factory=set)
@@ -104,6 +113,7 @@ class _LatchState(NamedTuple):
     """The part of a latch's snapshot that changes when waits for the latch may end."""
 
     epoch: str
+    """Changes when the latch is reset, or deleted and created again."""
     phase: str
     cycle: int | None = None
     """The last opened cycle of a barrier, or the round of a wait group."""
@@ -190,6 +200,7 @@ class SchedulingGateController:
 
     def note(self, ref: ObjectRef, status: Status | None) -> None:
         """Queue the pods that wait for an object, if its snapshot shows that it may have opened or failed."""
+        # A kind that `opens` is a latch.
         if status and status.spec.keyed and status.kind.opens:
             # Any key may have changed, except those that were just seen unchanged.
             self._queue_waiters(ref, self._unchanged_keys.pop(ref, ()))
@@ -223,13 +234,14 @@ class SchedulingGateController:
                     self._queue.add(pod_ref)
 
     def _pod_changed(self, ref: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
+        """Begin or end the wait of a pod, as it gets or loses Konductor's scheduling gate, or ends."""
         pod = self._waiting.get(ref)
         if after is None or SCHEDULING_GATE not in after.gates or not after.is_active:
             self._end_wait(ref)
         elif pod is None or pod.uid != after.uid:
             self._end_wait(ref)  # of an earlier pod with this name
             self._begin_wait(ref, after)
-        elif pod.first_seen.revision != after.revision:  # the pod was adopted or orphaned
+        elif pod.first_seen.revision != after.revision:  # a workload has adopted or orphaned the pod
             pod.first_seen = replace(pod.first_seen, revision=after.revision)
             self._enqueue(ref)
 
@@ -277,6 +289,7 @@ class SchedulingGateController:
                 await self._store.run(gated_waiters.drop_waiter(keys_of(target), pod.uid))
 
     async def _check_with_redis(self, ref: ObjectRef) -> float | None:
+        """Check a pod that needs Redis. Return the seconds until the next check, or None."""
         await self._drop_waiters(ref)
         pod = self._waiting.get(ref)
         if pod is None or not pod.scheduling_gate.in_redis:
@@ -297,6 +310,7 @@ class SchedulingGateController:
 
     async def _check(self, ref: ObjectRef, pod: _WaitingPod) -> float | None:
         """Take one pod through its steps; return the seconds until the next check, or None."""
+        # `ABSENT` means that Redis has no request of the pod. The state is empty until Redis has been asked.
         request_state = self.permits.state(pod.uid)
         # A pod that has a request or leases has passed steps 1 and 2. It must not repeat them, because its barrier may
         # have closed again since.
@@ -320,6 +334,7 @@ class SchedulingGateController:
     async def _unmet_conditions(self, pod: _WaitingPod) -> list[_PendingWait]:
         """Return one wait that stands for all unmet conditions of a pod, or an empty list if all are met."""
         unmet = await self._conditions.unmet(pod.first_seen) if pod.scheduling_gate.conditions else []
+        # None means that the pod's Jobs are still being listed.
         if unmet is None:
             return [_PendingWait(pod.first_seen.key, "the list of its Jobs", timeout_ms=None)]
         if not unmet:
@@ -328,6 +343,7 @@ class SchedulingGateController:
         return [_PendingWait(unmet[0].check.ref, names, pod.first_seen.requested.conditions_timeout_ms)]
 
     async def _closed_latches(self, ref: ObjectRef, pod: _WaitingPod) -> list[_PendingWait]:
+        """Return a wait for each latch that is not open for the pod, and count the pod as a waiter there."""
         closed = []
         for wait in pod.scheduling_gate.waits:
             target = await self._store.resolve(wait.ref(ref.namespace), pod.first_seen.requested.run)

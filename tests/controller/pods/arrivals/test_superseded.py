@@ -163,11 +163,11 @@ async def test_a_stopped_job_opens_nothing_when_it_is_deleted_long_after_its_pod
         await eventually(lambda: all(job.gone for job in attempt_cache.jobs.values()), "the Job is gone")
         await quiet(stage, controller)
         attempt_cache.is_reported = lambda _: True
-        attempt_cache._forget()
+        attempt_cache._forget_expired()
         assert uid in attempt_cache.pods.items, "without it, the status of the Job would count"
         monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.RETENTION_S", 0)
         for _ in ("template", "pod", "Job"):
-            attempt_cache._forget()
+            attempt_cache._forget_expired()
         assert (uid in attempt_cache.pods.items, attempt_cache.jobs) == (False, {})
         assert (await stage.konductor.barrier("b").status()).arrived == 0
 

@@ -2,6 +2,10 @@
 
 These are suspended Jobs, and pods that keep their locks after their main containers have ended, because a helper
 container still runs.
+
+A *note* is what the controller writes to Redis about one namespace for that command. To *arrive* is to be counted at a
+barrier or wait group. A Job's *run*, such as tonight's date, is its default *key*: the copy of a keyed object that it
+uses.
 """
 
 from __future__ import annotations
@@ -41,12 +45,14 @@ class IdleWorkReporter:
         self._notes.put(ref.namespace, str(ref), suspended_job)
 
     def _pod_changed(self, ref: ObjectRef, before: Pod | None, pod: Pod | None) -> None:
+        # `lingering` has the containers that still run after the main containers have ended.
         if before and before.lingering:
             self._notes.put(before.lock_namespace, str(ref), None)
         if pod and pod.lingering and pod.is_active and pod.acquires and not pod.lease_use.has_released:
             self._notes.put(pod.lock_namespace, str(ref), pod)
 
     async def _write(self, namespace: str, entries: dict[str, SuspendedJob | Pod]) -> None:
+        # A pod is left out if it may not use this namespace's locks. Otherwise it appears under its name as a holder.
         jobs, pods = [], []
         for entry in entries.values():
             if isinstance(entry, SuspendedJob):

@@ -2,6 +2,10 @@
 
 Such a workload has no pod that could show the problem, only an Event `FailedCreate`. Waiting pods count in a quota,
 even if they are not scheduled. So they can fill the quota that the Job needs for which they wait.
+
+An `Obstacle` tells `koncli explain` of such a workload. A *latch* is an object that opens, such as a barrier. A *hold*
+is a lock with `hold-until`, which a Job keeps between its pods. A *gated* pod is one that Konductor's scheduling gate
+keeps unscheduled. `refusal.webhook` is set if the webhook has refused the pods, and not a quota.
 """
 
 from __future__ import annotations
@@ -115,6 +119,7 @@ class RefusedWorkloadWatcher:
         return [refusal for refusal in latest_refusals(refusals) if refusal not in self._past_refusals]
 
     def _quota_refusals_of_jobs(self, namespace: str) -> list[Refusal]:
+        """Return the refusals of Jobs' pods by a quota, except for Jobs that are known to have no hold."""
         job_refusals = (refusal for refusal in self._latest_refusals(namespace) if refusal.workload.kind == "Job")
         return [refusal for refusal in job_refusals if not refusal.webhook and refusal.uid not in self._without_hold]
 
@@ -179,4 +184,5 @@ def will_end(pod: Pod) -> bool:
     """
     is_waiting = pod.phase == "Pending" and not pod.annotations.keys().isdisjoint(WAITS.values())
     is_waiting |= bool(pod.gates and pod.requested.conditions)
+    # `can_fail`: the pod's `restartPolicy` is not `Always`, so it ends by itself.
     return not pod.ended and (pod.deleting or (pod.can_fail and not is_waiting))

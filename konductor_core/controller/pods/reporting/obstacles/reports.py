@@ -2,6 +2,8 @@
 
 An *obstacle* is a pod that cannot start, a pod whose node is not ready, or a workload whose pods are refused. Waiters
 may depend on it, but Redis does not show it.
+
+The obstacles of a namespace are written to Redis together, as its *note*.
 """
 
 from __future__ import annotations
@@ -75,6 +77,7 @@ class ObstacleReporter:
             tasks.create_task(self._shortages.run())
 
     def _on_refusal(self, namespace: str) -> None:
+        """Check a namespace whose `FailedCreate` Events have changed, also for `hold-until` locks that lack quota."""
         self._queue.add(namespace)
         self._shortages.queue.add(namespace)
 

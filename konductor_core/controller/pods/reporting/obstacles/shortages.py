@@ -5,6 +5,7 @@ lacks room, and it keeps the lock meanwhile. If the room is taken by pods that w
 *occupants*), that is a deadlock, and gets an Event and a metric.
 
 Shortages are published for `koncli explain` in the *host*: the namespace of the locks, which may differ from the pods'.
+A namespace that uses the locks of another is its *guest*. `cache.invites(host, namespace)` says whether it may.
 """
 
 from __future__ import annotations
@@ -114,6 +115,7 @@ class ShortageDetector:
     async def _pods_without_room(self, namespace: str) -> list[tuple[Pod, Shortage]]:
         """Return the pods of holds that are not scheduled, and those that a Job cannot create."""
         unscheduled = filter(_lacks_node, self._cache.pods_of(namespace))
+        # `pod.hold` is the holder name of the pod's hold.
         pods = [(pod, Shortage(pod.hold, pod.key.name, pod.unschedulable)) for pod in unscheduled]
         for job, refusal in await self._refused_workloads.of_holds(namespace):
             with suppress(InvalidInput):  # the template may have variables that only the webhook can fill in
@@ -122,6 +124,7 @@ class ShortageDetector:
         return pods
 
     async def _locks_of(self, pods: Iterable[Pod]) -> list[Status]:
+        """Read from Redis the locks that these pods acquire, leaving out those that do not exist."""
         locks = []
         for ref in {ref for pod in pods for ref in pod.acquires}:
             with suppress(InvalidInput):  # the pod names a key of an object that is not keyed
@@ -172,7 +175,7 @@ class ShortageDetector:
     async def _occupants_of_node(self, pod: Pod, waiters: set[ObjectRef]) -> set[ObjectRef]:
         """Return the waiters on a node where `pod` would fit without them, and will never fit with them.
 
-        Return none if `pod` will fit on one of the waiters' nodes anyway, once the pods that end by themselves have.
+        Return none if `pod` will fit on one of the waiters' nodes anyway, once other pods have ended by themselves.
         """
         waiting_pods = (self._cache.pod(ref) for ref in waiters)
         node_names = sorted({waiter.node for waiter in waiting_pods if waiter and waiter.node})
@@ -226,4 +229,5 @@ def _lacks_node(pod: Pod | None) -> bool:
 
 
 def _graph(namespace: str, locks: list[Status], known_shortages: Iterable[Shortage]) -> WaitGraph:
+    """Return who waits for whom at `locks`, given the shortages of their holds."""
     return WaitGraph(NamespaceSnapshot(namespace, tuple(locks), WaitNotes(shortages=tuple(known_shortages))))

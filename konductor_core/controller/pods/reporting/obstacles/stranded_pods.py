@@ -2,6 +2,8 @@
 
 There are two cases. A pod is on a node that is not ready, where Kubernetes can neither stop nor observe it. Or a pod
 without a sidecar has its permits and fits on no node, and its lease looks like that of a pod at work.
+
+Such a pod is *stranded*. A *guest* is a pod that acquires the locks of another namespace.
 """
 
 from __future__ import annotations
@@ -40,12 +42,14 @@ class StrandedPodWatcher:
         """Return an obstacle for each stranded pod that is in a namespace, or acquires there as a guest."""
         obstacles = []
         for pod in self._stranded.values():
+            # `names` has the pod's name as a holder, for its own namespace and for that of its locks.
             if name := pod.names.get(namespace):
                 text = f"{UNREADY}{pod.node}" if pod.node else _NO_NODE
                 obstacles.append(Obstacle(name, text))
         return sorted(obstacles)
 
     def _lacks_node(self, pod: Pod) -> bool:
+        """Return whether a pod's node is not ready, or the pod is unschedulable and has leases without a sidecar."""
         if pod.node:
             return pod.node in self._nodes
         return bool(pod.bound_leases and pod.unschedulable)

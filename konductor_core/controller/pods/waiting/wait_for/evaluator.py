@@ -6,6 +6,10 @@ may start, because a watch may still show the Job of the last release.
 
 A list of Jobs by label may take seconds. No worker waits for such a list, as that would hold up other pods: the pod is
 judged again when the list is done.
+
+A `JobSnapshot` has the known Jobs of one *target*: a Job's name or a label selector. *WaitRecords* remember Jobs after
+their deletion. A *revision* is one version of a workload's pod template, such as a ReplicaSet. A pod's *run* names one
+execution of a pipeline, such as tonight's date.
 """
 
 from __future__ import annotations
@@ -71,8 +75,8 @@ class PodState:
 class ConditionEvaluator:
     """Judges the conditions of pods.
 
-    It calls `judge_again` with a pod's key and a delay in seconds when the pod's verdict may change without a watch
-    event.
+    It calls `judge_again` with a pod's `ObjectRef` and a delay in seconds when the pod's verdict may change without a
+    watch event.
     """
 
     def __init__(
@@ -87,6 +91,7 @@ class ConditionEvaluator:
 
     async def unmet(self, pod: Pod, state: PodState, conditions: Sequence[Condition]) -> list[Unmet] | None:
         """Return the pod's unmet conditions, or None while its Jobs are being listed. Raises `ApiError`."""
+        # Only the API can let a pod start: if the watches show nothing as unmet, a confirmation follows.
         if not state.is_new and not state.confirmation:
             unmet = await self._from_watches(pod, state, conditions)
             if unmet:
@@ -167,6 +172,7 @@ class ConditionEvaluator:
         observed_states = await self._state_reader.read(
             [reference_of(condition, home)], home, fresh=fresh, may_lack_redis=True
         )
+        # An unverified state is provisional, and may change without a watch event.
         if any(observed_state.is_unverified for observed_state in observed_states.values()):
             self._judge_again(pod.key, RETRY_SECONDS)
         return unmet_conditions([condition], home, pod.requested.run, observed_states)
@@ -177,6 +183,8 @@ class ConditionEvaluator:
         own_job = job_snapshot.jobs.get(pod.job_uid)
         if job_snapshot.listing:
             state.listings[job_snapshot.target] = job_snapshot.listing
+        # `proven` has the deleted Jobs that count for the pod. The *attempt group* of its own Job is the name that this
+        # Job shares with its repetitions.
         pod_context = PodContext(
             pod.requested.run,
             has_passed=condition in pod_records.passed,

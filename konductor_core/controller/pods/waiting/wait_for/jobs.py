@@ -6,6 +6,9 @@ its end.
 
 A Job's status alone can mislead: a pod that Konductor has stopped may count as a success, and a failed Job may only
 have been superseded by a mutex's `onConflict`. To *verify* a Job is to check its status against its pods.
+
+A Job's *run* names one execution of a pipeline, such as tonight's date. An *attempt group* is a Job with its
+repetitions, the *attempts*: they share a name, or a CronJob and a scheduled time.
 """
 
 import asyncio
@@ -93,6 +96,7 @@ class JobEntry:
             job = job._replace(observed_state=observed_state)
         # Another replica may have seen the Job's end, or a stopped pod that is gone by now.
         is_over = observed_state.is_final or not self.exists
+        # `certainty` is greater for the better of two reports of one Job.
         if self.stored and is_over and certainty(self.stored.job) > certainty(job):
             return self.stored.job
         return job
@@ -214,6 +218,7 @@ class JobCache:
                 observed_states = await self._state_reader.of_jobs(seen_jobs, may_lack_redis=True)
                 for entry, observed_state in zip(due, observed_states, strict=True):
                     seen, stopped_pods = due[entry]
+                    # An unverified state is provisional. A failure may yet turn out to be that of a superseded Job.
                     may_change = observed_state.is_unverified or ("Failed" in observed_state.states and entry.exists)
                     until = now() + FAILURE_RECHECK_SECONDS if may_change else inf
                     has_changed = entry.verified and entry.verified.observed_state != observed_state
@@ -234,12 +239,13 @@ class JobCache:
     def sweep(self, unrecorded: Container[ObjectRef]) -> None:
         """Forget the Jobs that were deleted a while ago, except for their stored outcomes.
 
-        The Jobs in `unrecorded` stay, because their outcomes may still have to be written.
+        `WaitForTracker` calls this at intervals. The Jobs in `unrecorded` stay, because their outcomes may still have
+        to be written.
         """
         for namespace, namespace_jobs in tuple(self._namespaces.items()):
             for name, attempts in tuple(namespace_jobs.entries.items()):
-                key = ObjectRef("Job", namespace, name)
-                watched = self._cache.workloads.items.get(key)
+                job_ref = ObjectRef("Job", namespace, name)
+                watched = self._cache.workloads.items.get(job_ref)
                 for uid, entry in tuple(attempts.items()):
                     is_in_watch = watched and watched.uid == uid
                     if is_in_watch or now() < entry.last_present + _REPLACEMENT_GRACE_SECONDS:
@@ -247,7 +253,7 @@ class JobCache:
                     if entry.exists:  # only a read has shown it, so no watch may ever report its deletion
                         entry.exists = False
                         self._notify_changed(namespace, entry.job)
-                    elif now() > entry.last_present + DELETED_JOB_KEPT_SECONDS and key not in unrecorded:
+                    elif now() > entry.last_present + DELETED_JOB_KEPT_SECONDS and job_ref not in unrecorded:
                         self._forget(namespace, entry, keeps_outcome=True)
             if not namespace_jobs.entries:
                 del self._namespaces[namespace]
@@ -325,47 +331,49 @@ class JobCache:
         notify(self.event_handlers, namespace, job)
 
     def _note_deletion(self, entry: JobEntry) -> None:
+        """Mark a Job as deleted. Its replacement grace starts now."""
         if entry.exists:
             entry.exists = False
             entry.last_present = now()
 
-    def _workload_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
+    def _workload_changed(self, ref: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
+        """Take in a change from the watch of workloads, if it concerns a Job."""
         # The Job is gone, or another Job has taken its name.
         if before and before.job and (after is None or after.uid != before.uid):
-            self._note_deletion(self._get_or_create_entry(key.namespace, before.job.known))
-            self._notify_changed(key.namespace, before.job.known)
+            self._note_deletion(self._get_or_create_entry(ref.namespace, before.job.known))
+            self._notify_changed(ref.namespace, before.job.known)
         if after and after.job:
             self.note(after.job)
-            self._get_or_create_entry(key.namespace, after.job.known).exists = not after.observed_state.is_deleting
-            self._notify_changed(key.namespace, after.job.known)
+            self._get_or_create_entry(ref.namespace, after.job.known).exists = not after.observed_state.is_deleting
+            self._notify_changed(ref.namespace, after.job.known)
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, pod_ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         """Report a Job as changed if one of its pods was stopped by Konductor, or took locks and has just ended."""
         pod = after or before
         if pod is None or not pod.job_uid:
             return
         has_just_ended = before and not before.ended and (after is None or after.ended)
         is_stopped = pod.attempt and pod.attempt.is_ended_by_konductor
-        entry = self._namespaces[key.namespace].entries.get(pod.job, {}).get(pod.job_uid)
+        entry = self._namespaces[pod_ref.namespace].entries.get(pod.job, {}).get(pod.job_uid)
         if entry and (is_stopped or (has_just_ended and pod.requested.acquires)):
             if entry.verified and entry.verified.observed_state.is_unverified:
                 entry.verified = None
-            self._notify_changed(key.namespace, entry.job)
+            self._notify_changed(pod_ref.namespace, entry.job)
 
-    def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
+    def _record_changed(self, record_ref: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
         """Keep the `stored` of each entry equal to the outcome in the WaitRecords."""
         record = after or before
         if record is None or record.outcome is None:
             return
-        entry = self._get_or_create_entry(key.namespace, record.outcome.job)
+        entry = self._get_or_create_entry(record_ref.namespace, record.outcome.job)
         # Also for a deleted record: `_forget` needs the Job, and an entry that was never seen has it only here.
         entry.stored = record.outcome
         if after is None and entry.seen:
             entry.stored = None
         elif after is None:
-            self._forget(key.namespace, entry, keeps_outcome=False)
+            self._forget(record_ref.namespace, entry, keeps_outcome=False)
         if not entry.exists:
-            self._notify_changed(key.namespace, record.outcome.job)
+            self._notify_changed(record_ref.namespace, record.outcome.job)
 
 
 def _needs_pods(seen: SeenJob, stopped_pods: int, *, with_unfinished: bool) -> bool:

@@ -6,6 +6,11 @@ An *outcome* records the last state of a Job. A *dependent* is a gated pod or a 
 Whether an outcome counts may depend on whether the Job and the dependent existed together. So the Jobs of each new
 dependent are listed once. That list begins after the dependent was seen, so the dependent has existed together with
 each Job in the list, and with each Job that has a later `resourceVersion`.
+
+A *target* is a Job's name or a label selector in `wait-for`. A *run* names one execution of a pipeline, such as
+tonight's date. The *attempts* of a Job are its repetitions, such as a second Job `migrate`. A newer attempt *voids* an
+earlier one: the first `migrate`'s success no longer counts. A dependent's `complete_record` is the WaitRecord that says
+that one of its pods has met all conditions. Once that exists, the dependent needs no Job.
 """
 
 import asyncio
@@ -78,9 +83,9 @@ class OutcomeRecorder:
         self._snapshot_reader = snapshot_reader
         self._records = records
         self._tracked: dict[ObjectRef, _TrackedDependent] = {}
-        """The dependents, by the key of their pod, workload or revision."""
+        """The dependents, by the `ObjectRef` of their pod, workload or revision."""
         self._awaiting: dict[str, dict[ObjectRef, dict[ObjectRef, _TrackedDependent]]] = {}
-        """The dependents by the namespace of each awaited target, then by that target, then by their own key."""
+        """The dependents by the namespace of each awaited target, then by that target, then by their own ref."""
         self._unproven = object_queue(self._prove_earlier_jobs, workers=4, spacing=0.02)
         """The queue of the dependents that may need a proof."""
         self.unrecorded = object_queue(self._record_job, workers=4, spacing=0.02)
@@ -101,55 +106,56 @@ class OutcomeRecorder:
         `listings` has the lists of its Jobs that the caller already has. They must have begun after the dependent was
         seen.
         """
-        key = dependent.source.ref
-        if key in self._tracked and self._tracked[key].dependent == dependent:
+        ref = dependent.source.ref
+        if ref in self._tracked and self._tracked[ref].dependent == dependent:
             return
-        self.forget(key)
+        self.forget(ref)
         if not dependent.targets or dependent.complete_record in self._records.table.items:
             return
-        tracked = self._tracked[key] = _TrackedDependent(dependent, dict(listings))
+        tracked = self._tracked[ref] = _TrackedDependent(dependent, dict(listings))
         for target in dependent.targets:
-            self._awaiting.setdefault(target.namespace, {}).setdefault(target, {})[key] = tracked
-        self._state_reader.watch(_watcher_key(key), dependent.targets)
-        self._unproven.add(key)
+            self._awaiting.setdefault(target.namespace, {}).setdefault(target, {})[ref] = tracked
+        self._state_reader.watch(_watcher_key(ref), dependent.targets)
+        self._unproven.add(ref)
 
-    def forget(self, key: ObjectRef) -> None:
+    def forget(self, ref: ObjectRef) -> None:
         """Record no further outcomes for a pod or a template."""
-        if (tracked := self._tracked.pop(key, None)) is None:
+        if (tracked := self._tracked.pop(ref, None)) is None:
             return
         for target in tracked.dependent.targets:
             targets = self._awaiting[target.namespace]
-            del targets[target][key]
+            del targets[target][ref]
             if not targets[target]:
                 del targets[target]
             if not targets:
                 del self._awaiting[target.namespace]
-        self._state_reader.watch(_watcher_key(key), ())
-        self._unproven.forget(key)
+        self._state_reader.watch(_watcher_key(ref), ())
+        self._unproven.forget(ref)
 
     def _job_changed(self, namespace: str, job: KnownJob) -> None:
+        """Queue a changed Job, unless its namespace has neither an awaited Job nor a stored outcome."""
         if namespace in self._awaiting or namespace in self._records.outcome_counts:
             self.unrecorded.add(ObjectRef("Job", namespace, job.name))
 
-    def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
+    def _record_changed(self, record_ref: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
         record = after or before
         if record and record.outcome:  # this replica may know of a newer attempt, or of a dependent that needs it
-            self._job_changed(key.namespace, record.outcome.job)
+            self._job_changed(record_ref.namespace, record.outcome.job)
 
     # ------------------------------------------------------------------------------------------- a new dependent
 
-    async def _prove_earlier_jobs(self, key: ObjectRef) -> float | None:
+    async def _prove_earlier_jobs(self, ref: ObjectRef) -> float | None:
         """Write a proof that lists the known Jobs which count for a dependent, and queue their outcomes.
 
         Return the seconds until the next try, or None.
         """
-        tracked = self._tracked.get(key)
+        tracked = self._tracked.get(ref)
         if tracked is None:
-            self._unproven.forget(key)
+            self._unproven.forget(ref)
             return None
         dependent = tracked.dependent
         readable_targets = [
-            target for target in dependent.targets if self._state_reader.may_read(target, key.namespace)
+            target for target in dependent.targets if self._state_reader.may_read(target, ref.namespace)
         ]
 
         uids_without_proof = set()
@@ -165,14 +171,15 @@ class OutcomeRecorder:
                 job = entry.job
                 if not tracked.accepts_outcome(target, entry, job):
                     continue
+                # A proof `covers` the outcomes that count for its dependent.
                 if not any(proof.covers(entry.stored or JobOutcome(job)) for proof in proofs):
                     uids_without_proof.add(job.uid)
                 if entry.stored is None:
                     jobs_without_outcome.append(target._replace(name=job.name))
 
         is_proven = not uids_without_proof or await self._write_proof(tracked, uids_without_proof)
-        for job_key in jobs_without_outcome:
-            self.unrecorded.add(job_key)
+        for job_ref in jobs_without_outcome:
+            self.unrecorded.add(job_ref)
         are_all_readable = len(readable_targets) == len(dependent.targets)
         return None if is_proven and are_all_readable else RETRY_SECONDS
 
@@ -210,23 +217,24 @@ class OutcomeRecorder:
 
     # --------------------------------------------------------------------------------------------- a changed Job
 
-    async def _record_job(self, key: ObjectRef) -> float | None:
+    async def _record_job(self, job_ref: ObjectRef) -> float | None:
         """Store the needed outcomes of all attempts of a Job. Return the seconds until the next try, or None."""
-        entries = await self._jobs.matching(key)
+        entries = await self._jobs.matching(job_ref)
         is_done = True
-        if any(entry.stored or self._dependents_to_add(key.namespace, entry, entry.job) for entry in entries):
-            is_done = await self._store_outcomes(key.namespace, entries)
+        if any(entry.stored or self._dependents_to_add(job_ref.namespace, entry, entry.job) for entry in entries):
+            is_done = await self._store_outcomes(job_ref.namespace, entries)
         if not is_done:
             return RETRY_SECONDS
-        self.unrecorded.forget(key)
+        self.unrecorded.forget(job_ref)
         return None
 
     async def _store_outcomes(self, namespace: str, entries: Collection[JobEntry]) -> bool:
         """Write those outcomes of a Job's attempts that are needed. Return False if this must be tried again."""
-        if self._cache.is_terminating(namespace):  # or so new that the watch has yet to show it
+        if self._cache.is_terminating(namespace):  # also true for a namespace that the watch has yet to show
             return False
         owner = self._cache.namespaces.items[namespace]
         jobs = await self._jobs.verify(namespace, entries)
+        # An unverified state is provisional, so its outcome must be written again later.
         is_done = not any(
             entry.seen and job.observed_state.is_unverified for entry, job in zip(entries, jobs, strict=True)
         )
@@ -308,8 +316,8 @@ class OutcomeRecorder:
 
 
 def _watcher_key(dependent: ObjectRef) -> ObjectRef:
-    """Return the key under which a dependent's Jobs are watched for their outcomes.
+    """Return the name under which `ObservedStateReader` watches a dependent's Jobs for their outcomes.
 
-    It differs from the pod's own key, whose watches end as soon as the pod's conditions are met.
+    It differs from the pod's own `ObjectRef`, whose watches end as soon as the pod's conditions are met.
     """
     return dependent._replace(key="outcomes")

@@ -2,6 +2,9 @@
 
 Kubernetes does not update a pod that is not ready. If `db-0` waits for a failed migration, it would block both a
 corrected release and a rollback.
+
+A *revision* is one version of the StatefulSet's pod template. A pod is *outdated* if the StatefulSet has moved on
+from its revision.
 """
 
 from dataclasses import replace

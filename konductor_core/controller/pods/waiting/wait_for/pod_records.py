@@ -5,7 +5,12 @@ revision has *started* once one of its pods has met all its conditions.
 
 A revision inherits the records of its workload and of the workload's other revisions, if both have the same run
 (`konductor.io/run`). Without runs, it inherits them if only a restart, as by `kubectl rollout restart`, tells the two
-revisions apart. A watch that lags can only delay a pod, because a record counts by the uid of its owner.
+revisions apart. A record counts only for the uid of its owner. So a watch that lags can delay a pod, but cannot
+let it start on the record of a deleted workload with the same name.
+
+A *run* names one execution of a pipeline, such as a release. An *outcome* is the stored last state of a Job, and a
+*proof* says which outcomes count for the record's owner. A condition is *passed* if a record lists it as met. A
+revision's *family* is its workload with all its revisions.
 """
 
 from collections.abc import Collection, Iterable
@@ -50,6 +55,7 @@ class RecordResolver:
 
     async def resolve(self, pod: Pod) -> PodRecords:
         """Return what is recorded for a pod. Raises `ApiError`, also if the records cannot be read."""
+        # Only conditions on Jobs are remembered.
         conditions = [condition for condition in pod.requested.conditions if is_remembered(condition)]
         run = pod.requested.run
         if not conditions:
@@ -155,7 +161,8 @@ class RecordResolver:
             return None
         if record.run and record.workload_uid == revision.workload_uid:  # with a run, no template is compared
             return record.revision
-        # The label is out of date if the workload has adopted the revision since, as after a restore.
+        # Read the owner, because the record's `workload_uid` is out of date if the workload has adopted the
+        # revision since, as after a restore.
         owner = await self._read_revision(record.owner)
         return owner if owner and owner.workload_uid == revision.workload_uid else None
 

@@ -2,6 +2,9 @@
 
 Backup tools restore objects without their owner references. A record counts only once it has an owner again. That way
 it is deleted with its owner, and cannot let the pods of a later installation skip their Jobs.
+
+A *revision* is one version of a workload's pod template, such as a ReplicaSet. An *outcome* is a record with the last
+state of a Job, and a *proof* is a record that says which outcomes count for its owner.
 """
 
 import asyncio
@@ -40,6 +43,7 @@ class RecordAdopter:
         cache.pods.event_handlers.append(self._pod_changed)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
+        """Queue a record that lacks an owner. Forget one that has got an owner, or is deleted."""
         # An outcome counts through its proofs, so it needs no owner.
         if after and after.owner is None and not after.outcome:
             self._ownerless.setdefault((key.namespace, after.revision_name), {}).setdefault(key, _now())
@@ -78,9 +82,9 @@ class RecordAdopter:
 
     async def _find_revision(self, record: WaitRecord) -> Revision | None:
         """Return the object that a record is named after, if that has `wait-for` and is not being deleted."""
-        # A record that had an owner in this cluster goes only to a ReplicaSet or ControllerRevision, and such a proof
-        # to nobody. A Job that is deleted with `--cascade=orphan` leaves its record, and the next Job of that name is
-        # new work.
+        # A record that has had an owner in this cluster (`was_owned_here`) was orphaned, not restored. Only a
+        # ReplicaSet or ControllerRevision may adopt it, and nothing may if it is a proof. For example, a Job that is
+        # deleted with `--cascade=orphan` leaves its record, and the next Job of that name is new work.
         kinds: tuple[str, ...] = OF_WORKLOADS if record.was_owned_here else REVISIONS
         if record.proof:
             kinds = () if record.was_owned_here else (record.proof.kind,)

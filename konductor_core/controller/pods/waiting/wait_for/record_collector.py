@@ -5,6 +5,9 @@ An *outcome* records the last state of a Job, so that `wait-for: job/migrate` ca
 
 Kubernetes deletes a proof together with its owner. This module deletes the proofs that have become useless before that,
 and then the outcomes that no remaining proof needs.
+
+A *revision* is one version of a workload's pod template, such as a ReplicaSet. It has *started* once one of its pods
+has met all its conditions. A *run* names one execution of a pipeline, such as a release.
 """
 
 from collections import defaultdict
@@ -58,6 +61,7 @@ class RecordCollector:
                 self._queue.add(namespace, COLLECTION_DELAY_SECONDS)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        """Queue the namespace of a pod with `wait-for` that has stopped waiting, because its proof is now useless."""
         if before and after and before.requested.conditions and _is_waiting(before) and not _is_waiting(after):
             self._queue.add(key.namespace, COLLECTION_DELAY_SECONDS)
 
@@ -65,9 +69,9 @@ class RecordCollector:
         """Delete a namespace's needless records. Return the seconds until the next try, or None."""
         await self._delete_useless_proofs(self._records.of_namespace(namespace))
         if self._needless_outcomes(namespace):
-            await self._records.refresh_proofs()  # the watch may lag behind the proof of a new dependent
-        # Delete the oldest first, and stop at the first outcome that stays. A Job's newer attempt voids its earlier
-        # success, so that success would count again if the newer outcome went first.
+            await self._records.refresh_proofs()  # the watch may lag behind the proof of a new pod or workload
+        # Delete the oldest first, and stop at the first outcome that stays. If `migrate` succeeded and a second
+        # `migrate` failed, the success would count again if the outcome of the failure went first.
         for record in self._needless_outcomes(namespace)[:MAX_OUTCOMES_PER_COLLECTION]:
             is_restored = record.owner is None
             if is_restored:

@@ -2,6 +2,10 @@
 
 A *complete* record says that a pod of a workload's revision has met all its conditions. An *outcome* has the last state
 of a Job. A *proof* says which outcomes count for a *dependent*: a gated pod or a pod template that awaits Jobs.
+
+A *revision* is one version of a workload's pod template, such as a ReplicaSet. A *run* names one execution of a
+pipeline, such as a release. A proof *covers* the outcomes that count for its dependent. A `key` is the `ObjectRef` of a
+record.
 """
 
 import asyncio
@@ -48,7 +52,7 @@ class WaitRecordCache:
     """Keeps all WaitRecords of the cluster in `table`, and writes them. Its coroutines raise `ApiError`.
 
     When a record other than an outcome is added or changed, each function in `event_handlers` is called with the
-    `family_of` its owner: the key that a workload shares with its revisions.
+    `family_of` its owner: the `ObjectRef` that a workload shares with its revisions.
     """
 
     def __init__(self, api: KubernetesClient) -> None:
@@ -90,7 +94,8 @@ class WaitRecordCache:
     def runs_of(self, outcome: JobOutcome) -> set[str]:
         """Return the runs of the proofs that cover an outcome. The empty string stands for proofs without a run."""
         job_run = outcome.job.observed_state.run
-        # A Job with a run can count for that run, and for dependents without one. A Job without a run can for all.
+        # A Job with a run can count for that run, and for dependents without one. A Job without a run can count for
+        # every run.
         possible_runs = (job_run, "") if job_run else self._proofs_by_run
         runs = set()
         for run in possible_runs:

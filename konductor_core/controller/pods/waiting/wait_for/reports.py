@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 __all__ = ["OnEnd", "WaitReporter"]
 
 OnEnd: TypeAlias = "Callable[[ObjectRef, int, Sequence[PastWait]], None]"
-"""Is called with a pod's key, the pod's creation time in milliseconds, and its waits that have just ended."""
+"""Is called with a pod's ref, the pod's creation time in milliseconds, and its waits that have just ended."""
 
 MAX_FAILED_JOBS_READ: Final = 5
 """The most failed Jobs of one namespace whose pods are looked up for a note."""
@@ -68,22 +68,23 @@ class WaitReporter:
         reason = "WaitBlocked" if is_blocked else "Waiting"
         await self._recorder.emit(pod.key, pod.uid, reason, message, identity=identity, is_normal=not is_blocked)
 
-    def last_told(self, key: ObjectRef) -> tuple[Unmet, ...]:
+    def last_told(self, pod_ref: ObjectRef) -> tuple[Unmet, ...]:
         """Return the conditions in a pod's last report."""
-        note = self._notes.get(key.namespace, key.name)
+        note = self._notes.get(pod_ref.namespace, pod_ref.name)
         return note.unmet if note else ()
 
-    def forget(self, key: ObjectRef) -> None:
+    def forget(self, pod_ref: ObjectRef) -> None:
         """Take a pod out of the note of its namespace, and report its remaining waits as ended."""
-        self._state_counts.pop(key, None)
-        self._report_ends(key, self._notes.get(key.namespace, key.name), ())
-        self._notes.put(key.namespace, key.name, None)
+        self._state_counts.pop(pod_ref, None)
+        self._report_ends(pod_ref, self._notes.get(pod_ref.namespace, pod_ref.name), ())
+        self._notes.put(pod_ref.namespace, pod_ref.name, None)
 
-    def _report_ends(self, key: ObjectRef, before: GatedPod | None, unmet: Sequence[Unmet]) -> None:
+    def _report_ends(self, pod_ref: ObjectRef, before: GatedPod | None, unmet: Sequence[Unmet]) -> None:
+        """Call `on_end` with the waits that the pod's last report `before` had, and that `unmet` no longer has."""
         if before is None:
             return
-        if ended := ended_waits(before.unmet, unmet, key.namespace, wall_clock_ms()):
-            self._on_end(key, before.since_ms, ended)
+        if ended := ended_waits(before.unmet, unmet, pod_ref.namespace, wall_clock_ms()):
+            self._on_end(pod_ref, before.since_ms, ended)
 
     async def _publish_note(self, namespace: str, entries: dict[str, GatedPod]) -> None:
         """Write a namespace's note to Redis. For the first few failed Jobs, add whether they still have pods."""

@@ -108,6 +108,7 @@ async def _read_revision(api: KubernetesClient, pod: KubePod) -> tuple[Revision,
     if reference.ref.kind != "Job":
         return revision, "it has no schedule"
     job = KubeJob(body)
+    # A Job that has completed or failed makes no further pod.
     if job.outcome:
         return None
     cron_job = None
@@ -118,5 +119,5 @@ async def _read_revision(api: KubernetesClient, pod: KubePod) -> tuple[Revision,
 
 def _parse_annotations(pod: KubePod, scheduled: datetime | str) -> ParsedAnnotations:
     """Return what a replacement of the pod will wait for. Raises `InvalidInput`."""
-    # The variables are still there in a pod that the webhook has not seen.
+    # The webhook normally replaces the variables in the annotations, but it has not seen a pod from a bypass.
     return ParsedAnnotations.from_annotations(Variables(pod.labels, pod.annotations, scheduled).replaced())

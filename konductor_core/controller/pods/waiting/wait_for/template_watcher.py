@@ -6,6 +6,9 @@ A Deployment `web` that is scaled to zero may get its first pod after its Job `m
 Pods with a run and stored WaitRecords show which namespaces to watch. Workloads and Jobs come from those watches.
 Revisions (ReplicaSets and ControllerRevisions) are not watched. They are listed when a workload has changed, or a Job
 with a run has ended.
+
+A *run* (`konductor.io/run`) names one execution of a pipeline, such as a release. An *outcome* is the last state of a
+Job, stored in a WaitRecord.
 """
 
 import asyncio
@@ -87,7 +90,8 @@ class TemplateWatcher:
             self._watch_namespace(key.namespace)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
-        if after and (after.run or after.outcome):  # no newer attempt may go unseen while an outcome is stored
+        # While an outcome is stored, a new Job of the same name must be seen, as the old outcome then stops counting.
+        if after and (after.run or after.outcome):
             self._watch_namespace(key.namespace)
         if after is None and before and before.run and before.owner and before.owner.ref.kind in OF_WORKLOADS:
             self._namespace_queue.add(key.namespace)  # the revision may be gone
@@ -100,6 +104,7 @@ class TemplateWatcher:
             self._namespace_queue.forget(name)
 
     def _workload_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
+        """Queue a workload whose template has changed, and the namespaces whose revisions must be listed again."""
         old_template = before and before.template
         new_template = after and after.template
         if old_template != new_template:
@@ -158,6 +163,7 @@ class TemplateWatcher:
             self._revisions[namespace] = set(templates)
 
     def _follow(self, key: ObjectRef, template: Template | None) -> None:
+        """Have outcomes recorded for a template that awaits Jobs. For any other template, or None, stop that."""
         dependent = template.dependent() if template else None
         if dependent:
             self._outcome_recorder.follow(dependent, {})

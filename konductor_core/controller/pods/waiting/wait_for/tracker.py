@@ -6,6 +6,9 @@ asks for another check of the pod when one of them changes.
 A *revision* is one version of a workload's pod template, such as a ReplicaSet. Once a pod has met all its conditions, a
 WaitRecord says so for its revision, and later pods of that revision need no Job. `ConditionEvaluator` judges all other
 conditions.
+
+An *outcome* is the last state of a Job, stored in a WaitRecord so that the Job still counts after its deletion. A
+*gated* pod is one that has the scheduling gate.
 """
 
 from __future__ import annotations
@@ -69,8 +72,8 @@ class _TrackedPod(PodState):
 class WaitForTracker:
     """Says what gated pods wait for, and when they must be judged again.
 
-    Each function in `event_handlers` is called with the key of a pod that must be judged again, and the seconds until
-    then.
+    Each function in `event_handlers` is called with the `ObjectRef` of a pod that must be judged again, and the seconds
+    until then.
     """
 
     def __init__(
@@ -103,7 +106,7 @@ class WaitForTracker:
         self._reporter = WaitReporter(api, store, recorder, on_end)
         self._tracked: dict[ObjectRef, _TrackedPod] = {}
         self._pods_by_family: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)
-        """The tracked pods by `family_of`, the key that a workload shares with its revisions and their records."""
+        """The tracked pods by `family_of`, the ref that a workload shares with its revisions and their records."""
         self.event_handlers: list[Callable[[ObjectRef, float], None]] = []
         state_reader.event_handlers.append(self._target_changed)
         records.event_handlers.append(self._reread_records_of_family)
@@ -132,7 +135,7 @@ class WaitForTracker:
 
     def waits(self) -> dict[ObjectRef, tuple[Unmet, ...]]:
         """Return the conditions that each gated pod was last found to wait for."""
-        return {key: self._reporter.last_told(key) for key in self._tracked}
+        return {pod_ref: self._reporter.last_told(pod_ref) for pod_ref in self._tracked}
 
     async def record_jobs(self, pod: Pod, is_waiting: Callable[[], bool]) -> None:
         """Record the outcomes of a pod's Jobs from now on, without judging the pod.
@@ -145,10 +148,10 @@ class WaitForTracker:
         if is_waiting():
             self._record_outcomes(pod, tracked)
 
-    def forget(self, key: ObjectRef) -> None:
+    def forget(self, pod_ref: ObjectRef) -> None:
         """Stop all work for a pod. Call this when the pod has lost its scheduling gate, or is gone."""
-        self._untrack(key)
-        self._outcome_recorder.forget(key)
+        self._untrack(pod_ref)
+        self._outcome_recorder.forget(pod_ref)
 
     async def unmet(self, pod: Pod) -> list[Unmet] | None:
         """Return the conditions that a pod has to wait for. Raises `ApiError`.
@@ -175,8 +178,9 @@ class WaitForTracker:
         if unmet is None or self._tracked.get(pod.key) is not tracked:  # the pod may have been deleted meanwhile
             return unmet
         if unmet:
-            # A change of the pod's workload can turn a restart into a rollback, which needs no Job. Watches cover a
-            # whole kind in a namespace, so the name in these references does not matter.
+            # `is_restart`: the pod's revision differs from a started one only as by `kubectl rollout restart`. A change
+            # of the workload can show that it is a rollback instead, which needs no Job, so watch the workloads too.
+            # Watches cover a whole kind in a namespace, so the name in these references does not matter.
             workloads = [pod.key._replace(kind=kind) for kind in REPLICATED if tracked.pod_records.is_restart]
             self._state_reader.watch(pod.key, [*_targets(pod), *workloads])
             self._record_outcomes(pod, tracked)
@@ -193,13 +197,13 @@ class WaitForTracker:
         self._outcome_recorder.follow(dependent, tracked.listings)
         tracked.listings.clear()
 
-    def _untrack(self, key: ObjectRef) -> None:
+    def _untrack(self, pod_ref: ObjectRef) -> None:
         """Stop judging a pod. The outcomes of its Jobs are still recorded, until `forget`."""
-        if tracked := self._tracked.pop(key, None):
-            self._leave_family(key, tracked)
-            self._state_reader.follow(key, ())
-            self._state_reader.watch(key, ())
-            self._reporter.forget(key)
+        if tracked := self._tracked.pop(pod_ref, None):
+            self._leave_family(pod_ref, tracked)
+            self._state_reader.follow(pod_ref, ())
+            self._state_reader.watch(pod_ref, ())
+            self._reporter.forget(pod_ref)
 
     def _track(self, pod: Pod) -> _TrackedPod:
         """Start or continue tracking a pod, and return what is kept of it."""
@@ -215,34 +219,36 @@ class WaitForTracker:
         self._pods_by_family[_family(pod.key, tracked)].add(pod.key)
         return tracked
 
-    def _leave_family(self, key: ObjectRef, tracked: _TrackedPod) -> None:
-        family = _family(key, tracked)
-        self._pods_by_family[family].remove(key)
+    def _leave_family(self, pod_ref: ObjectRef, tracked: _TrackedPod) -> None:
+        family = _family(pod_ref, tracked)
+        self._pods_by_family[family].remove(pod_ref)
         if not self._pods_by_family[family]:
             del self._pods_by_family[family]
 
-    def _judge_again(self, key: ObjectRef, delay: float = 0.0) -> None:
-        if key in self._tracked:
-            notify(self.event_handlers, key, delay)
+    def _judge_again(self, pod_ref: ObjectRef, delay: float = 0.0) -> None:
+        if pod_ref in self._tracked:
+            notify(self.event_handlers, pod_ref, delay)
 
-    def _target_changed(self, key: ObjectRef) -> None:
-        """Have the pod `key` judged again. If its confirmation from the API is under way, mark that as outdated."""
-        tracked = self._tracked.get(key)
+    def _target_changed(self, pod_ref: ObjectRef) -> None:
+        """Have a pod judged again. If its conditions are just being read from the API, mark that read as outdated."""
+        tracked = self._tracked.get(pod_ref)
         if tracked and tracked.confirmation:
             tracked.confirmation.is_outdated = True
         else:
-            self._judge_again(key)
+            self._judge_again(pod_ref)
 
     def _reread_records_of_family(self, family: ObjectRef) -> None:
         """Have the pods of a workload judged again, with their WaitRecords read anew."""
-        for key in self._pods_by_family.get(family, ()):
-            self._tracked[key].has_read_records = False
-            self._target_changed(key)
+        for pod_ref in self._pods_by_family.get(family, ()):
+            self._tracked[pod_ref].has_read_records = False
+            self._target_changed(pod_ref)
 
-    def _workload_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
+    def _workload_changed(
+        self, workload_ref: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None
+    ) -> None:
         # The workload may have adopted a pod's revision, or gone back to it.
         if after and after.waiting_generation != (before.waiting_generation if before else 0):
-            self._reread_records_of_family(family_of(key))
+            self._reread_records_of_family(family_of(workload_ref))
 
     async def _judge(self, pod: Pod, tracked: _TrackedPod) -> list[Unmet] | None:
         """Return what `unmet` returns. If all conditions are met, record that for the pod's revision."""
@@ -251,6 +257,7 @@ class WaitForTracker:
         pod_records = tracked.pod_records
         conditions = list(pod.requested.conditions)
         if pod_records.is_complete:
+            # The revision has started before, so its conditions on Jobs are skipped.
             conditions = [condition for condition in conditions if not is_remembered(condition)]
         if any(is_in_redis(condition) for condition in conditions):
             conditions = await self._store.run(resolve_and_create_keys(conditions, pod.key, pod.uid, pod.requested.run))
@@ -302,5 +309,5 @@ def _targets(pod: Pod) -> list[ObjectRef]:
     return targets
 
 
-def _family(key: ObjectRef, tracked: _TrackedPod) -> ObjectRef:
-    return family_of(tracked.revision.ref if tracked.revision else key)
+def _family(pod_ref: ObjectRef, tracked: _TrackedPod) -> ObjectRef:
+    return family_of(tracked.revision.ref if tracked.revision else pod_ref)
