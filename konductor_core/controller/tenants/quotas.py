@@ -95,7 +95,8 @@ class QuotaEnforcer:
 
         without_login = [client for client in clients if _lacks_login(client)]
         # Only the bundled Redis has `redis_maxmemory`. On another server, such connections may be other programs'.
-        if not self._settings.redis_maxmemory or not without_login:
+        is_bundled_redis = bool(self._settings.redis_maxmemory)
+        if not is_bundled_redis or not without_login:
             return
         await self._usage.close_clients(server, without_login)
         host, count = Counter(client.host for client in without_login).most_common(1)[0]

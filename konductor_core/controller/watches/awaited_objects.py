@@ -97,11 +97,9 @@ class AwaitedObjectWatcher:
         """Return the state of a Service, or None if it does not exist. A `fresh` state is read from the API."""
         if not fresh and self.covers(target) and self._slice_watches.covers("EndpointSlice", target.namespace):
             watched = self._table.items.get(target)
-            return (
-                with_endpoints(watched.observed_state, watched.uid, self._slices_of.get(target, ()))
-                if watched
-                else None
-            )
+            if watched is None:
+                return None
+            return with_endpoints(watched.observed_state, watched.uid, self._slices_of.get(target, ()))
         body = await self._api.get(target)
         if body is None:
             return None

@@ -210,7 +210,8 @@ class ArrivalReporter:
         """Report to one object or key; return the seconds until the next report, or None."""
         # The epoch is None if the object does not exist. Only a keyed object has a `key_ttl_ms`.
         parent_epoch = await self._store.run(object_metadata.epoch_of(keys_of(place.parent)))
-        pods = self._pods_at(place, is_keyed=parent_epoch is None or parent_epoch.key_ttl_ms > 0)
+        may_be_keyed = parent_epoch is None or parent_epoch.key_ttl_ms > 0
+        pods = self._pods_at(place, is_keyed=may_be_keyed)
         for pod, _ in pods:
             await self._attempt_cache.fetch_job(pod)
 
@@ -428,7 +429,10 @@ class ArrivalReporter:
         """
         pod, _, participant = entry
         keys = keys_of(place)
-        subject = (pod.key._replace(kind="Job"), pod.job_uid) if pod.is_template else (pod.key, pod.uid)
+        if pod.is_template:
+            subject, subject_uid = pod.key._replace(kind="Job"), pod.job_uid
+        else:
+            subject, subject_uid = pod.key, pod.uid
         # Record the end before the call, whose reply may be lost. Work that several pods share ends with the last one.
         ended_ms = self._work_ended_ms[place]
         work = work_of(entry)
@@ -439,7 +443,7 @@ class ArrivalReporter:
             arrival = await self._store.run(pod_arrivals.arrive_once(keys, participant, request, renames=renames))
         except (BelowZero, InvalidInput) as error:  # `InvalidInput` means a wrong or a missing key
             text = f"{error}: {error.hint}" if error.hint else str(error)
-            await self._recorder.emit(*subject, "NotCounted", text)
+            await self._recorder.emit(subject, subject_uid, "NotCounted", text)
             return
         # Only an arrival that this call has counted is logged, and reported if the object has failed.
         if not arrival.counted:
@@ -453,7 +457,7 @@ class ArrivalReporter:
             if not is_normal:
                 remedy = f"koncli {keys.kind.key} reopen {place.target} -n {place.namespace}"
                 text += f". The arrival is kept, and takes effect after: {remedy}"
-            await self._recorder.emit(*subject, "NotCounted", text, is_normal=is_normal)
+            await self._recorder.emit(subject, subject_uid, "NotCounted", text, is_normal=is_normal)
 
     async def _report_missing_object(self, place: ObjectRef, pods: list[tuple[Attempt, ArrivalTarget]]) -> None:
         """Write an Event about each pod that is done, once the object at which it arrives has been missing a while."""

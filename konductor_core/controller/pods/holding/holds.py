@@ -189,7 +189,8 @@ class HoldManager:
         self._ended_by[end.ref.parent].add((hold.namespace, hold.holder))
 
         # A barrier ends the hold. While Redis is being restored, a missing barrier is not a deleted one.
-        if not end.uid:
+        is_ended_by_barrier = not end.uid  # only a Job is named with its UID
+        if is_ended_by_barrier:
             has_data = await self._store.run(namespace_markers.is_marked(end.ref.namespace))
             is_restoring = not has_data and self._cache.is_in_use(end.ref.namespace, ENABLED_LABEL)
             return "keep" if is_restoring else await self._store.run(judge_hold(hold, end.ref))

@@ -105,7 +105,9 @@ class LostLeaseHandler:
         counts: Counter[str] = Counter()
         for uid, losses in self._lost.items():
             pod = self._live_pod(uid)
-            if pod and not pod.lease_use.has_released and any(ref in pod.acquires for ref in losses):
+            if pod is None or pod.lease_use.has_released:  # after `early-release`, a pod needs no lease
+                continue
+            if any(ref in pod.acquires for ref in losses):
                 counts[pod.key.namespace] += 1
         return counts
 

@@ -59,8 +59,8 @@ class LeaseOrRequest:
     @property
     def is_shared_name(self) -> bool:
         """True if a later pod of the same name would have the same holder name, and so take over the lease."""
-        # Only a bound lease has a `grace_ms`.
-        if self.is_shared or self.grace_ms:
+        is_bound = bool(self.grace_ms)
+        if self.is_shared or is_bound:
             return False
         return _pod_name_in(self.holder) == split_guest(self.holder)[1]
 

@@ -365,7 +365,7 @@ def _is_cache_conclusive(holding: LeaseOrRequest, pod: Pod | None) -> bool:
 
     It does if it shows the pod's end or the lease's release, because neither is ever taken back.
     """
-    # A holding without a fencing token is a queued request.
-    if pod is None or not holding.token or holding.uid != pod.uid:
+    is_request = not holding.token  # only a lease has a fencing token
+    if pod is None or is_request or holding.uid != pod.uid:
         return False
     return pod.ended or _is_released(holding, pod)

@@ -310,7 +310,8 @@ class ParkedRequestManager:
 
     async def _ask(self, parked_pod: _ParkedPod) -> None:
         """Send the request of a pod, unless the pod still has the scheduling gate of another tool."""
-        if set(parked_pod.pod.gates) - {SCHEDULING_GATE}:
+        other_gates = set(parked_pod.pod.gates) - {SCHEDULING_GATE}
+        if other_gates:
             parked_pod.due_at = inf
             return
         try:

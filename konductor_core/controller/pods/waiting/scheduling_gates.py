@@ -215,7 +215,8 @@ class SchedulingGateController:
 
     def note_keys(self, ref: ObjectRef, keys: KeysStatus) -> None:
         """Record which keys of a latch are unchanged, so that the next `note` of the latch skips their waiters."""
-        if not Kind(ref.kind).opens:
+        is_latch = Kind(ref.kind).opens
+        if not is_latch:
             return
         old_states = self._key_states.get(ref, {})
         new_states = {status.key: _latch_state_of(status) for status in keys.statuses}
@@ -473,11 +474,9 @@ class SchedulingGateController:
 
     async def _is_of_cron_job(self, ref: ObjectRef) -> bool:
         cached_pod = self._cache.pod(ref)
-        job = (
-            await self._api.get(ref._replace(kind="Job", name=cached_pod.job))
-            if cached_pod and cached_pod.job
-            else None
-        )
+        if cached_pod is None or not cached_pod.job:
+            return False
+        job = await self._api.get(ref._replace(kind="Job", name=cached_pod.job))
         return job is not None and bool(cron_job_of(job["metadata"]))
 
     async def _fail(self, ref: ObjectRef, pod: _WaitingPod, reason: str, message: str) -> None:

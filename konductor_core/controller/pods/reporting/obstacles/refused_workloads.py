@@ -184,5 +184,5 @@ def will_end(pod: Pod) -> bool:
     """
     is_waiting = pod.phase == "Pending" and not pod.annotations.keys().isdisjoint(WAITS.values())
     is_waiting |= bool(pod.gates and pod.requested.conditions)
-    # `can_fail`: the pod's `restartPolicy` is not `Always`, so it ends by itself.
-    return not pod.ended and (pod.deleting or (pod.can_fail and not is_waiting))
+    ends_by_itself = pod.can_fail  # its `restartPolicy` is not `Always`
+    return not pod.ended and (pod.deleting or (ends_by_itself and not is_waiting))
