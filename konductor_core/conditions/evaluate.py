@@ -102,7 +102,7 @@ def judge(
 
 
 def is_news(status: GateStatus, verdict: ConditionsVerdict) -> bool:
-    """Return whether the verdict differs from the gate's status, or a waiter has requested an evaluation."""
+    """Return whether the verdict differs from the gate's status in Redis, or a waiter has requested an evaluation."""
     stored = (status.verdict, status.met, status.reason or "", status.checks)
     return status.asked_ms is not None or stored != (verdict.phase, verdict.met, verdict.reason, verdict.checks)
 
@@ -146,6 +146,7 @@ def check_condition(
 
 
 def _join_first_phrases(phrases: list[str]) -> str:
+    """Join the first few phrases with semicolons, and count the others: `a; b; c; and 2 more`."""
     shown = phrases[:MAX_CONDITIONS_IN_REASON]
     omitted = len(phrases) - len(shown)
     if omitted:

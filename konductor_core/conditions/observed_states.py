@@ -1,7 +1,8 @@
 """Reduces an object to its *observed state*: the few values that conditions of Gates and of `wait-for` ask about.
 
 Kubernetes' objects are read from their API bodies, and Konductor's own kinds from their status in Redis. A *further
-kind* is any other kind that an administrator has allowed in conditions, such as Certificate. Does no I/O.
+kind* is any other kind that an administrator has allowed in conditions, such as Certificate. Work is *superseded* if a
+mutex's `onConflict` has skipped or cancelled it in favour of another Job. Does no I/O.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ class ObservedState:
     is_deleting: bool = False
     """True if the object is being deleted. It is never set for a Service, or for one of Konductor's kinds."""
     is_deleted: bool = False
-    """True for the outcome of a deleted Job that does not meet a condition, and only explains the wait."""
+    """True for the remembered state of a deleted Job that does not meet a condition, and only explains the wait."""
     run: str = ""
     """Of a Job: the annotation `konductor.io/run` of its pods."""
     ended_ms: int = 0
@@ -154,7 +155,7 @@ def deployment_state(body: Mapping[str, Any]) -> ObservedState:
     """Return the state of a Deployment. It is available once all replicas run its latest template and are available."""
     deployment = KubeObject(body)
     wanted = deployment.replicas
-    is_observed = deployment.is_observed
+    is_observed = deployment.is_observed  # false while the status is of an older generation
     replicas = deployment.count("replicas")
     updated = deployment.count("updatedReplicas")
     available = deployment.count("availableReplicas")
@@ -281,7 +282,7 @@ def state_from_status(status: Status) -> ObservedState:
 
 def _phase_state(status: Status) -> ObservedState:
     """Return the state that follows from an object's phase, before pauses and superseded work are considered."""
-    if status.spec.keyed and not status.key:
+    if status.spec.keyed and not status.key:  # a keyed object has a copy for each key, and only the copies have states
         return ObservedState("keyed, and the condition names no key")
     match status:
         case BarrierStatus():
@@ -334,7 +335,11 @@ def _barrier_state(status: BarrierStatus) -> ObservedState:
 
 
 def _gate_state(status: GateStatus) -> ObservedState:
-    """Return a gate's state. A verdict is final, but a manual override can be undone and so rules out no state."""
+    """Return a gate's state.
+
+    The `verdict` is what the conditions gave, and is final once it is Open or Failed. A `phase` that differs comes from
+    a manual override, which can be undone and so rules out no state.
+    """
     unreachable_by_verdict = {"Open": frozenset({"Waiting", "Failed"}), "Failed": frozenset({"Open", "Waiting"})}
     unreachable_states: frozenset[str] = frozenset()
     if status.phase == status.verdict:

@@ -11,6 +11,9 @@ compares their state with the condition. Other conditions take only the second s
 - *Attempts* are Jobs that repeat each other: they share a name, or a CronJob and a scheduled time (an *attempt group*).
 - A pod has *passed* a condition if a WaitRecord says that its revision, or a related revision, has met it before.
 - The *replacement grace* is the time just after an unsuccessful Job's deletion, in which a corrected Job may follow.
+- A *revision* is the object that stands for one pod template, such as a ReplicaSet.
+- A Job is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job.
+- A state is *unverified* while it is provisional, as for a failed Job that may turn out to be superseded.
 """
 
 from __future__ import annotations
@@ -105,7 +108,7 @@ class Unmet(NamedTuple):
 
     @property
     def may_stay_unmet(self) -> bool:
-        """True if nothing is wrong when the pod never starts: it handles a failure, or follows superseded work."""
+        """True if nothing is wrong when the pod never starts: it waits for `=Failed`, or for superseded work."""
         return self.check.state == "Failed" or self.check.is_superseded
 
     def describe(self, namespace: str) -> str:
@@ -180,7 +183,8 @@ def deciding_state(condition: Condition, jobs: Sequence[KnownJob], pod: PodConte
 def _valid_outcome_uids(newest_first: Sequence[KnownJob], pod: PodContext) -> set[str]:
     """Return the uids of the deleted Jobs whose outcomes are *valid*: they count for the pod, and are not void.
 
-    A newer attempt voids an outcome, however that attempt has ended, and whether or not it counts itself.
+    A newer attempt *voids* an outcome: once `migrate` is applied again, the old `migrate`'s success no longer counts.
+    That is so however the newer attempt has ended, and whether or not its own outcome counts for the pod.
     """
     valid_uids: set[str] = set()
     newer_names_and_groups: set[str] = set()
@@ -209,7 +213,7 @@ def _state_of_selector(
             name, observed_state = counting_attempt
             counted[name] = observed_state
 
-    # For a pod that has passed earlier Jobs, it does not matter how many of them are left.
+    # A pod that has passed the condition needs no minimum number of Jobs, because some may have been deleted since.
     if pod.has_passed and all(job.is_deleting or is_wanted_end(condition, job) for job in counted.values()):
         return PASSED
     if not pod.has_passed:
@@ -341,7 +345,7 @@ def unmet_conditions(
         observed_state = observed_states.get(target)
         if observed_state is PASSED:
             continue
-        if observed_state and observed_state.jobs is not None:
+        if observed_state and observed_state.jobs is not None:  # only a selector's state has `jobs`
             unmet = _unmet_selector(condition, target, observed_state.jobs, namespace, run)
         else:
             unmet = _unmet_object(condition, target, observed_state, namespace, run)
@@ -363,7 +367,7 @@ def _unmet_object(
     elif not is_of_run(observed_state.run, run, is_selected=False):
         observed_state = ObservedState(f"not of run {run}", detail=f"but of run {observed_state.run}")
         outlook = "absent"
-    elif isinstance(condition, JobEnd) and observed_state.is_final:
+    elif isinstance(condition, JobEnd) and observed_state.is_final:  # `=Finished` accepts any end
         return None
     elif isinstance(condition, StatusField):
         observed_state = _field_state(condition, observed_state)
@@ -373,9 +377,10 @@ def _unmet_object(
     check, is_hopeless = check_condition(condition, target, observed_state, home)
     if check.met:
         return None
-    if observed_state == forbidden(target, home):
+    if observed_state == forbidden(target, home):  # the object's namespace does not let `home` read it
         check = replace(check, remedy=f"add {home} to the annotation {GATES_FROM} of namespace {target.namespace}")
     check = replace(check, is_superseded=bool(observed_state and observed_state.is_superseded))
+    # For a kind such as Certificate, `about` picks the status condition that the pod waits for.
     summary = observed_state.about(condition.wanted).summary if observed_state else ""
     return Unmet(check, "failed" if is_hopeless else outlook, summary)
 

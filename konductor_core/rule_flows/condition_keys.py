@@ -1,7 +1,9 @@
 """Finds out which key of a keyed resource a condition of `wait-for` means, for the controller and local runs.
 
-A keyed barrier `loaded` has an independent copy for each key. For a pod of the run `v2`, `wait-for: barrier/loaded`
-means the copy with the key `v2`.
+A keyed barrier `loaded` has an independent copy for each key. For a pod with `konductor.io/run: v2` (its *run*),
+`wait-for: barrier/loaded` means the copy with the key `v2`.
+
+A `Flow` is a generator that yields calls to Redis. `ObjectKeys` are the Redis keys of one object or copy.
 """
 
 from __future__ import annotations
@@ -40,7 +42,7 @@ def resolve_and_create_keys(
     for condition in conditions:
         target = reference_of(condition, pod.namespace)
         if target.kind in _KONDUCTOR_KINDS:
-            target = yield from resolve(target, run)
+            target = yield from resolve(target, run)  # adds the run as the key, if the object is keyed and has none
         if target.kind == Kind.GATE and target.key and target.namespace == pod.namespace:
             yield from _create_key_if_missing(target, pod.name, uid)
         resolved_conditions.append(replace(condition, key=target.key) if target.key else condition)
@@ -52,19 +54,20 @@ def _create_key_if_missing(gate: ObjectRef, pod: str, uid: str) -> Flow[None]:
 
     Only a waiter creates a gate's key, and the controller evaluates only the keys that exist.
     """
-    keys = ObjectKeys(gate.namespace, Kind.GATE, gate.name, gate.key)
-    is_key_missing = yield from _is_missing(keys)
+    redis_keys = ObjectKeys(gate.namespace, Kind.GATE, gate.name, gate.key)
+    is_key_missing = yield from _is_missing(redis_keys)
     if not is_key_missing:
         return
     is_gate_missing = yield from _is_missing(ObjectKeys(gate.namespace, Kind.GATE, gate.name))
     if not is_gate_missing:
-        yield from gated_waiters.count_waiter(keys, pod, uid)
-        yield from gated_waiters.drop_waiter(keys, uid)
+        yield from gated_waiters.count_waiter(redis_keys, pod, uid)
+        yield from gated_waiters.drop_waiter(redis_keys, uid)
 
 
-def _is_missing(keys: ObjectKeys) -> Flow[bool]:
+def _is_missing(redis_keys: ObjectKeys) -> Flow[bool]:
+    """Return whether Redis lacks the gate, or the gate's copy, that has these Redis keys."""
     try:
-        yield from read_summary(keys)
+        yield from read_summary(redis_keys)
     except NotFound:
         return True
     except InvalidInput:  # the gate is not keyed, which the condition's state will say

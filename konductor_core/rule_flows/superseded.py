@@ -6,6 +6,10 @@ fails or times out. But it fails only as a *follower*: nobody has to repair it.
 
 A *wait* is the text for something that a pod waited for, such as `barrier/built` or `job/deploy`. A pod's *fatal waits*
 are those in which it may have failed or been deleted.
+
+A *latch* is a barrier or wait group here, and its *participants* are the Jobs and pods that it counts. A *keyed* latch
+has a copy for each *key*, such as a pipeline's *run* `v2`. An `Attempt` is a pod. A `Flow` is a generator that yields
+calls to Redis.
 """
 
 from __future__ import annotations
@@ -67,7 +71,7 @@ def are_superseded(namespace: str, waits: Iterable[str], find_jobs: JobFinder = 
             for job, pods in _awaited_jobs(wait, find_jobs):
                 if is_job_superseded(job, pods):
                     has_superseded = True
-                elif job.outcome == "Failed" and not fatal_waits(pods):
+                elif job.outcome == "Failed" and not fatal_waits(pods):  # it has failed by itself
                     return False
                 elif job.outcome != "Complete":
                     pending += [earlier for earlier in fatal_waits(pods) if earlier not in pending]
@@ -75,7 +79,7 @@ def are_superseded(namespace: str, waits: Iterable[str], find_jobs: JobFinder = 
         status = yield from _read_status(namespace, wait)
         if isinstance(status, BarrierStatus | WaitGroupStatus | GateStatus) and status.is_superseded:
             has_superseded = True
-        elif status is None or status.phase not in {"Open", "Done"}:
+        elif status is None or status.phase not in {"Open", "Done"}:  # it is missing, or closed for another reason
             return False
     return has_superseded
 
@@ -84,8 +88,8 @@ def _awaited_jobs(wait: str, find_jobs: JobFinder) -> Sequence[tuple[Job, Sequen
     """Return the Jobs of `job/x` or `job[app=x]`. `job[app=x]/v2` selects only those of the run v2."""
     if wait.startswith("job/"):
         return find_jobs(wait.removeprefix("job/"))
-    labels, _, key = wait.removeprefix("job[").partition("]")
-    run = unescaped(key.removeprefix("/"))
+    labels, _, escaped_run = wait.removeprefix("job[").partition("]")
+    run = unescaped(escaped_run.removeprefix("/"))
     # A Job without known pods may be of this run. It cannot show as superseded, but it can have failed.
     return [
         (job, pods)
@@ -148,7 +152,8 @@ def with_followers(
 def _earlier_report(reports: Iterable[Failure], failure: Failure) -> Failure | None:
     """Return the report that is about the same failure, or None.
 
-    Each leader gives the deletion of a Job its own time, so reports of a deleted Job are also matched by `job_time_ms`.
+    The controller dates a Job's deletion when it notices it, so a new leader gives it another `at_ms`. Reports of a
+    deleted Job are therefore also matched by `job_time_ms`, the Job's scheduled time or creation.
     """
     for report in reports:
         if (report.id, report.job or report.pod) != (failure.id, failure.job or failure.pod):
@@ -169,12 +174,12 @@ def judge_hold(hold: TendedHold, barrier: ObjectRef) -> Flow[Verdict]:
     if verdict != "keep":
         return verdict
     is_superseded = False
-    for lock in tuple(hold.seen):
+    for lock in tuple(hold.seen):  # the locks at which the hold was seen
         record = yield from read_hold(lock, hold.holder)
         is_superseded |= record is not None and record.state == "superseded"
     ref = yield from resolve(barrier.parent, barrier.key)
-    keys = ObjectKeys(ref.namespace, Kind.BARRIER, ref.name, ref.key)
-    yield from note_hold(keys, hold.holder, is_superseded=is_superseded)
+    redis_keys = ObjectKeys(ref.namespace, Kind.BARRIER, ref.name, ref.key)
+    yield from note_hold(redis_keys, hold.holder, is_superseded=is_superseded)
     return verdict
 
 
@@ -203,7 +208,7 @@ def state_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tup
         pods = [pod]
         if pod.is_superseded:
             return observed_state.superseded(), ()
-        if pod.is_false_success:
+        if pod.is_false_success:  # Konductor has stopped the pod, which may exit with 0 all the same
             return observed_state.stopped(), ()
     return observed_state, fatal_waits(pods) if "Failed" in observed_state.states else ()
 
@@ -221,6 +226,6 @@ def job_state_and_fatal_waits(
         return observed_state, ()
     if is_job_superseded(job, pods):
         return observed_state.superseded(), ()
-    if job.outcome == "Complete":
+    if job.outcome == "Complete":  # but only because it counts pods that Konductor has stopped
         return observed_state.stopped(), ()
     return observed_state, fatal_waits(pods) if "Failed" in observed_state.states else ()

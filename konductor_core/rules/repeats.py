@@ -3,6 +3,8 @@
 The CronJob `extract` runs at 02:00, its Job fails, and at 09:00 someone runs
 `kubectl create job --from=cronjob/extract`. A barrier must count the new Job in place of the failed one, and not as a
 further arrival. So the new Job gets the failed Job's *work*, the name that all attempts at one task share.
+
+A *run* is one execution of a pipeline. Pods name theirs in the annotation `konductor.io/run`, such as tonight's date.
 """
 
 from __future__ import annotations
@@ -42,7 +44,7 @@ def time_and_work(job: Json, pod: Json, cron_job: Json | None, jobs: Iterable[Js
     """
     zone_source = cron_job if is_by_hand(job) else None  # a scheduled Job keeps the zone of its creation
     scheduled = scheduled_time(job, zone_source)
-    if cron_job is None or isinstance(scheduled, str):
+    if cron_job is None or isinstance(scheduled, str):  # without a CronJob or a time, no schedule can be consulted
         return scheduled, work_of(job, zone_source)
     if SCHEDULED in mapping(job, "annotations"):
         return scheduled, scheduled_work(cron_job, scheduled)

@@ -3,6 +3,10 @@
 A Job may need several pods for one piece of work, so each pod is an *attempt* at that work. A barrier must count only a
 real success. A pod that was evicted, deleted or stopped by Konductor may exit with 0 all the same, so an `Attempt` also
 records what was stopping the pod.
+
+To *arrive* is to be counted at a barrier or wait group. A pod's *run* is its annotation `konductor.io/run`, such as
+tonight's date. A *keyed* barrier has an independent copy for each *key*, which is the run by default. A pod is
+*superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job.
 """
 
 from __future__ import annotations
@@ -120,14 +124,17 @@ class Exit(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attempt:
-    """A pod that arrives somewhere, or that Konductor has ended. Tombstones store these fields under their names."""
+    """A pod that arrives somewhere, or that Konductor has ended.
+
+    The field names are a stored format: a *tombstone*, the ConfigMap with a deleted pod's last state, has them as JSON.
+    """
 
     namespace: str
     name: str
     uid: str
     targets: tuple[ArrivalTarget, ...]
     awaited: tuple[str, ...] = ()
-    """The barriers and other latches that the pod's annotations wait for."""
+    """The *latches* that the pod's annotations wait for: barriers, wait groups, gates and Once resources."""
     called_waits: tuple[str, ...] = ()
     """The objects that the pod's commands wait for with koncli."""
     gated_for: tuple[str, ...] = ()
@@ -145,7 +152,7 @@ class Attempt:
     work: str = ""
     """The name that all attempts at the pod's work share, from the webhook. Pods of an earlier release have none."""
     is_pool: bool = False
-    """True if the webhook has found that the pod's Job has several completions and no indexes."""
+    """True if the webhook has found that the pod's Job is a *pool*: it has several completions and no indexes."""
     given: str = ""
     """The annotation `arrival-id`."""
     is_last_try: bool = True
@@ -252,8 +259,8 @@ class Attempt:
     def failed_waits(self, *, is_cut_short: bool = False) -> list[str]:
         """Return the objects that the pod may have been waiting for when it failed, with its run as their default key.
 
-        The caller must still check which of them were closed. With `is_cut_short`, something outside the pod has ended
-        it, such as its Job's deadline.
+        The caller must still check which of these objects were closed. `is_cut_short` is true if something outside the
+        pod has ended the pod, such as its Job's deadline.
         """
         is_own = is_own_container(self.exit.container)
         has_given_up = self.exit.code in {WaitTimeout.exit_code, Failed.exit_code}
@@ -264,6 +271,7 @@ class Attempt:
             if named_object:
                 return [named_object]
 
+        # Otherwise any wait of the stage at which the pod ended is a candidate.
         waits: tuple[str, ...] = ()
         conditions: tuple[str, ...] = ()
         if is_cut_short or self.stopped in {"DeadlineExceeded", "WaitFailed", "WaitTimedOut"}:
@@ -291,6 +299,7 @@ class Attempt:
 
         A later deletion does not change how the pod has ended.
         """
+        # If this report shows no failed container, keep the failure of the earlier report.
         latest = self if self.exit.code else replace(self, exit=before.exit)
         # A container had given up its wait, and was stopped during its restart. The first exit is the cause.
         if self.stopped and before.exit.ends_wait and self.exit.container == before.exit.container:
@@ -309,13 +318,14 @@ class Attempt:
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Attempt | None:
-        """Return any pod of the API as an attempt; None if it does not use Konductor, or has invalid annotations."""
+        """Return any pod of the API as an attempt; None if it has opted out, or has invalid annotations."""
         pod = KubePod(body)
         try:
             own_annotations = tuple((name, text) for name, text in pod.annotations.items() if name.startswith(PREFIX))
             requested = parse_annotations(own_annotations)
         except InvalidInput:
             return None
+        # `inject` is false if the pod has opted out, with `konductor.io/inject: "false"`.
         return cls.from_pod(pod, requested) if requested.inject else None
 
     @classmethod
@@ -323,7 +333,8 @@ class Attempt:
         """Return a pod as an attempt, given what its annotations ask for."""
         annotations = pod.annotations
         targets = _targets(requested, pod)
-        if is_superseded(pod) or not requested.is_last_try:  # the failure of such a pod does not complete its work
+        # `arrive-on: completion` also counts a failure, but not that of a pod which was superseded or will be retried.
+        if is_superseded(pod) or not requested.is_last_try:
             targets = tuple(_without_completion(target) for target in targets)
         lacks_job_of_hold = requested.hold_until == "job" and not pod.job.uid
         phase = main_phase(pod, requested.main_containers)
@@ -383,6 +394,7 @@ def _gated_for(requested: ParsedAnnotations, pod: KubePod) -> tuple[str, ...]:
         ref = reference_of(condition, pod.namespace)
         if ref.namespace != pod.namespace:
             continue
+        # A Job's name is enough. A selector or a latch gets the pod's run as its default key.
         if ref.kind == "Job" and not isinstance(condition, JobSelector):
             awaited.append(ref.id)
         elif condition.wanted in {"Open", "Done"} or (ref.kind == "Job" and condition.wanted == "Complete"):
@@ -399,9 +411,9 @@ def _targets(requested: ParsedAnnotations, pod: KubePod) -> tuple[ArrivalTarget,
         if step.verb == "arrive" and step.ref.kind in ARRIVES:
             default_id = "" if has_injected_id and step.ref.kind == "Barrier" else UNKNOWN
             targets[step.ref.id] = ArrivalTarget(step.ref.id, "command", step.arrival or default_id)
-    for arrival in requested.arrives:
-        is_gang = pod.job.uid and requested.meets_at(arrival)
-        targets[arrival.id] = ArrivalTarget(arrival.id, "gang" if is_gang else requested.arrive_on)
+    for latch in requested.arrives:
+        is_gang = pod.job.uid and requested.meets_at(latch)
+        targets[latch.id] = ArrivalTarget(latch.id, "gang" if is_gang else requested.arrive_on)
     return tuple(targets.values())
 
 
@@ -410,9 +422,10 @@ def _has_variable(container: Mapping[str, Any], name: str) -> bool:
 
 
 def called(spec: Mapping[str, Any], namespace: str) -> Iterator[PodStep]:
-    """Yield the waits and arrivals that a pod's commands make with koncli, if their object is certain.
+    """Yield the waits and arrivals that a pod's commands make with koncli, if their object is known beforehand.
 
-    A container that the webhook has marked as part of a copied pod is left out, because a copy is no participant.
+    A container that the webhook has marked as part of a copied pod is left out, because a copy does not count at
+    barriers.
     """
     for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
         words = command_of(container)

@@ -2,6 +2,9 @@
 
 A barrier stays open until it is reset. If the pipeline is applied again, its second stage starts at once, before the
 first has run. The webhook and the controller both warn of that.
+
+A *run* is one execution of the pipeline, such as tonight's. A *keyed* barrier has an independent copy for each *key*,
+such as the run's name. To *arrive* is to be counted at a barrier.
 """
 
 from __future__ import annotations
@@ -42,6 +45,7 @@ class BarrierUse(NamedTuple):
 def barrier_uses(pod: Attempt) -> list[BarrierUse]:
     """Return one use for each barrier that a pod expects to be closed."""
     uses = {}
+    # The holder name of a `hold-until` lock says which Job or barrier ends the lock.
     hold_end = HoldEnd.of(pod.hold, pod.namespace)
     if hold_end:
         # A pod that waits for the barrier of its hold is meant to run after that barrier has opened.
@@ -49,8 +53,8 @@ def barrier_uses(pod: Attempt) -> list[BarrierUse]:
         if not waits_for_barrier:
             uses[hold_end.ref] = BarrierUse(hold_end.ref, is_hold=True)
     for target in pod.targets:
-        named = pod.object_of(target)
-        ref = named._replace(key=named.key or pod.run)
+        named_ref = pod.object_of(target)
+        ref = named_ref._replace(key=named_ref.key or pod.run)
         uses[ref] = BarrierUse(ref, pod.chosen_id(target), is_gang=target.on == "gang")
     return [use for use in uses.values() if use.ref.kind == Kind.BARRIER]
 
@@ -67,7 +71,7 @@ def earlier_run_warning(job: KubeJob, use: BarrierUse, spec: BarrierSpec, status
         return ""
     if _may_be_late(use.arrival_id or work_of(job.metadata), spec, status, created_ms):
         return ""
-    ref = use.ref if spec.keyed else use.ref.parent
+    ref = use.ref if spec.keyed else use.ref.parent  # `parent` is the barrier without a key
     effect = "nothing holds the lock between the steps" if use.is_hold else "its waiters do not wait for this Job"
     command = command_line("koncli", "barrier", "reset", ref.target, "-n", ref.namespace)
     remedy = "to start over, delete the Jobs, and before you apply them again run"
@@ -79,7 +83,7 @@ def earlier_run_warning(job: KubeJob, use: BarrierUse, spec: BarrierSpec, status
 def _may_be_late(work: str, spec: BarrierSpec, status: Json, created_ms: float) -> bool:
     """Return whether a Job may be a latecomer of the run whose quorum has opened the barrier.
 
-    That is so if the barrier still expected arrivals at `created_ms`, and had none of this Job's `work`.
+    That is so if the barrier still expected arrivals at `created_ms`, and had none under `work`, this Job's arrival ID.
     """
     arrivals = status.get("arrivals") or []
     earlier_ids = [arrival["id"] for arrival in arrivals if moment_ms(arrival["at"]) < created_ms]

@@ -1,7 +1,8 @@
 """Reduces a Job of the API to what arrivals depend on: the pods that it makes, its successes, and its end.
 
-A barrier must know a Job's participants before their pods exist, and after the pods are gone. So a `Job` has
-*templates*: the pods that the Job would make, computed from its pod template. Does no I/O.
+To *arrive* is to be counted at a barrier or wait group. A barrier must know who will arrive for a Job before the pods
+exist, and after the pods are gone. So a `Job` has *templates*: the pods that the Job would make, computed from its pod
+template. Each pod, real or not, is an `Attempt` at the Job's work. Does no I/O.
 """
 
 from __future__ import annotations
@@ -34,13 +35,16 @@ MAX_TEMPLATES: Final = 1_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Job:
-    """A Job, as far as arrivals depend on it. Tombstones store these fields under their names."""
+    """A Job, as far as arrivals depend on it.
+
+    The field names are a stored format: a *tombstone*, the ConfigMap with a deleted Job's last state, has them as JSON.
+    """
 
     namespace: str
     name: str
     uid: str
     work: str
-    """The name that all attempts at the Job's work share; see `rules/schedules.py`."""
+    """The name that the Job shares with the Jobs that repeat it. For most Jobs that is their own name."""
     labels: Mapping[str, str] = field(default_factory=dict, hash=False)
     completions: int = 1
     """0 for a work queue, which sets only `parallelism`."""
@@ -93,10 +97,10 @@ class Job:
         return self.gone and not self.outcome
 
     def counts(self, pods: Sequence[Attempt], index: str) -> bool:
-        """Return whether the Job's status counts an index as complete, or without an index one of these pods."""
+        """Return whether the Job's status has a success for `index`, or for one of `pods` if `index` is empty."""
         if index:
             return is_within(index, self.completed)
-        if any(pod.is_pool for pod in pods):
+        if any(pod.is_pool for pod in pods):  # several completions and no indexes: a success may be another pod's
             return any(pod.uid in self.counted for pod in pods)
         return self.succeeded > 0
 
@@ -116,8 +120,9 @@ class Job:
     def after(self, before: Job) -> Job:
         """Return this report of a Job, merged with the report `before`, which was received earlier.
 
-        The status lists each counted pod for a moment only, so the lists are joined. Once the Job's deletion has begun,
-        further successes are ignored: they may be pods that the deletion has stopped.
+        The status' `uncountedTerminatedPods` has each succeeded pod for a moment only, so `counted` joins both reports.
+        Once the Job's deletion has begun, further successes are ignored: they may be pods that the deletion has
+        stopped.
         """
         is_outdated = (before.outcome and not self.outcome) or before.succeeded > self.succeeded
         latest = replace(before, gone=self.gone) if is_outdated else self
@@ -150,7 +155,7 @@ class Job:
         # These two fields change with each status, and would defeat the cache of templates.
         stable = {name: value for name, value in metadata.items() if name not in {"resourceVersion", "managedFields"}}
         by_index, templates = _templates(json.dumps({"metadata": stable, "spec": spec}))
-        moment = scheduled_time(metadata, None)
+        moment = scheduled_time(metadata, None)  # a string says why the Job has no such time
         return replace(
             cls.progress_of(job),
             labels=job.own_labels,
@@ -191,12 +196,12 @@ def _templates(text: str) -> tuple[bool, tuple[Attempt, ...]]:
     if is_by_hand(job.metadata):
         return by_index, ()
     try:
-        first = Attempt.of(pod_of(job))
-        if first is None:
+        first_pod = Attempt.of(pod_of(job))
+        if first_pod is None:  # the Job's pods arrive nowhere
             return False, ()
         # An annotation may use the index without an effect on arrivals. One template is then enough.
-        if not by_index or Attempt.of(pod_of(job, index=1)) == replace(first, index="1"):
-            return False, (first,)
+        if not by_index or Attempt.of(pod_of(job, index=1)) == replace(first_pod, index="1"):
+            return False, (first_pod,)
         pods = (Attempt.of(pod_of(job, index=index)) for index in range(min(job.size, MAX_TEMPLATES)))
         return True, tuple(replace(pod, uid=f"{pod.uid}/{pod.index}") for pod in pods if pod)
     except InvalidInput:  # the webhook refuses its pods, or something else gives them a label that they need

@@ -3,6 +3,9 @@
 A *participant* is what a barrier counts: a Job, an index of a Job, or a pod without a Job. For a Job, its own status
 decides; its pods only make the answer quicker. docs/arrivals.md has the same rules as a table. `roster.py` applies them
 to all participants of a barrier or a wait group.
+
+Each pod is an `Attempt` at its participant's work. A pod is *superseded* if a mutex's `onConflict` has skipped or
+cancelled it in favour of another Job. A *false success* is a pod that Konductor has stopped, and that may exit with 0.
 """
 
 from __future__ import annotations
@@ -62,6 +65,7 @@ def outcome_of(pods: Sequence[Attempt], job: Job | None, index: str, now_ms: int
     if job.counts(pods, index):
         if active:  # only the pod's last status tells whether Konductor has stopped it
             return ParticipantOutcome.RUNNING
+        # If Konductor stops these pods when they lose a lease, one must have exited with 0 without such a stop.
         is_trusted = not any(pod.stops_on_loss for pod in pods) or any(pod.has_exited_cleanly for pod in pods)
         return ParticipantOutcome.SUCCEEDED if is_trusted else ParticipantOutcome.FAILED
 
@@ -112,6 +116,7 @@ def is_job_superseded(job: Job, pods: Sequence[Attempt]) -> bool:
     superseded_ms = max(_earliest_retry_ms(pod) for pod in superseded_pods)
     superseded_indexes = {pod.index for pod in superseded_pods}
     for pod in pods:
+        # A failure matters if the pod began after the last superseded pod, or if its own index has failed for good.
         is_decisive = pod.created_ms >= superseded_ms or (
             job.has_failed(pod.index) and pod.index not in superseded_indexes
         )
@@ -121,7 +126,7 @@ def is_job_superseded(job: Job, pods: Sequence[Attempt]) -> bool:
 
 
 def _earliest_retry_ms(pod: Attempt) -> int:
-    """Return the creation time from which on another pod counts as a successor of this one. No pod is its own."""
+    """Return the earliest creation time of a retry of this pod. It is later than the pod's own creation time."""
     return max(pod.ended_ms, pod.created_ms + 1)
 
 
@@ -130,6 +135,7 @@ def first_failure(pods: Sequence[Attempt]) -> Attempt | None:
 
     If that pod is gone, prefer one that failed in the same way and still has its log.
     """
+    # Leave out the pods that failed in a wait, or in one of Konductor's containers without the loss of a lease.
     failed_pods = [pod for pod in pods if pod.has_failed_by_itself and not pod.failed_waits()]
     failed_pods = [pod for pod in failed_pods if pod.lost_lease or not is_own_container(pod.exit.container)]
     failed_pods.sort(key=lambda pod: pod.ended_ms or pod.created_ms)

@@ -2,7 +2,11 @@
 
 A *participant* is what a barrier or wait group counts: a Job, an index of a Job, or a single pod. A *pool* is a Job
 with several completions and no indexes, whose pods cannot be told apart. A *template* or *stand-in* is no real pod, and
-takes the place of pods that do not exist yet or were never seen. Does no I/O.
+takes the place of pods that do not exist yet or were never seen.
+
+To *arrive* is to be counted. A pod arrives by itself, on its start or with koncli, or the controller arrives for the
+pod when it ends. The pods of a *gang* arrive on start and wait at the same barrier. A pod is *superseded* if a mutex's
+`onConflict` has skipped or cancelled it. Does no I/O.
 """
 
 from __future__ import annotations
@@ -50,6 +54,7 @@ class Entry(NamedTuple):
         if self.target.on == "gang":
             return True
         arrives_by_itself = self.target.on in {"command", "start"} and not self.target.arrival
+        # The webhook of an earlier Konductor release gave a Job's pods no `work`. `given` is the pod's `arrival-id`.
         is_of_earlier_release = self.pod.job_uid and not self.pod.work and not self.pod.given
         arrives_under_pod_uid = self.participant.pool or is_of_earlier_release
         return arrives_by_itself and bool(arrives_under_pod_uid)
@@ -58,7 +63,7 @@ class Entry(NamedTuple):
     def withdraws_earlier(self) -> bool:
         """True if the pod repeats the work of an earlier arrival under its ID, which then no longer counts.
 
-        A pod that first waits for the same object repeats nothing: it works for the next cycle.
+        A pod that first waits for the same object repeats nothing: it works for the object's next opening.
         """
         if self.target.on == "start" or self.target.arrival == UNKNOWN:
             return False
@@ -66,7 +71,10 @@ class Entry(NamedTuple):
 
     @classmethod
     def of(cls, pod: Attempt, target: ArrivalTarget, job: Job | None) -> Entry:
-        """Return the entry of a pod. Without the webhook's annotation `work`, it gets the ID that its release used."""
+        """Return the entry of a pod at `target`.
+
+        A pod without the webhook's annotation `work` gets the arrival ID that earlier Konductor releases used.
+        """
         if job is not None and not pod.work:
             completions = job.size if pod.is_template else job.completions
             pod = replace(pod, is_pool=not pod.index and completions != 1)
@@ -109,7 +117,8 @@ class EntryGroup:
         """True if the group's failures count as arrivals too, because of `arrive-on: completion`."""
         if self.model.target.on != "completion":
             return False
-        # A superseded pod arrives only on success. It need not be the newest: the Job that it fails stops the others.
+        # A superseded pod has `on="success"`. Check all participants, because that pod need not be the Job's newest:
+        # its failure fails the Job, which then stops its other pods.
         return all(attempts[-1].target.on == "completion" for attempts in self.by_participant().values())
 
     @property
@@ -135,6 +144,7 @@ class EntryGroup:
         job = self.job
         known_indexes = {entry.pod.index for entry in self.pods}
         model = self.model
+        # `job.kept` are the indexes that an earlier Job has completed, and that `koncli rerun` does not repeat.
         if job is None or not model.pod.index:
             if not known_indexes:
                 yield model
@@ -157,7 +167,10 @@ class EntryGroup:
         return replace(blank, name=pod.job, uid=pod.job_uid, index=index)
 
     def failure(self, pod: Attempt, participant: Participant, lost: int) -> Failure:
-        """Return the report of a failed participant. `pod` shows the cause, and `lost` arrivals are missing."""
+        """Return the report of a failed participant.
+
+        `pod` shows the cause. `lost` is the number of arrivals that are missing because of the failure.
+        """
         job = self.job
         has_logs = not pod.gone and not pod.is_template
         is_past_deadline = bool(job and job.reason == "DeadlineExceeded")

@@ -5,7 +5,9 @@ without a Job, with the rules of `outcomes.py`. `_merged` joins these rosters: w
 same work, the latest one counts. Does no I/O.
 
 A *participant* is a Job, an index of a Job, or a single pod. A *stand-in* takes the place of a pod that was never seen.
-An object's *epoch* begins with its creation or reset.
+A *pool* is a Job with several completions and no indexes. To *arrive* is to be counted. A *repeat* is a new attempt at
+work that may have arrived before; it withdraws that arrival. An object's *epoch* begins with its creation or reset, and
+its *cycle* with its last opening or reset. Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it.
 """
 
 from __future__ import annotations
@@ -66,9 +68,11 @@ class Roster:
     unlisted: int = 0
     """How many more participants are at work."""
     is_gang_queued: bool = False
-    """True while a Job of a gang is suspended, as in Kueue's queue. The barrier's timeout rests meanwhile."""
+    """True while a Job whose pods start together at the barrier (a *gang*) is suspended, as in Kueue's queue. The
+    barrier's timeout does not run meanwhile."""
     began_ms: int = 0
-    """The creation of the oldest Job or pod of this epoch, or 0. It orders the runs of a keyed object."""
+    """The creation of the oldest Job or pod of this epoch, or 0. For a keyed object, which has a copy for each run of a
+    pipeline, it orders those runs."""
 
 
 def roster(
@@ -89,8 +93,8 @@ def roster(
     unfinished_work: set[str] = set()
     for group in groups:
         work = group.job.work if group.job else ""
-        # After an attempt without success, the merge needs the stand-ins of a settled Job too. Without them, that
-        # earlier attempt would withdraw the arrival of work that is done.
+        # Say that a Job has failed, and a later Job has done its work and is settled. The merge needs the later Job's
+        # stand-ins all the same. Without them, the failed Job would withdraw the arrival of work that is done.
         group_roster = _GroupCount(group, times, () if work in unfinished_work else settled).roster
         if group_roster.repeats:
             unfinished_work.add(work)
@@ -147,7 +151,7 @@ def _merged(parts: Sequence[Roster]) -> Roster:
 
 
 def work_of(entry: Entry) -> str:
-    """Return the ID under which attempts do the same work."""
+    """Return the ID that all attempts at an entry's work share: that of its pool, or else of its participant."""
     return entry.participant.pool or entry.participant.id
 
 
@@ -174,13 +178,14 @@ class _GroupCount:
             self._count_non_indexed(self._job)
         else:
             self._count_participants()
-        if not self._is_in_epoch():
+        if not self._is_in_epoch():  # a Job that ended before a reset is not listed, and repeats nothing
             self.roster = Roster(done=self.roster.done, left=self.roster.left)
         if self._job and group.model.target.on == "gang":
             self.roster.is_gang_queued = self._job.is_suspended and self._job.is_active
 
     @cached_property
     def _fatal_waits(self) -> tuple[str, ...]:
+        """The objects that the group's pods may have been waiting for when they failed or were deleted."""
         return fatal_waits(self._pods or [self._group.model.pod])
 
     @cached_property
@@ -205,10 +210,12 @@ class _GroupCount:
         pods = [entry.pod for entry in entries]
         outcome = outcome_of(pods, self._job, pods[-1].index, self._times.now_ms)
         if outcome is ParticipantOutcome.SUCCEEDED:
-            # One pod arrives for the participant: the newest that shows the success best.
+            # One pod arrives for the participant: the newest that has succeeded, else the newest that has not failed,
+            # else the newest.
             arriving = max(reversed(entries), key=lambda entry: (entry.pod.has_succeeded, entry.pod.phase != "Failed"))
             self.roster.done.append(arriving._replace(pod=replace(arriving.pod, phase="Succeeded")))
             entries = [entry for entry in entries if entry is not arriving]
+        # `leaves` is true for a pod that has to give up its own arrival, because its replacement would count again.
         self.roster.left += [entry for entry in entries if entry.leaves and (entry.pod.is_over or entry.pod.stopped)]
         return outcome
 
@@ -223,6 +230,7 @@ class _GroupCount:
             last = entries[-1]
             is_over = all(entry.pod.is_over for entry in entries)
             if outcome is ParticipantOutcome.SUCCEEDED:
+                # `is_listed=False` removes the participant from the list of those that are at work or have failed.
                 roster.expected[last.participant.id] = Expected(last.participant.id, is_listed=False)
             elif outcome is ParticipantOutcome.FAILED and self._on_completion and is_over:
                 roster.done.append(self._ended(last))
@@ -240,7 +248,8 @@ class _GroupCount:
         running, failed = self._sort_participants_with_pods()
         succeeded = len(self.roster.done)
 
-        # The participants without a known pod, up to the limit of the list. Those that arrive are added at the end.
+        # Sort the participants without a known pod. `EXPECTED` is the most participants that the list may have.
+        # Those that arrive are skipped here, and added by `_count_without_pods`.
         all_arrive = self._on_completion and self._has_ended
         for entry in islice(self._group.without_pods(with_completed=False), EXPECTED):
             outcome = outcome_of((), job, entry.pod.index, self._times.now_ms)
@@ -252,12 +261,12 @@ class _GroupCount:
                 failed.append(entry)
 
         # The indexes beyond that limit are only counted.
-        further = 0
+        unlisted = 0
         listed = len(running) + len(failed)
         if job and self._group.model.pod.index and not job.by_index and listed >= EXPECTED:
-            further = max(0, job.size - max(job.succeeded, succeeded) - listed)
-        self._list_running(running, 0 if self._has_ended else further)
-        self._list_failed(failed, further if self._has_ended and not self._on_completion else 0)
+            unlisted = max(0, job.size - max(job.succeeded, succeeded) - listed)
+        self._list_running(running, 0 if self._has_ended else unlisted)
+        self._list_failed(failed, unlisted if self._has_ended and not self._on_completion else 0)
 
         if job and self._has_ended:
             self._count_without_pods(job)
@@ -265,6 +274,8 @@ class _GroupCount:
     def _count_without_pods(self, job: Job) -> None:
         """Add the participants of an ended Job of which no pod is known: as arrivals, or else as unconfirmed."""
         group = self._group
+        # The Job's status alone is trusted unless it may count a pod that Konductor has stopped, or that Redis has
+        # counted already. A pod that arrives by itself (not `is_by_controller`) gets no stand-in.
         is_trusted = group.is_status_enough or self._on_completion
         if not group.model.is_by_controller or (is_trusted and not self._is_unsettled):
             return
@@ -281,7 +292,7 @@ class _GroupCount:
             self.roster.by_status[job.uid] = arrivals
 
     def _count_non_indexed(self, job: Job) -> None:
-        """Fill the roster for a Job whose pods cannot be told apart. It is one participant with several arrivals."""
+        """Fill the roster for a pool, whose pods cannot be told apart. It is one participant with several arrivals."""
         roster = self.roster
         group = self._group
         model = group.model
@@ -308,16 +319,16 @@ class _GroupCount:
             self._list_failure(cause if unsuccessful else group.stand_in(), participant, missing, job.size)
 
         # The Job's status has more arrivals than its known pods have made.
-        due = max(job.size, succeeded) if self._on_completion else succeeded
-        if due <= len(roster.done) or not model.is_by_controller or not self._began_in_cycle:
+        due_arrivals = max(job.size, succeeded) if self._on_completion else succeeded
+        if due_arrivals <= len(roster.done) or not model.is_by_controller or not self._began_in_cycle:
             return
         if not (group.is_status_enough or self._on_completion):
             if missing <= 0:
-                self._list_unconfirmed(participant, due - len(roster.done), due)
+                self._list_unconfirmed(participant, due_arrivals - len(roster.done), due_arrivals)
         elif self._is_unsettled:
             stand_in = self._ended(model._replace(pod=group.stand_in())).pod
             arrivals = []
-            for number in range(due):
+            for number in range(due_arrivals):
                 numbered = Participant(f"{job.uid}/{number}", job.name, f"{job.uid}/status", participant.id)
                 arrivals.append(Entry(stand_in, model.target, numbered))
             roster.by_status[job.uid] = arrivals
@@ -335,14 +346,14 @@ class _GroupCount:
         if entry.withdraws_earlier and participant.id not in self.roster.repeats:
             self.roster.repeats[participant.id] = Repeat(participant.id, participant.uid, self._group.created_ms)
 
-    def _list_running(self, entries: list[Entry], further: int, *, repeats: bool = True) -> None:
-        """List participants as at work, unless a pod has succeeded under their ID. `further` more are only counted."""
-        self.roster.unlisted += further + sum(entry.target.arrival == UNKNOWN for entry in entries)
-        succeeded = {entry.participant.id for entry in self.roster.done if entry.pod.phase == "Succeeded"}
+    def _list_running(self, entries: list[Entry], unlisted: int, *, repeats: bool = True) -> None:
+        """List participants as at work, unless a pod has succeeded under their ID. `unlisted` more are only counted."""
+        self.roster.unlisted += unlisted + sum(entry.target.arrival == UNKNOWN for entry in entries)
+        succeeded_ids = {entry.participant.id for entry in self.roster.done if entry.pod.phase == "Succeeded"}
         for entry in entries:
             participant = entry.participant
             is_listed = entry.target.arrival != UNKNOWN
-            if participant.id not in succeeded:
+            if participant.id not in succeeded_ids:
                 self.roster.expected[participant.id] = Expected(participant.id, participant.name, is_listed=is_listed)
                 if repeats:
                     self._note_repeat(entry, participant)
@@ -363,7 +374,10 @@ class _GroupCount:
                 further = 0
 
     def _list_failure(self, pod: Attempt, participant: Participant, lost: int, pending_arrivals: int) -> None:
-        """List one failure. What a complete Job has left undone is no failure if the object has opened since."""
+        """List one failure. What a complete Job has left undone is no failure if the object has opened since.
+
+        `lost` is the number of arrivals that are missing because of the failure.
+        """
         job = self._job
         is_complete = job is not None and job.outcome == "Complete"
         if is_complete and not self._began_in_cycle and not pod.is_false_success:
@@ -388,7 +402,7 @@ class _GroupCount:
         """Return the pod whose end explains a participant's failure. `last` is the participant's newest pod."""
         job = self._job
         if job is None or self._is_superseded or not (job.outcome == "Failed" or job.has_failed(last.index)):
-            return last  # something other than its failures has ended it
+            return last  # no Job has given up after failed retries, so no earlier pod shows the cause
         return first_failure(self._pods_by_index[last.index]) or last
 
     def _list_unconfirmed(self, participant: Participant, lost: int, pending_arrivals: int) -> None:

@@ -1,11 +1,11 @@
 """Reads and writes tombstones: ConfigMaps in Konductor's namespace with the last state of a deleted pod or Job.
 
-A pod may succeed and be deleted while Redis or the controller is down, and its arrival must still count. So the webhook
-writes a tombstone while the API server deletes the object. The controller deletes the tombstone when Redis has the
-outcome. Unlike a finalizer, a tombstone blocks no deletion, drain or uninstallation.
+A pod may succeed and be deleted while Redis or the controller is down, and its barrier must still count it. So the
+webhook writes a tombstone while the API server deletes the object. The controller deletes the tombstone when Redis has
+the result. Unlike a finalizer, a tombstone blocks no deletion, drain or uninstallation.
 
-The data has the fields of an `Attempt` or a `Job` as JSON, spread over three keys so that older controllers can read
-it: `pod` or `job`, `MORE`, and `OPTIONAL`.
+The data has the fields of an `Attempt` (a pod) or a `Job` as JSON, spread over three keys so that older controllers can
+read it: `pod` or `job`, `MORE`, and `OPTIONAL`. A Job's *templates* are the pods that it would make, as `Attempt`s.
 """
 
 from __future__ import annotations
@@ -128,6 +128,7 @@ def _with_optional(deleted: Attempt | Job, optional: dict[str, Any]) -> Attempt 
 
 
 def _with_pod_fields(pod: Attempt, optional: dict[str, Any]) -> Attempt:
+    """Return a pod with the known fields of `optional`. JSON has turned their tuples into lists."""
     pod = replace(pod, **_pop_optional(dict(optional)))
     return replace(pod, locks=tuple(pod.locks), gated_for=tuple(pod.gated_for))
 
@@ -138,6 +139,7 @@ def _fields_of(pod: Attempt) -> dict[str, Any]:
 
 
 def _attempt(fields: dict[str, Any]) -> Attempt:
+    """Return the pod with these stored fields. JSON has turned their tuples into lists."""
     targets = tuple(ArrivalTarget(*target) for target in fields.pop("goals"))
     pod = Attempt(**fields, targets=targets)
     return replace(pod, awaited=tuple(pod.awaited), called_waits=tuple(pod.called_waits), exit=Exit(*pod.exit))

@@ -19,12 +19,13 @@ def crash_before_readiness(pod: KubePod) -> str:
     statuses = [*pod.app_statuses, *(status for status in pod.init_statuses if status["name"] in sidecars)]
     unready = [status for status in statuses if not status.get("ready")]
     for status in unready:
-        # This container may crash only because another one has not migrated yet. It needs time for a retry after that.
+        # While another container is at work, the crash does not count: `web` may crash only because `migrate` has not
+        # finished, and needs time for a retry after that.
         if working - {status["name"]}:
             continue
         present_end = mapping(status, "state").get("terminated")
         may_complete = status["name"] not in sidecars and pod.spec.get("restartPolicy", "Always") != "Always"
-        if present_end and not present_end["exitCode"] and may_complete:
+        if present_end and not present_end["exitCode"] and may_complete:  # a normal end, as in a Job's pod
             continue
         end = present_end or mapping(status, "lastState").get("terminated")
         if end:
@@ -36,7 +37,7 @@ def crash_before_readiness(pod: KubePod) -> str:
 
 def working_containers(pod: KubePod) -> set[str]:
     """Return the names of the ordinary init containers and unready app containers that run, also after a crash."""
-    # A native sidecar runs for as long as its pod, so its run says nothing about progress.
+    # A native sidecar runs for as long as its pod, so a running sidecar shows no progress.
     sidecars = _sidecar_names(pod)
     ordinary_init = [status for status in pod.init_statuses if status["name"] not in sidecars]
     unready_apps = [status for status in pod.app_statuses if not status.get("ready")]

@@ -1,7 +1,9 @@
 """Decides when Konductor stops a pod or gives its permits back, and when the hold of a Job ends. Does no I/O.
 
 Konductor stops a pod that has lost a lease, that `onConflict: Replace` or `maxHold` asks to stop, or that holds permits
-which others need and does not start. A *hold* is a lock that several pods keep between them, with `hold-until`.
+which others need and does not start. A *lease* is any granted lock or permit. A *hold* is a lock that several pods keep
+between them, with `hold-until`. A pod's *keeper* is the sidecar that renews its leases. A *bound* pod has no keeper:
+its leases have no TTL. A *status* is the state of a lock or semaphore, as read from Redis.
 
 The controller and the local runner read the state, and call these functions. `controller.pods.stopping` carries out a
 `Stop` in a cluster, and `koncli.local.pods.pod.Pod.evict` does so in a local run.
@@ -43,9 +45,11 @@ class Stop(NamedTuple):
 def stop_after_loss(pod: Pod) -> Stop | None:
     """Decide about a pod that has lost a lease. With None the pod works on, or its sidecar's signal is enough."""
     containers = pod.containers
-    if pod.is_bound and pod.lease_use.has_released:  # it has become ready since, and needs no lease
+    # With `early-release: ready`, a bound pod may have become ready since the loss, and then needs no lease.
+    if pod.is_bound and pod.lease_use.has_released:
         return None
-    if pod.is_bound and not containers.has_sandbox:  # it has no work to continue, and would start without permits
+    # A bound pod that has not begun to run has no work to continue, and would start without permits.
+    if pod.is_bound and not containers.has_sandbox:
         return Stop(LEASE_LOST, is_marked=True)
 
     on_lost = pod.requested.on_lost
@@ -54,7 +58,8 @@ def stop_after_loss(pod: Pod) -> Stop | None:
     if on_lost == "signal":
         # A sidecar that has restarted may know of no lease: the reboot of a node empties its volume.
         is_unsignalled = containers.app_runs and (containers.keeper_has_restarted or not containers.keeper_runs)
-        # A signal also does not end the work if the kubelet restarts the app, or if an init container is at work.
+        # A signal also does not end the work if the kubelet restarts the app, or if an init container is at work under
+        # the leases (`lease_use.init` is its name).
         if is_unsignalled or pod.restarts or pod.lease_use.init:
             return Stop(LEASE_LOST, is_marked=True)
     return None
@@ -155,6 +160,7 @@ def judge_start(
     """
     pod = start.pod
     start, is_needed = _note_demand(start, held)
+    # `PARKED`: the controller acquires before the pod is scheduled, and `konductor-acquire` takes the permits over.
     can_give_back = pod.plan.custody is Custody.PARKED and not start.container
     if can_give_back and not is_node_ready:
         return start, StartVerdict("give back", f"is on node {pod.node}, which is not ready")
@@ -181,6 +187,7 @@ def _makes_progress(start: FailedStart) -> bool:
         return True
     if start.container:
         return not start.pod.containers.stuck  # the kubelet is making another attempt
+    # No container fails. A scheduled pod is on its way once it has a sandbox, or the kubelet has pulled an image.
     return bool(start.pod.node) and (start.pod.containers.has_sandbox or start.has_pulled)
 
 
@@ -199,6 +206,7 @@ def _note_demand(start: FailedStart, held: Sequence[PermitStatus]) -> tuple[Fail
     """Return `start` for the next call, and whether others wait for the objects `held` or were refused them since."""
     if not held:
         return start, False
+    # An object counts its refused requests. Only those since the first call for this pod show a present demand.
     refusals = sum(status.counters.get("refusals", 0) for status in held)
     refusals_before = refusals if start.refusals is None else start.refusals
     is_needed = refusals > refusals_before or any(status.waiting for status in held)
@@ -224,6 +232,6 @@ def keeps_hold(job: Job | None, end: HoldEnd) -> bool:
 
     `flows.holds.judge_barrier` judges the holds that a barrier ends.
     """
-    if job is None or not job.uid.startswith(end.uid):
+    if job is None or not job.uid.startswith(end.uid):  # the holder's name has only the start of the Job's uid
         return False
     return job.is_active and not job.is_suspended and not job.has_deletion_timestamp

@@ -33,14 +33,14 @@ class NamespacePods:
     """The pods, Services and warning Events of one namespace, as the API lists them."""
 
     def __init__(self, pods: Iterable[Json], services: Iterable[Json], events: Iterable[Json]) -> None:
-        present = [pod for pod in map(KubePod, pods) if not pod.is_deleting and pod.phase != "Succeeded"]
-        self._pods = sorted(present, key=lambda pod: (-pod.created_ms, pod.name))
+        relevant_pods = [pod for pod in map(KubePod, pods) if not pod.is_deleting and pod.phase != "Succeeded"]
+        self._pods = sorted(relevant_pods, key=lambda pod: (-pod.created_ms, pod.name))
         self._by_id: defaultdict[str, list[KubePod]] = defaultdict(list)
         """The pods, the newest first, under the IDs of the pod itself, of its Job, and of its other owners."""
         for pod in self._pods:
             workloads = () if pod.has_ended else owners_of(pod)
-            for name in (f"pod/{pod.name}", f"job/{pod.controlling_job.name}", *workloads):
-                self._by_id[name].append(pod)
+            for object_id in (f"pod/{pod.name}", f"job/{pod.controlling_job.name}", *workloads):
+                self._by_id[object_id].append(pod)
         self._services = {service.name: service for service in map(KubeObject, services)}
         self._warnings: dict[str, Json] = {}
         """The latest Event about a failed set-up or probe, by the uid of the pod."""
@@ -61,6 +61,7 @@ class NamespacePods:
 
         # A pod that has failed matters only until it is replaced.
         pods = [pod for pod in pods if not pod.has_ended] or pods
+        # `condition` returns a pod's condition only if its status is True.
         unready_pods = [_diagnose(pod, self._warnings.get(pod.uid, {})) for pod in pods if not pod.condition("Ready")]
         unready_pods.sort(key=lambda pod: get_args(PodProblem).index(pod.problem))
         return tuple(pod._replace(text=f"pod {pod.name} {pod.text}") for pod in unready_pods[:MOST_PODS])
@@ -70,8 +71,10 @@ def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:
     """Return the problem of a pod that is not ready. The text continues a sentence that begins with the pod."""
     if body.has_ended:
         failure = exit_of(body)
-        why = body.status.get("message") or failure.description or body.status.get("reason") or "no reason is recorded"
-        return AwaitedPod(body.name, "failed", f"has failed: {why}", failure.container)
+        cause = (
+            body.status.get("message") or failure.description or body.status.get("reason") or "no reason is recorded"
+        )
+        return AwaitedPod(body.name, "failed", f"has failed: {cause}", failure.container)
     if crashed_pod := _crash(body):
         return crashed_pod
     pod = Pod.of(body.body)

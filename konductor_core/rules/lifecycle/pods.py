@@ -2,7 +2,9 @@
 
 A `Pod` says what its annotations ask for, whether its containers run, and why one cannot start. The controller caches
 these in place of the API's objects. A pod's *app* is its `containers`, without its init containers. Its *keeper* is the
-sidecar that renews its leases.
+sidecar that renews its *leases*, which are its granted locks and permits. A pod that acquires without a keeper is
+*bound*. A *hold* is a lock that several pods keep between them, with `hold-until`. A pod's *run* is its annotation
+`konductor.io/run`, such as tonight's date. To *arrive* is to be counted at a barrier or wait group.
 """
 
 from __future__ import annotations
@@ -47,6 +49,7 @@ If each had a timeout of its own, two crashing containers could take turns, and 
 """
 _JOBSET: Final = "jobset.sigs.k8s.io/jobset-name"
 _REVISION_LABELS: Final = {"pod-template-hash": "deployment", "rollouts-pod-template-hash": "rollout"}
+"""For each label with the hash of a ReplicaSet's template, the kind of the ReplicaSet's owner that sets it."""
 _SANDBOX: Final = "PodReadyToStartContainers"
 
 
@@ -132,7 +135,7 @@ def _start_failure(pod: KubePod, status: Json, holding_init: str, *, is_init: bo
 
 def _containers(pod: KubePod, use: LeaseUse) -> Containers:
     """Return the state of a pod's containers. With `early-release: ready`, an early crash is a failed start."""
-    containers = Containers.of(pod, use.init)
+    containers = Containers.of(pod, use.init)  # `use.init` is the init container that works under the leases
     if not use.awaits_readiness:
         return containers
     if containers.has_begun and not containers.stuck:
@@ -218,6 +221,7 @@ class Pod:
     is_expiring: bool = False
     """True while the kubelet stops the pod for an `activeDeadlineSeconds` that Konductor has set."""
     lease_use: LeaseUse = field(default_factory=LeaseUse)
+    """Whether the pod has yet to acquire the leases of its annotations, works under them, or has released them."""
     bound_leases: tuple[BoundLease, ...] = ()
     """The leases with which a pod without a sidecar has passed its scheduling gate, in the order of `acquires`."""
 
@@ -262,7 +266,7 @@ class Pod:
 
     @property
     def plan(self) -> Plan:
-        """The plan of the pod's present annotations."""
+        """What Konductor does for the pod's present annotations, such as who acquires and renews its leases."""
         return _plan(tuple(self.annotations.items()))
 
     @property
@@ -293,7 +297,7 @@ class Pod:
     def records_release(self, ref: ObjectRef, uid: str, token: int) -> bool:
         """Return whether the pod records the release of the lease that has this object, pod uid and token.
 
-        The token matters, because the app may have acquired the same object again.
+        Each grant has its own token. It matters, because the app may have acquired the same object again.
         """
         if uid != self.uid or not self.lease_use.is_release_recorded:
             return False
@@ -413,6 +417,7 @@ def _runs_only_konductor(command: tuple[str, ...]) -> bool:
     if "konductor-sidecar" in command:
         return True
     line = " ".join(command)
+    # `unseen` returns what a command runs besides koncli and harmless shell commands.
     return "koncli" in line and len(line) < MAX_COMMAND_CHARS and not unseen(command)
 
 
@@ -468,7 +473,7 @@ def _chosen_arrivals(attempt: Attempt) -> tuple[str, ...]:
     for target in attempt.targets:
         if arrival_id := attempt.chosen_id(target):
             ref = attempt.object_of(target)
-            # The run is the key only if the object is keyed, which the pod does not say.
-            in_run = ref._replace(key=ref.key or attempt.run)
-            arrivals |= {arrival_at(ref.id, arrival_id), arrival_at(in_run.id, arrival_id)}
+            # A keyed barrier has a copy for each run. The pod does not say whether this one is keyed, so list both.
+            ref_in_run = ref._replace(key=ref.key or attempt.run)
+            arrivals |= {arrival_at(ref.id, arrival_id), arrival_at(ref_in_run.id, arrival_id)}
     return tuple(sorted(arrivals))

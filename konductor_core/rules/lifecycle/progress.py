@@ -2,6 +2,9 @@
 
 `lease_use` tells whether the pod has yet to acquire, works under its leases, or has released them. `with_progress` adds
 the times and the result of its app to what the history shows of the pod.
+
+A *lease* is a granted lock or permit. Konductor's init container `ACQUIRER` takes a pod's leases, and `RELEASER`
+releases them early, before the app starts.
 """
 
 from typing import NamedTuple
@@ -46,6 +49,7 @@ def lease_use(pod: KubePod, plan: Plan) -> LeaseUse:
     if RELEASER in succeeded:
         return LeaseUse(has_released=True)
     is_gated = {"name": SCHEDULING_GATE} in (pod.spec.get("schedulingGates") or ())
+    # A `BOUND` pod has no `ACQUIRER`: it has its leases once its scheduling gate is gone.
     if is_gated or (plan.custody is not Custody.BOUND and ACQUIRER not in succeeded):
         return LeaseUse(is_acquiring=True)
     if plan.requested.releases_when_ready:
@@ -90,12 +94,13 @@ def with_progress(origin: Origin, pod: KubePod, requested: ParsedAnnotations, us
     if main_phase(pod, requested.main_containers) not in ENDED_PHASES:
         return origin
     attempt = Attempt.from_pod(pod, requested)
-    if not attempt.is_over:  # its keeper may yet report that it has stopped the app
+    if not attempt.is_over:  # its sidecar may yet report that it has stopped the app
         return origin
     return origin._replace(ended_ms=attempt.ended_ms, result=_result(attempt))
 
 
 def _result(attempt: Attempt) -> Result:
+    """Return the result that the history shows for a pod that has ended."""
     if attempt.has_succeeded:
         return Result(SUCCEEDED)
     code = attempt.exit.code or None
@@ -111,8 +116,8 @@ def _started_ms(pod: KubePod) -> int:
     starts = []
     for container in pod.app_statuses:
         for state in (container.get("state") or {}, container.get("lastState") or {}):
-            run = state.get("running") or state.get("terminated") or {}
-            started_ms = moment_ms(run.get("startedAt"))
+            execution = state.get("running") or state.get("terminated") or {}
+            started_ms = moment_ms(execution.get("startedAt"))
             if started_ms > 0:  # a container that the runtime could not start has the year 1970
                 starts.append(started_ms)
     return min(starts, default=0)

@@ -1,7 +1,8 @@
 """Reads the observed state of a Kubernetes object that a condition names. Does no I/O.
 
-`conditions/observed_states.py` reads what a Gate needs. This module adds what only `wait-for` asks about: whether the
-object is being deleted, a Job's run and end time, and the fields of other objects' statuses.
+An *observed state* is the few values that conditions ask about. `conditions/observed_states.py` reads what a Gate
+needs. This module adds what only `wait-for` asks about: whether the object is being deleted, a Job's end time and *run*
+(its pods' annotation `konductor.io/run`), and the fields of other objects' statuses.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ def awaited_state(kind: str, body: Json) -> ObservedState:
     """Return the observed state of an object from its API body. The kind must not be one of Konductor's own."""
     observed_state = STATE_FROM_BODY.get(kind, resource_state)(body)
     subject = KubeObject({"metadata": body.get("metadata")})  # a custom resource's other fields may have any form
-    if kind == "Service":
+    if kind == "Service":  # its state is completed later, from its EndpointSlices
         return observed_state
     if kind == "Job":
         job = KubeJob(body)

@@ -1,7 +1,8 @@
 """Decides for whom a deleted Job still counts. Does no I/O.
 
 A *dependent* is a pod behind the scheduling gate, or a pod template, whose `wait-for` names Jobs. A Job's *outcome* is
-its last state before its deletion.
+its last state before its deletion, which the controller stores in a WaitRecord resource. A *revision* is the object
+that stands for one pod template, such as a ReplicaSet.
 
 An outcome must not count for every later pod, because `migrate` may have been the Job of the previous release or
 installation. It counts only if the Job and the dependent had the same run (`konductor.io/run`) and existed together, or
@@ -75,6 +76,7 @@ class Dependent(NamedTuple):
     def of(cls, source: Revision, created_ms: int, owner: Revision, run: str, conditions: Iterable[Condition]) -> Self:
         """Return the dependent that awaits those of the `conditions` that are about the end of a Job."""
         namespace = owner.ref.namespace
+        # `is_remembered` is true for a condition on the end of a Job, which a revision has to meet only once.
         remembered = [condition for condition in conditions if is_remembered(condition)]
         targets = tuple(dict.fromkeys(reference_of(condition, namespace) for condition in remembered))
         complete_record = record_key(owner, record_spec(remembered, namespace, run), is_complete=True)
@@ -124,6 +126,7 @@ class Template(NamedTuple):
         owner = KubeObject(body)
         if owner.is_deleting or (kind == "Job" and KubeJob(body).outcome):
             return None
+        # In place of a time, `Variables` takes a text on why there is none.
         scheduled = scheduled_time(owner.metadata, None) if kind == "Job" else "it has no schedule"
         variables = Variables(pod.labels, pod.annotations, scheduled)
         return cls(Revision.of(kind, body).without_template(), owner.created_ms, variables)

@@ -1,6 +1,9 @@
 """Reduces a Job's API body to the parts that `wait-for` needs. Does no I/O.
 
 The controller keeps these parts in memory, where thousands of whole bodies would not fit.
+
+A Job's *run* is its pods' annotation `konductor.io/run`. Jobs that repeat each other are *attempts*, and share the name
+of an *attempt group*. A Job is *superseded* if a mutex's `onConflict` has skipped or cancelled it.
 """
 
 from collections.abc import Iterable
@@ -74,7 +77,8 @@ class SeenJob(NamedTuple):
             version=version_number(job.version),
         )
         needs_pods = any(name.startswith(PREFIX) for name in job.template.annotations)
-        if job.outcome == "Complete":  # only a pod that Konductor may stop can make that a false success
+        # `Complete` is wrong only if Konductor has stopped a pod, and that pod has exited with 0.
+        if job.outcome == "Complete":
             needs_pods = not _STOPPABLE_ANNOTATIONS.isdisjoint(job.template.annotations)
         match_labels = mapping(mapping(job.spec, "selector"), "matchLabels")
         selector = ",".join(f"{name}={value}" for name, value in match_labels.items())

@@ -5,7 +5,11 @@ An *outcome* records the last state of a Job, so that `wait-for: job/migrate` ca
 
 An outcome counts for a dependent if the outcome lists the dependent's ID, or the proof lists the Job's uid. Whichever
 record is written later names the other. So a new Job and a new dependent each take one write, however many dependents
-or Jobs there are already. Does no I/O.
+or Jobs there are already.
+
+A *run* is the annotation `konductor.io/run`, such as a release's version. Jobs that repeat each other are *attempts*. A
+newer attempt *voids* an earlier one's outcome: once `migrate` is applied again, its old success no longer counts. Does
+no I/O.
 """
 
 import sys
@@ -62,7 +66,10 @@ def _stored_state_of(observed_state: ObservedState) -> str:
 
 
 def certainty(job: KnownJob) -> tuple[int, int]:
-    """Return a sort key that is greater for the better of two reports of one Job, so that a lagging replica loses."""
+    """Return a sort key that is greater for the better of two reports of one Job.
+
+    With it, a controller replica whose watch lags does not replace a better report with its own.
+    """
     return _CERTAINTY[_stored_state_of(job.observed_state)], job.version
 
 
@@ -175,7 +182,8 @@ def needed_outcomes(outcomes: Iterable[JobOutcome], runs_of: Callable[[JobOutcom
             repeat = _first_of_run([*newer_jobs[job.name], *newer_jobs[job.attempt_group]], run)
             if repeat:
                 needed_uids.add(repeat.uid)
-            # A void outcome stays as the reason to keep its repeat, unless the repeat has a reason of its own.
+            # A void outcome is stored too, because its repeat may be needed only through it. It can go if the repeat
+            # has the same name, and counts for some dependent itself.
             is_replaced = repeat and repeat.name == job.name and repeat.uid in counting_uids
             if not is_replaced:
                 needed_uids.add(job.uid)
@@ -185,6 +193,7 @@ def needed_outcomes(outcomes: Iterable[JobOutcome], runs_of: Callable[[JobOutcom
 
 
 def _first_of_run(jobs: Iterable[KnownJob], run: str) -> KnownJob | None:
+    """Return the first of `jobs` that a pod of `run` would accept by name, or None."""
     for job in jobs:
         if is_of_run(job.observed_state.run, run, is_selected=False):
             return job

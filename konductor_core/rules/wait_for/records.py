@@ -9,7 +9,8 @@ A *revision* is one version of a workload's pod template, such as a ReplicaSet. 
 - An *outcome* has the last state of a Job.
 - A *proof* says which outcomes count for its owner.
 
-Outcomes and proofs list no passed conditions, so earlier releases ignore them.
+Outcomes and proofs list no passed conditions, so earlier releases of Konductor ignore them. A *dependent* is a gated
+pod or a pod template that awaits Jobs. A *run* is the annotation `konductor.io/run`, such as an app's version.
 """
 
 import json
@@ -48,6 +49,7 @@ class WaitRecord(NamedTuple):
     """A parsed WaitRecord resource."""
 
     key: ObjectRef
+    """The reference to the WaitRecord itself."""
     version: str
     run: str
     passed: frozenset[str]
@@ -71,8 +73,10 @@ class WaitRecord(NamedTuple):
         record = KubeObject(body)
         owner = None
         if record.owners:
-            first = record.owners[0]
-            owner = RevisionRef(ObjectRef(first["kind"], record.namespace, first["name"]), first["uid"])
+            first_owner = record.owners[0]
+            owner = RevisionRef(
+                ObjectRef(first_owner["kind"], record.namespace, first_owner["name"]), first_owner["uid"]
+            )
         managed_fields = record.metadata.get("managedFields") or ()
         controller_writes = [entry for entry in managed_fields if entry.get("manager") == CONTROLLER]
         run = record.spec.get("run", "")
@@ -125,7 +129,8 @@ class WaitRecord(NamedTuple):
         """
         spec = {"passed": sorted(self.passed), "run": self.run}
         own_names = (record_key(self.revision, spec, is_complete=is_complete) for is_complete in (True, False))
-        if self.home or not self.passed or self.key in own_names:  # the name of a restored record hashes another uid
+        # A record's name hashes its owner's uid, which a restore changes. So a name that still fits was not restored.
+        if self.home or not self.passed or self.key in own_names:
             return frozenset()
         unmatched_entries = self.passed - {spelling(condition, self.key.namespace) for condition in conditions}
         former_homes = {entry.partition("/")[0] for entry in unmatched_entries}
@@ -142,12 +147,12 @@ class WaitRecord(NamedTuple):
 
 
 def family_of(revision: ObjectRef) -> ObjectRef:
-    """Return the *family* of a workload or revision: a key that a workload shares with all its revisions.
+    """Return the *family* of a workload or revision: a reference that a workload shares with all its revisions.
 
-    The Deployment `web` and its ReplicaSet `web-5d8f` both give the ReplicaSet `web`. The key comes from names alone,
-    so only owner references prove that two members of a family belong together.
+    The Deployment `web` and its ReplicaSet `web-5d8f` both give the ReplicaSet `web`. The family comes from names
+    alone, so only owner references prove that two members of a family belong together.
     """
-    if revision.kind in OF_WORKLOADS:
+    if revision.kind in OF_WORKLOADS:  # a ReplicaSet or ControllerRevision, named WORKLOAD-HASH
         return revision._replace(name=revision.name.rpartition("-")[0])
     return revision._replace(kind=_REVISION_KINDS.get(revision.kind, revision.kind))
 
@@ -180,7 +185,7 @@ def dependent_id_of(complete_record: ObjectRef) -> str:
 
 
 def outcome_key(namespace: str, job: KnownJob) -> ObjectRef:
-    """Return the name of a Job's outcome. Each attempt has its own, so that none can overwrite a newer one."""
+    """Return the name of a Job's outcome. It hashes the uid, so that an earlier Job cannot overwrite a namesake's."""
     digest = sha256(job.uid.encode()).hexdigest()[:16]
     # Without the prefix, 0.5.0 would give a restored outcome to the next Job of that name.
     return ObjectRef(KIND, namespace, f"outcome.{job.name[:200].rstrip('.')}-{digest}")

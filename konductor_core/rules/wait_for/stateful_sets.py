@@ -29,13 +29,14 @@ def judge_outdated(pod: str, revision: RevisionRef, body: Json) -> Outdated | No
     """
     workload = KubeObject(body)
     newer = workload.status.get("updateRevision")
+    # `is_observed` is false while the status is of an older generation of the StatefulSet.
     if workload.uid != revision.owner_uid or workload.is_deleting or not workload.is_observed:
         return None
     ordinal = pod.rpartition("-")[2]
     if not newer or newer == revision.ref.name or not ordinal.isdecimal():
         return None
     position = int(ordinal) - (mapping(workload.spec, "ordinals").get("start") or 0)
-    if not 0 <= position < workload.replicas:
+    if not 0 <= position < workload.replicas:  # the StatefulSet wants no pod of this ordinal
         return None
     strategy = mapping(workload.spec, "updateStrategy")
     name = f"statefulset/{workload.name}"
