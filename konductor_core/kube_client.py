@@ -252,7 +252,7 @@ class KubernetesClient:
         self._client = ApiClient(configuration)
         # A watch keeps its connection. In the limited pool of the calls, enough watches would leave none for a call.
         self._watch_client = ApiClient(configuration)
-        self._watch_client.rest_client.maxsize = 0
+        self._watch_client.rest_client.maxsize = 0  # no limit
         for client in (self._client, self._watch_client):
             accept_older_certificates(client.rest_client.ssl_context)
         self._agent = agent
@@ -516,7 +516,7 @@ def _change(rule: RbacRule, line: bytes) -> tuple[str, dict[str, Any]]:
         change, body = event["type"], event["object"]
     except (ValueError, KeyError, TypeError):
         raise ApiUnavailable("the Kubernetes API has sent half a line, and ended the watch") from None
-    if change == "ERROR":
+    if change == "ERROR":  # the object is a Status, for whose code `_document` raises
         _document(rule, int(body.get("code") or 0), json.dumps(body).encode(), is_json_patch=False)
     return change, body
 

@@ -2,6 +2,8 @@
 
 If the annotation is absent, a method returns its default, which is None or empty unless the caller gives one. For a
 malformed value it raises `InvalidInput`, with the annotation and a remedy.
+
+A *target* is an object's name with an optional *key*, which picks one of its independent copies: `table/orders`.
 """
 
 from __future__ import annotations
@@ -157,7 +159,7 @@ class AnnotationValues(Mapping[str, str]):
         return check_namespace(names[0], f"annotation {annotation}") if names else ""
 
     def run(self, annotation: Annotation) -> str:
-        """Return the run or the arrival ID of a pod, empty for none."""
+        """Return the value of `run` or `arrival-id`, which must be valid as a key. Empty for none."""
         value = self._plain(annotation)
         return "" if value is None else check_key(value, f"annotation {annotation}")
 
@@ -256,9 +258,9 @@ def _refuse_duplicates(annotation: Annotation, entries: tuple[str, ...]) -> tupl
     return entries
 
 
-def _refuse_duplicate(annotation: Annotation, name: str, key: object, seen: Container[object]) -> None:
-    """Raise `InvalidInput` if `key` is among those `seen` before. `name` is how the user has written it."""
-    if key in seen:
+def _refuse_duplicate(annotation: Annotation, name: str, identity: object, seen: Container[object]) -> None:
+    """Raise `InvalidInput` if `identity` is among those `seen` before. `name` is how the user has written it."""
+    if identity in seen:
         raise InvalidInput(f"annotation {annotation} names {quoted(name)} twice: name it once")
 
 

@@ -1,5 +1,8 @@
 """Names the files and annotations in which a pod finds its *grants*: the token and the slots of each of its leases.
 
+A *lease* is a granted lock or permit. Its *token* is a number that is higher than the previous holder's. *Slots* are
+permits with names. A *key* picks one of a lock's independent copies, such as `orders` in `mutex/table/orders`.
+
 The app reads files such as `grants/mutex-db/token` in a volume. A pod without a sidecar has nobody to write those
 files. For such a pod the controller writes annotations, which a downward API volume shows as the same files.
 """
@@ -37,7 +40,7 @@ NAME_BYTES: Final = 240
 
 
 class BoundLease(NamedTuple):
-    """A lease that is bound to its pod, as Redis has granted it. It has no TTL, and the controller releases it."""
+    """A lease of a pod without a sidecar, as Redis has granted it. It has no TTL, and the controller releases it."""
 
     token: int
     since_ms: int

@@ -1,7 +1,9 @@
 """Parses all of a pod's annotations into one `ParsedAnnotations`, and checks that they fit together. Does no I/O.
 
 Each error names the annotation, its value and the remedy. The *keeper* is the sidecar that renews a pod's leases. A
-*latch* is an object that opens: a barrier, a gate, a wait group or a Once.
+*latch* is an object that opens: a barrier, a gate, a wait group or a Once. To *arrive* is to be counted at a barrier or
+wait group. A *lease* is a granted lock or permit, and a *hold* is a lock that several pods keep between them. A *keyed*
+object has an independent copy for each *key*. A pod's *run*, such as tonight's date, is the default key of its latches.
 """
 
 from __future__ import annotations
@@ -117,8 +119,8 @@ class ParsedAnnotations:
     acquire_for: tuple[str, ...] = ()
     acquire_namespace: str = ""
     renews: bool = True
-    """False if what the pod acquires only counts as a start in a semaphore's window. Nothing renews or releases
-    that."""
+    """False if the pod acquires only from rate limits (semaphores with a `window`). Nothing renews or releases such
+    permits."""
     ttl_ms: int | None = None
     """None means the TTL of each object."""
     acquire_timeout_ms: int | None = None
@@ -131,15 +133,17 @@ class ParsedAnnotations:
     main_containers: tuple[str, ...] = ()
     arrival_id: str = ""
     is_last_try: bool = True
+    """The annotation `last-try`. False if a tool such as Airflow will retry the work after a failure."""
     run: str = ""
     on_lost: OnLost = "continue"
     early_release: bool = False
     """True if the keeper releases when the app's containers exit."""
     releases_after_main: bool = False
-    """True if only the main containers count for that."""
+    """True if the keeper's early release waits only for the `main_containers`."""
     releases_when_ready: bool = False
     """True for `early-release: ready`. Such a pod has no keeper."""
     api: bool = False
+    """True if the keeper serves the local HTTP API."""
     holder: str | None = None
     hold_until: str = ""
     """`job`, or the barrier whose opening ends the pod's hold, with the run as its default key. Empty without a
@@ -174,7 +178,7 @@ class ParsedAnnotations:
         return f"{Annotation.SIDECAR} 'false'"
 
     def meets_at(self, arrive: Arrive) -> bool:
-        """Return whether the pod also waits at a barrier at which it arrives, as the workers of a gang do."""
+        """Return whether the pod also waits at a barrier at which it arrives, as workers do that start together."""
         return arrive.kind is Kind.BARRIER and any(wait.id == arrive.id for wait in self.waits)
 
     def releases_after(self, containers: Sequence[str]) -> Sequence[str]:
@@ -304,7 +308,8 @@ def _container_names(values: AnnotationValues, annotation: Annotation, *keywords
 def _on_lost(values: AnnotationValues) -> OnLost:
     """Return the value of `on-lost`, whose default depends on `acquire-for`."""
     if Annotation.ACQUIRE_FOR in values and Annotation.ON_LOST not in values:
-        # The kubelet repeats a failed init container, but not the acquire before it.
+        # The kubelet repeats a failed init container, but not the acquire before it. After the loss of a lease, such a
+        # container would run again without the lock.
         return "delete-pod"
     return values.choice(Annotation.ON_LOST, "continue", "signal", "delete-pod")
 
@@ -356,9 +361,17 @@ def _refuse_other_timeout(values: AnnotationValues, parsed: ParsedAnnotations) -
     """Raise `InvalidInput` for `wait-timeout` on a pod that only acquires, and for `acquire-timeout` in reverse."""
     is_waiting = bool(parsed.conditions or parsed.waits)
     if parsed.acquires and not is_waiting:
-        wrong, right, doing = Annotation.WAIT_TIMEOUT, Annotation.ACQUIRE_TIMEOUT, "waits only for locks or permits"
+        wrong, right, doing = (
+            Annotation.WAIT_TIMEOUT,
+            Annotation.ACQUIRE_TIMEOUT,
+            "waits only for locks or permits",
+        )
     elif is_waiting and not parsed.acquires:
-        wrong, right, doing = Annotation.ACQUIRE_TIMEOUT, Annotation.WAIT_TIMEOUT, "acquires nothing"
+        wrong, right, doing = (
+            Annotation.ACQUIRE_TIMEOUT,
+            Annotation.WAIT_TIMEOUT,
+            "acquires nothing",
+        )
     else:
         return
     if wrong in values:

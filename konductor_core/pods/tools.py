@@ -1,4 +1,7 @@
-"""Recognises the pods of Airflow, Argo Workflows, Dagster and Tekton by their labels, and warns of their pitfalls."""
+"""Recognises the pods of Airflow, Argo Workflows, Dagster and Tekton by their labels, and warns of their pitfalls.
+
+A pod *arrives* when a barrier or wait group counts it. `requested` is the pod's parsed annotations.
+"""
 
 from __future__ import annotations
 

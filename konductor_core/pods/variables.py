@@ -2,6 +2,8 @@
 
 The webhook replaces them when it admits a pod, so the controller and the pod's containers find plain values. A value
 must not change the structure of its annotation: `a,b` in a key stays one key. So values are escaped or refused.
+
+A *key* picks one of an object's independent copies. It follows the name: `table/$(label:customer)`.
 """
 
 from __future__ import annotations
@@ -44,6 +46,7 @@ _LISTS: Final = frozenset((*WAITS.values(), *ACQUIRES.values(), *ARRIVES.values(
 _REPLACED: Final = (*_TEXTS, *_LISTS, Annotation.WAIT_FOR)
 """All annotations that may have variables."""
 _WITH_AMOUNTS: Final = (Annotation.ACQUIRE_SEMAPHORE, Annotation.ACQUIRE_RWMUTEX)
+"""The annotations in whose entries `=` may begin a number of permits or a mode, as in `db=2`."""
 
 
 def need_schedule(annotations: Mapping[str, object]) -> bool:
@@ -109,8 +112,8 @@ class Variables:
             return "=" if annotation is Annotation.WAIT_FOR and is_no_key else "%3D"
 
         if annotation not in _TEXTS:
-            # In `table/day=$(label:day)`, the `=` belongs to the key. Where `=` may also begin an amount, that is
-            # certain only before a time.
+            # In `table/day=$(label:day)`, the `=` belongs to the key, and is escaped. For a semaphore or an RWMutex,
+            # `=` may also begin an amount, so there it is escaped only before `$(scheduled…)`.
             begin = "$(scheduled" if annotation in _WITH_AMOUNTS else "$("
             text = re.sub(f"=(?={re.escape(begin)})", equals_sign, text)
         return _VARIABLE.sub(value, text.strip())
@@ -199,7 +202,7 @@ class TemplateVariables(Variables):
         return message
 
     def _value(self, variable: re.Match[str]) -> str:
-        super()._value(variable)
+        super()._value(variable)  # only to raise for a malformed variable
         placeholder = f"_variable{len(self._variables)}_"
         self._variables[placeholder] = variable[0]
         return placeholder
