@@ -81,7 +81,7 @@ def validate(request: Request, defaults: Defaults) -> Verdict:
     group, kind = request.kind
     if group == GROUP and request.operation == "DELETE":
         return Verdict(warnings=check_deletion(kind, request.old))
-    if not _is_stored(request):
+    if not _is_stored(request):  # a refusal could block a deletion
         return _ALLOWED
     try:
         if search := gate_search(request):
@@ -100,8 +100,8 @@ def validate(request: Request, defaults: Defaults) -> Verdict:
 def gate_search(request: Request) -> CycleSearch | None:
     """Return a search for dependency cycles if the request gives a Gate a new spec; None for any other request.
 
-    A mirror is not searched. The controller creates it for a gate that exists in Redis already, so a refusal would only
-    hide the cycle.
+    A *mirror* is not searched. That is a Gate resource which the controller creates for a gate that exists in Redis
+    already, so a refusal would only hide the cycle.
     """
     if request.kind != (GROUP, Kind.GATE) or not _is_stored(request):
         return None

@@ -1,4 +1,8 @@
-"""Checks of a pod's spec against its annotations: refusals, and warnings about possible problems."""
+"""Checks of a pod's spec against its annotations: refusals, and warnings about possible problems.
+
+`requested` is the pod's parsed annotations. The *keeper* is the sidecar that renews the pod's *leases*, which are its
+granted locks and permits. To *arrive* is to be counted at a barrier or wait group.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +48,7 @@ def check_pod(plan: Plan, spec: Json) -> None:
             cause = f"{Annotation.WAIT_MODE} 'schedule'"
             remedy = "take out spec.nodeName, or use init"
         else:
-            cause = requested.no_sidecar_setting
+            cause = requested.no_sidecar_setting  # the annotation that has turned the sidecar off
         raise InvalidInput(f"annotation {cause} cannot hold back a pod that names its node: {remedy}")
     if requested.early_release:
         _check_early_release(spec)
@@ -111,6 +115,7 @@ def _excludes_linux(spec: Json) -> bool:
 
 
 def _expression_excludes_linux(expression: Json) -> bool:
+    """Return whether an expression on the OS label is `NotIn` with `linux`, or `In` without `linux`."""
     has_linux = "linux" in words(expression, "values", "spec.affinity.")
     return expression.get("key") in _OS_LABELS and expression.get("operator") == ("NotIn" if has_linux else "In")
 
@@ -231,16 +236,16 @@ def _has_probe(spec: Json) -> bool:
 
 def unknown_containers(requested: ParsedAnnotations, spec: Json) -> list[str]:
     """Return a warning for each annotation that names containers which the pod does not have, or not yet."""
-    init, own = (
+    init_names, app_names = (
         {container["name"] for container in named(spec, key, "spec.")} for key in ("initContainers", "containers")
     )
     warnings = []
-    for annotation, names, known in (
-        (Annotation.INIT_FIRST, requested.init_first, init),
-        (Annotation.MAIN_CONTAINER, requested.main_containers, own),
-        (Annotation.CONNECT, requested.connect or (), {*init, *own, "*"}),
+    for annotation, names, known_names in (
+        (Annotation.INIT_FIRST, requested.init_first, init_names),
+        (Annotation.MAIN_CONTAINER, requested.main_containers, app_names),
+        (Annotation.CONNECT, requested.connect or (), {*init_names, *app_names, "*"}),
     ):
-        if missing := [name for name in names if name not in known]:
+        if missing := [name for name in names if name not in known_names]:
             warnings.append(f"{annotation} names {', '.join(missing)}, which the pod does not have")
     return warnings
 

@@ -3,6 +3,9 @@
 Init containers wait, arrive and acquire. The *keeper* is a native sidecar that renews the pod's leases and releases
 them. All run `konductor-sidecar` as the same user, under the `restricted` pod security standard. They share an
 in-memory volume for deadlines, grants and the socket of the local API.
+
+A *lease* is a granted lock or permit, and a *grant* is its copy in that volume. To *arrive* is to be counted at a
+barrier or wait group. A *latch* is an object that a pod waits for until it is open or done, such as a barrier.
 """
 
 from __future__ import annotations
@@ -115,7 +118,7 @@ class Defaults:
     wait_mode: WaitMode = "init"
     """The mode of pods without the annotation `wait-mode`."""
     windows: frozenset[str] = frozenset()
-    """The IDs of the pod's semaphores that have `spec.window`, such as `semaphore/api`."""
+    """The IDs of the pod's semaphores that are rate limits (`spec.window`), such as `semaphore/api`."""
     connect: Literal["all", "detected"] = "all"
     """Which containers get the connection to Redis in a pod without the annotation `connect`."""
     pod_variables: tuple[str, ...] = POD_VARIABLES
@@ -256,6 +259,7 @@ class ContainerBuilder:
     def keeper(self, plan: Plan) -> dict[str, Any]:
         """Return the native sidecar that renews the leases and serves the API."""
         args = ["--on-lost", self.requested.on_lost]
+        # What the kubelet waits for before it starts the next container. An earlier release's image needs the probe.
         start_fields: Json = {"startupProbe": _STARTUP_PROBE}
         if self.hands_over:
             args += ["--before-acquire"]
@@ -273,7 +277,7 @@ class ContainerBuilder:
             start_fields = {"lifecycle": _READY_HOOK}
         if self.requested.acquire_namespace:
             args += ["--namespace", self.requested.acquire_namespace]
-        if self.requested.api:
+        if self.requested.api:  # the pod asks for the local API
             args += ["--api"]
             if self.host_network:  # other pods on the node can reach its loopback
                 args += ["--no-loopback"]

@@ -2,6 +2,10 @@
 
 Variables are added in *groups*. A container that sets the last variable of a group itself gets none of that group. For
 example, one with its own `KONDUCTOR_REDIS_URL` does not get Konductor's certificate authority for Redis.
+
+A Job's *work* is the name that it shares with the Jobs that repeat it, its *attempts*. A *pool* is a Job with several
+completions and no indexes. A pod's *run* is its annotation `konductor.io/run`, such as tonight's date. A parameter
+`path`, such as `spec.containers.`, only says in error messages where a malformed field is.
 """
 
 from __future__ import annotations
@@ -210,6 +214,7 @@ def _participant_variables(metadata: Json) -> tuple[dict[str, Any], ...]:
     labels = mapping(metadata, "labels", "metadata.")
     job = job_of(metadata)
     is_indexed = bool(job.uid) and JOB_INDEX in annotations
+    # The kubelet can fill in the Job's name and uid only from the pod's labels. Otherwise they are written as text.
     is_labelled = (labels.get(JOB_NAME, ""), labels.get(JOB_UID)) == job
     participant = participant_of(
         ("$(KONDUCTOR_POD_NAME)", "$(KONDUCTOR_POD_UID)"),
@@ -251,11 +256,11 @@ def uses_redis(
     """
     if requested.connect is not None:
         return requested.connect == ("*",) or container["name"] in requested.connect
-    if not (is_strict and requested.asks):
+    if not (is_strict and requested.asks):  # `asks`: the annotations ask for coordination
         return True
-    own = [variable for variable in named(container, "env", path) if variable["name"] not in added]
-    place = f"{path}env."
-    variables = [f"{variable['name']}={text(variable, 'value', place)}" for variable in own]
+    own_variables = [variable for variable in named(container, "env", path) if variable["name"] not in added]
+    env_path = f"{path}env."
+    variables = [f"{variable['name']}={text(variable, 'value', env_path)}" for variable in own_variables]
     programs = [text(container, "image", path), *words(container, "command", path), *words(container, "args", path)]
     return _KONDUCTOR_WORD.search("\n".join((*programs, *variables)).lower()) is not None
 

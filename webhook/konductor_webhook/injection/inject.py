@@ -11,6 +11,9 @@ A pod with annotations gets
 Any other pod gets the variables only. Each changed pod gets a label, by which the controller finds it. The webhook's
 configuration selects the pods. Pods of a Job are recognised by their owner, or else by their labels. A
 second injection changes nothing.
+
+A *lease* is a granted lock or permit. A *hold* is a lock that several pods keep between them, with `hold-until`. To
+*arrive* is to be counted at a barrier or wait group. `requested` is always the pod's parsed annotations.
 """
 
 from __future__ import annotations
@@ -122,7 +125,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     Raises `InvalidInput` for unknown and malformed annotations, and for a spec that contradicts them.
     """
     original = pod
-    pod = as_copy(original)
+    pod = as_copy(original)  # changes only a pod that was copied from another, as by `kubectl debug`
     metadata, spec = mapping(pod, "metadata"), mapping(pod, "spec")
     count = len(items(spec, "containers", "spec.")) + len(items(spec, "initContainers", "spec."))
     if count > MAX_CONTAINERS:
@@ -137,11 +140,12 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     requested = ParsedAnnotations.from_annotations(resolved)
     if defaults.windows.issuperset(acquire.id for acquire in requested.acquires):
         requested = replace(requested, renews=False)  # the permits of rate limits need no renewal
-    if not requested.inject:
+    if not requested.inject:  # the pod has opted out
         return Injection(original, requested)
     typos = typo_warnings(resolved)
     if _is_index_done(annotations):
         return Injection(_as_idle_pod(pod, requested, defaults), ParsedAnnotations())
+    # The pod's arrival ID depends on its Job, which the API has not shown. `job.scheduled` then has the reason.
     if job.is_unread and (requested.arrives or any(step.verb == "arrive" for step in called(spec, ""))):
         raise InvalidInput(f"the pod has no arrival ID yet: {job.scheduled}")
 
@@ -154,6 +158,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     # Add the variables. A pod that asks for no coordination gets nothing else.
     variables = environment({**metadata, "annotations": resolved}, requested, job, defaults.installation)
     connected_spec = _with_variables(spec, _with_connect(requested, resolved, defaults.namespace), variables, defaults)
+    # `starved` warns of containers whose memory limit is too low for koncli.
     if not requested.asks:
         prefixed = tuple(f"konductor: {warning}" for warning in (*unknown_containers(requested, spec), *starved(spec)))
         return Injection(_final_pod(pod, resolved, _with_volumes(connected_spec)), requested, prefixed)
@@ -163,7 +168,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     check_pod(plan, spec)
     check_scope(plan, spec)
     resources, resource_warnings = _resources(spec, requested, defaults)
-    hold = requested.hold_holder(*job_of(metadata))
+    hold = requested.hold_holder(*job_of(metadata))  # the hold's holder name, or ""
     builder = ContainerBuilder(
         requested=requested,
         defaults=defaults,
@@ -236,8 +241,8 @@ def _with_connect(requested: ParsedAnnotations, annotations: Json, namespace: Js
 
 def _resources(spec: Json, requested: ParsedAnnotations, defaults: Defaults) -> tuple[tuple[Amount, ...], list[str]]:
     """Return the resources of added containers, and warnings about them."""
-    asked = resources_for(spec, defaults.resources, requested.resources)
-    amounts, warnings = enough_memory(fitted(asked, defaults.limits, own=requested.resources), defaults.limits)
+    wanted_amounts = resources_for(spec, defaults.resources, requested.resources)
+    amounts, warnings = enough_memory(fitted(wanted_amounts, defaults.limits, own=requested.resources), defaults.limits)
     amounts, conflicts = within_pod(spec, amounts, defaults, has_sidecar=requested.keeper)
     return amounts, [*warnings, *conflicts]
 
@@ -260,6 +265,7 @@ def _as_idle_pod(pod: Json, requested: ParsedAnnotations, defaults: Defaults) ->
     ).idle()
     if any(container["name"] == idle["name"] for container in named(spec, "containers", "spec.")):
         return pod
+    # Drop the annotations that ask for coordination, or that name the pod's former containers.
     kept_annotations = {
         name: value for name, value in annotations.items() if not name.startswith((PREFIX, *_CONTAINER_ANNOTATIONS))
     }
@@ -353,12 +359,12 @@ def _with_volumes(spec: Json) -> Json:
 
 def _with_plan(spec: Json, plan: Plan, builder: ContainerBuilder) -> Json:
     """Return the spec with the plan's init containers and scheduling gate, and the mounts and settings for them."""
-    requested, covered = plan.requested, plan.covered
+    requested, names_under_leases = plan.requested, plan.covered
     changed: dict[str, Any] = {}
     containers = place(spec, builder.init_containers(plan))
     if requested.keeper:
         containers = [
-            with_mount(container, RUN_MOUNT, spec) if container["name"] in covered else container
+            with_mount(container, RUN_MOUNT, spec) if container["name"] in names_under_leases else container
             for container in containers
         ]
         changed["containers"] = [
@@ -366,11 +372,12 @@ def _with_plan(spec: Json, plan: Plan, builder: ContainerBuilder) -> Json:
         ]
     if containers or "initContainers" in spec:
         changed["initContainers"] = containers
-    if any(plan.scheduling_gate):
+    if any(plan.scheduling_gate):  # the pod waits or acquires before it is scheduled
         scheduling_gates = items(spec, "schedulingGates", "spec.")
         if not any(gate.get("name") == SCHEDULING_GATE for gate in scheduling_gates):
             changed["schedulingGates"] = [*scheduling_gates, {"name": SCHEDULING_GATE}]
     if requested.on_lost == "signal" or (requested.early_release and builder.hands_over):
-        changed["shareProcessNamespace"] = True
+        changed["shareProcessNamespace"] = True  # the keeper must signal the app's processes, or see them exit
     spec = {**spec, **changed}
+    # A `BOUND` pod acquires without a keeper, so a volume of another sort shows its tokens and slots.
     return with_grant_volume(spec, requested) if plan.custody is Custody.BOUND else spec

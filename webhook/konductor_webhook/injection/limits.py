@@ -29,7 +29,8 @@ _PARTS: Final = ("requests", "limits")
 KONCLI_MEMORY: Final = "32Mi"
 """The least memory limit under which `koncli exec` of Konductor's images runs a small command."""
 LEAST_MEMORY: Final = "48Mi"
-"""The smallest memory limit of an added container: a keeper with its API and its hook, and some room."""
+"""The smallest memory limit of an added container: enough for the sidecar with its local API and its postStart hook,
+and some room."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -57,8 +57,8 @@ def own_init_containers(spec: Json) -> list[Json]:
 def is_earlier_injection(spec: Json, image: str) -> bool:
     """Return whether an earlier release may have added containers, as to a pod from a backup.
 
-    Such containers keep their image. They are recognised by a keeper that has a startup probe or follows the acquire
-    container, or else by an acquire container with another image and none of the newer options.
+    Such containers keep their image. They are recognised by a *keeper* (Konductor's sidecar) that has a startup probe
+    or follows the acquire container, or else by an acquire container with another image and none of the newer options.
     """
     ours = {container["name"]: container for container in named(spec, "initContainers", "spec.") if is_ours(container)}
     acquire = ours.get(f"{PREFIX}acquire")

@@ -27,7 +27,10 @@ READ_RULES: Final = (
     | rules("list", "Job", "LimitRange", "ResourceQuota")
     | rules("create list", "ConfigMap")
 )
-"""Permissions that RBAC must always grant. The ConfigMaps are tombstones, in the webhook's namespace."""
+"""Permissions that RBAC must always grant.
+
+The ConfigMaps are *tombstones*, which record how deleted pods and Jobs ended, in the webhook's namespace.
+"""
 
 RULES: Final = READ_RULES | rules("get create patch", "Secret") | rules("get patch", *_CONFIGURATIONS)
 """Permissions of a webhook that creates its certificate; the Secret is in its own namespace."""

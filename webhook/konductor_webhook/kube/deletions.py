@@ -2,6 +2,8 @@
 
 A Job can finish and be deleted while no controller runs. Its barrier would then never count it. A *tombstone* is a
 ConfigMap that records how the object ended, so that a controller can count it later. No deletion is refused.
+
+To *arrive* is to be counted at a barrier or wait group. An `Attempt` is what a tombstone records of a pod.
 """
 
 from __future__ import annotations

@@ -52,7 +52,7 @@ class JobLookup:
         """Return what a pod needs to know of the Job that owns it. Raises `InvalidInput` for malformed metadata."""
         pod = KubePod(body)
         name, uid = job_of(pod.metadata)
-        if not any(owner.get("uid") == uid for owner in pod.owners):
+        if not any(owner.get("uid") == uid for owner in pod.owners):  # `job_of` may also go by labels alone
             return NO_JOB
         if uid in self._cache:
             return self._cache[uid]
@@ -91,9 +91,10 @@ class JobLookup:
         other_jobs = await self._cluster.jobs(namespace) if cron_job and SCHEDULED not in job.annotations else []
         # The template's annotations win: in a second review of the pod, its variables are replaced already.
         annotations = {**pod.annotations, **job.template.annotations}
+        # `work` is the name that the Job shares with the Jobs that repeat it.
         scheduled, work = time_and_work(metadata, {**pod.metadata, "annotations": annotations}, cron_job, other_jobs)
         first_created_at = first_created(metadata)
-        is_rerun = FIRST_CREATED in job.annotations
+        is_rerun = FIRST_CREATED in job.annotations  # `koncli rerun` has made the Job
         return PodJob(
             completions=job.spec.get("completions") or int(job.size == 1),
             scheduled=scheduled,

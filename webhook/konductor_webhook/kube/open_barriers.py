@@ -1,7 +1,7 @@
 """Warns if an earlier run has left a barrier open that a new Job or a CronJob uses.
 
 A barrier stays open until it is reset. If a pipeline is applied again, its second stage would start before the first
-has run.
+has run. A *run* is one execution of the pipeline. A *keyed* barrier has a copy for each *key*, such as the run's name.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ async def _warnings(cluster: Cluster, job: KubeJob, request: Request) -> list[st
         cron_job = await cluster.cron_job(job.namespace, name)  # its time zone decides the run
 
     async def warning(use: BarrierUse) -> str:
-        barrier = await cluster.object(use.ref.parent)
+        barrier = await cluster.object(use.ref.parent)  # the resource, whose name has no key
         if barrier is None:
             return ""
         spec = BarrierSpec.from_dict(barrier.get("spec"))
@@ -83,6 +83,7 @@ async def _warnings(cluster: Cluster, job: KubeJob, request: Request) -> list[st
             status = next((key for key in items(status, "keys", "status.") if key.get("key") == use.ref.key), {})
         return earlier_run_warning(job, use, spec, status)
 
+    # Make a pod as the Job would, to find the barriers that its annotations and commands use.
     pod = Attempt.read(pod_of(job, cron_job))
     uses = barrier_uses(pod)[:LOOKED_UP] if pod else []
     warnings = await asyncio.gather(*(warning(use) for use in uses))

@@ -1,4 +1,9 @@
-"""Lookups during an admission review: the objects that annotations name, and a namespace's limits for containers."""
+"""Lookups during an admission review: the objects that annotations name, and a namespace's limits for containers.
+
+A *keyed* object has an independent copy for each *key*, and `ref.parent` is the reference without the key. A pod's
+*run*, such as tonight's date, is the default key of the objects that it waits for or arrives at. A *hold* is a lock
+that several pods keep between them, with `hold-until`.
+"""
 
 from __future__ import annotations
 
@@ -90,9 +95,9 @@ class ObjectLookup:
         try:
             refuse_uninvited(requested, namespace, await self._cluster.namespace(requested.acquire_namespace))
             # With several locks, some may exist only in the shared namespace, and others only in the pod's own.
-            shared = await self._existing(refs) if len(refs) > 1 else set()
-            own = [ref._replace(namespace=namespace) for ref in refs if shared and ref not in shared]
-            refuse_spanning(requested, namespace, shared | await self._existing(own))
+            shared_refs = await self._existing(refs) if len(refs) > 1 else set()
+            own_refs = [ref._replace(namespace=namespace) for ref in refs if shared_refs and ref not in shared_refs]
+            refuse_spanning(requested, namespace, shared_refs | await self._existing(own_refs))
         except ApiError as error:
             log.warning("namespace %s: %s; its guests are admitted without a check", requested.acquire_namespace, error)
 
@@ -101,7 +106,7 @@ class ObjectLookup:
 
         A barrier that cannot be read passes. The acquire container checks it again.
         """
-        if not (end := HoldEnd.of(requested.hold_until, namespace)):
+        if not (end := HoldEnd.of(requested.hold_until, namespace)):  # `hold-until` names no barrier
             return
         flaw = ""
         with suppress(ApiError, InvalidInput):
@@ -191,18 +196,19 @@ class ObjectLookup:
                 return advice
             return f"{name} does not exist yet: apply its manifest, or correct the name"
         spec = mapping(document, "spec")
+        # `kind.opens` is true for barriers, gates, wait groups and Once resources. Only they take the run as a key.
         if spec.get("keyed") and not (target.key or (run and target.kind.opens)):
             instead = f", or the pods a run with {Annotation.RUN}" if target.kind.opens else ""
             return f"{name} is keyed: give it a key, like {ref.name}/KEY{instead}"
         if target.key and not spec.get("keyed"):
             return f"{name} is not keyed: leave out the key"
         permits = spec.get("permits")
-        requested = getattr(target, "permits", 0)
-        if ref.kind == Kind.SEMAPHORE and isinstance(permits, int) and 0 < permits < requested:
-            return f"asks for {requested} permits of {name}, which has {permits}: the pod would fail"
+        wanted = getattr(target, "permits", 0)
+        if ref.kind == Kind.SEMAPHORE and isinstance(permits, int) and 0 < permits < wanted:
+            return f"asks for {wanted} permits of {name}, which has {permits}: the pod would fail"
         cap = spec.get("maxPerNamespace")
-        if isinstance(cap, int) and 0 < cap < requested:
-            return f"asks for {requested} permits of {name}, which has {cap} for each namespace: the pod would fail"
+        if isinstance(cap, int) and 0 < cap < wanted:
+            return f"asks for {wanted} permits of {name}, which has {cap} for each namespace: the pod would fail"
         return ""
 
 

@@ -114,6 +114,7 @@ class Server:
     """The answer to the readiness probe. Only "ok" is ready."""
     metrics: Metrics = field(default_factory=Metrics)
     budget: Budget = field(default_factory=lambda: Budget(MAX_BODIES))
+    """Lets a request wait while the bodies of the other reviews in progress are too large in sum."""
 
     def admission(self) -> web.Application:
         """Return the application for the API server."""
@@ -167,10 +168,12 @@ class Server:
         await self._read_installation()
         defaults = await self._with_limits(request)
         with suppress(InvalidInput):
+            # Such a pod gets the Redis password only if its namespace has opted in, so read the namespace's labels.
             if needs_no_redis(KubeObject(request.object).annotations):
                 defaults = await self._with_namespace(request, defaults)
         if self.objects is not None:
             with suppress(InvalidInput):
+                # `windows` are the pod's semaphores that are rate limits. Their permits need no sidecar.
                 defaults = replace(defaults, windows=await self.objects.with_window(request.namespace, request.object))
 
         verdict = mutate(request, defaults, replace(job, admitted_ms=admitted_ms))
@@ -224,6 +227,8 @@ class Server:
                 self._with_references(self.objects, request, verdict), self.objects.open_barriers(request)
             )
             return _with_warnings(verdict, barrier_warnings)
+
+        # A Gate with a new spec is checked for dependency cycles through the cluster's other Gates.
         if self.gates is None or verdict.refusal is not None:
             return verdict
         search = gate_search(request)
@@ -243,6 +248,7 @@ class Server:
         workload can still be changed, for example suspended, after that namespace has stopped sharing its locks.
         """
         where = TEMPLATES[request.kind]
+        # `is_known`: the template was checked before, in the workload that owns this one, or before this update.
         if request.operation == "DELETE" or is_known(where, request.object, request.old):
             return verdict
         requested = parse_annotations(where, request.object)

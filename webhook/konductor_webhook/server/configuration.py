@@ -81,6 +81,7 @@ def _pods(namespace: str) -> Json:
 
     Both are refused while the webhook is down.
     """
+    # `MARKS` are environment variables by which a copy of an injected pod is recognised.
     has_marks = " && ".join(f"c.env.exists(v, v.name == '{name}')" for name in MARKS)
     is_bare = "!has(object.metadata.ownerReferences) && type(object.spec.containers) == list"
     is_copy = f"{is_bare} && object.spec.containers.exists(c, has(c.env) && {has_marks})"
@@ -171,12 +172,14 @@ def _objects(namespace: str) -> Json:
 def _ended_pods(namespace: str) -> Json:
     """Return the webhook for deletions of injected pods that may need a tombstone.
 
-    Those are all failed pods, and the pods that may have succeeded if they arrive somewhere or can be stopped.
+    Those are all failed pods. They are also the pods that may have succeeded, if a barrier or wait group counts them,
+    or if Konductor can stop them.
     """
     annotations = "oldObject.metadata.?annotations.orValue({})"
     names = [str(name) for name in (*ARRIVES.values(), Annotation.ON_LOST, STOPPED)]
     arrives_or_stops = f"{annotations}.exists(k, k in {names})"
     phase = "oldObject.?status.?phase.orValue('')"
+    # With `main-container`, a pod may have succeeded while its other containers still run.
     may_have_succeeded = f"{phase} == 'Succeeded' || '{Annotation.MAIN_CONTAINER}' in {annotations}"
     return {
         **_deletions(namespace, "", "pods", f"{phase} == 'Failed' || (({may_have_succeeded}) && {arrives_or_stops})"),

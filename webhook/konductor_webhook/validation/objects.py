@@ -1,4 +1,8 @@
-"""Validation of Konductor's objects beyond their schemas, and warnings about unexpected effects of a change."""
+"""Validation of Konductor's objects beyond their schemas, and warnings about unexpected effects of a change.
+
+A *keyed* object has an independent copy for each *key*. A *lease* is a granted lock or permit, and a *slot* is a permit
+with a name. A gate's *verdict* is the result of its conditions.
+"""
 
 from __future__ import annotations
 
@@ -71,11 +75,11 @@ def check_deletion(kind: str, old: Json) -> tuple[str, ...]:
     status = mapping(old, "status")
     name = f"{kind.lower()}/{mapping(old, 'metadata').get('name')}"
     counts = [status.get(field) for field in IN_USE]
-    holders, keys, waiting = (count if isinstance(count, int) else 0 for count in counts)
+    holders, busy_keys, waiting = (count if isinstance(count, int) else 0 for count in counts)
     warnings = []
-    if holders or keys:
-        held = f"{keys} keys in use" if keys else f"{holders} holder{'s' * (holders > 1)}"
-        warnings.append(f"{name} has {held}: leases stay valid only if it is created again within a minute")
+    if holders or busy_keys:
+        usage_text = f"{busy_keys} keys in use" if busy_keys else f"{holders} holder{'s' * (holders > 1)}"
+        warnings.append(f"{name} has {usage_text}: leases stay valid only if it is created again within a minute")
     if waiting:
         warnings.append(f"{name} has {waiting} waiter{'s' * (waiting > 1)}: they wait until it is created again")
     return tuple(f"konductor: {warning}" for warning in warnings)

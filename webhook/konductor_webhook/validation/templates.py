@@ -1,4 +1,8 @@
-"""Validation of pod templates in Jobs, Deployments and other workloads, before pods are created from them."""
+"""Validation of pod templates in Jobs, Deployments and other workloads, before pods are created from them.
+
+`requested` is a template's parsed annotations. A pod *arrives* when a barrier or wait group counts it. A pod is
+*superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job.
+"""
 
 from __future__ import annotations
 
@@ -88,14 +92,15 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
         message = f"{'.'.join(where.template)}: {variables.restored(error.message)}"
         raise InvalidInput(message, hint=error.hint) from None
 
-    if injection.requested.inject:
+    if injection.requested.inject:  # the pods have not opted out
         missing = missing_values(template.labels, template.annotations, where.kind, _at(document, where.maker))
         warnings += [missing_value_warning(value) for value in missing]
     if not where.kind.endswith("Job") and template.spec.get("restartPolicy", "Always") == "Always":
         warnings += run_warnings(injection.requested, variables)
-    if injection.requested.asks:
+    if injection.requested.asks:  # the pods wait, acquire, arrive, or want the local API
         warnings += selector_warnings(template.annotations)
         warnings += _workload_warnings(where, injection.requested, _at(document, where.maker))
+        # What a LimitRange or ResourceQuota would refuse, and what `koncli check` finds in this workload alone.
         warnings += problems(template.spec, mapping(injection.pod, "spec"), defaults.limits)
         warnings += check_alone({**document, "kind": where.kind})
     injection_warnings = [variables.restored(warning) for warning in injection.warnings]
