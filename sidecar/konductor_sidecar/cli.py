@@ -1,4 +1,8 @@
-"""The commands of `konductor-sidecar`."""
+"""The commands of `konductor-sidecar`, the program of the containers that the webhook adds to a pod.
+
+`wait`, `arrive`, `acquire` and `end-init` run in init containers. `keep` runs in the *keeper*, the native sidecar that
+renews the pod's *leases*: its granted locks and permits. `ready` is the keeper's hook or probe.
+"""
 
 from __future__ import annotations
 
@@ -53,9 +57,13 @@ def _parse_on_lost(text: str, what: str) -> str:
 
 
 OPENING: Final = Checked("object", partial(_parse_object, (Kind.BARRIER, Kind.GATE, Kind.ONCE, Kind.WAITGROUP)))
+"""Parses an object that a pod can wait for until it is open or done."""
 ARRIVED_AT: Final = Checked("object", partial(_parse_object, (Kind.BARRIER, Kind.WAITGROUP)))
+"""Parses an object that counts pods."""
 AMOUNT: Final = Checked("object", lambda text, _what: parse_amount(text))
+"""Parses a lock with its number of permits, such as `semaphore/db=2`."""
 LIMIT: Final = Checked("duration", lambda text, _what: None if text == FOREVER else DURATION(text))
+"""Parses the timeout of `--after`. `forever` gives None."""
 
 namespace_option = click.option(
     "--namespace",
@@ -225,6 +233,7 @@ def keep(
 
             asyncio.run(with_api.keep(options, loopback=not no_loopback))
         else:
+            # The keeper has done the slow imports already, so the acquire container may ask it to run its command.
             runs_acquire = before_acquire and relay.is_wanted()
             keeper.keep(options, _perform_in_keeper if runs_acquire else None)
 

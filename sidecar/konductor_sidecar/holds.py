@@ -71,10 +71,11 @@ class PodHold(NamedTuple):
         if end is None or end.uid:  # no barrier ends this hold
             return True
         status = _await_barrier(self.home, end.ref, seconds)
-        if status.spec.keyed and not status.key:
+        if status.spec.keyed and not status.key:  # the barrier has a copy for each key, and the hold names none
             return True
         if status.phase == "Failed":
-            # Pods without a run use one holder again and again, so its record may be that of earlier Jobs.
+            # Without a key, such as tonight's date, every night's pods use the same holder name. A record that says
+            # "superseded" may then be about earlier Jobs.
             if end.ref.key:
                 self._check_not_superseded()
             raise BarrierFailed(

@@ -1,4 +1,9 @@
-"""`wait`, `arrive` and `acquire`: the init containers that run before the pod's own containers."""
+"""`wait`, `arrive` and `acquire`: the init containers that run before the pod's own containers.
+
+To *arrive* is to be counted at a barrier or wait group. A *lease* is a granted lock or permit, and a *grant* is its
+copy in the volume that the pod's containers share. The *keeper* is the sidecar that takes the grants over and renews
+them. A *hold* is a lock that several pods keep between them, with `hold-until`.
+"""
 
 from __future__ import annotations
 
@@ -125,7 +130,7 @@ def _wait(handle: Any, deadline: Deadline) -> None:  # noqa: ANN401 - each kind 
         done = handle.wait(timeout=deadline.left, on_progress=progress)
     message(f"{ref.id} is {done.summary}")
     if ref.kind in {Kind.BARRIER, Kind.WAITGROUP}:
-        remind_of_runs(ref, done.open_ms)
+        remind_of_runs(ref, done.open_ms)  # warns if the object opened long ago, perhaps for an earlier run
 
 
 def arrive_at(target: ObjectRef) -> None:
@@ -143,6 +148,7 @@ def arrive_at(target: ObjectRef) -> None:
 
 
 def _handle(k: Konductor, target: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own class
+    """Return the library's handle for an object, such as `k.barrier(name)`."""
     return getattr(k, target.kind.lower())(target.name, key=target.key or None)
 
 
@@ -178,10 +184,12 @@ def acquire_all(
     leases: Sequence[Lease] = ()
     with Konductor(settings=settings) as k, _after_waits(k, volume, after), Waiting(", ".join(names)) as progress:
         deadline = Deadline(volume, "acquire", timeout)
+        # `host` is the client for the namespace of the locks. Another namespace must first admit the pod's own.
         host = k.in_namespace(namespace or k.namespace)
         if host.namespace != k.namespace:
             host.driver.run(guests.await_access(k.namespace, host.namespace), notify=progress)
         try:
+            # The stamp says how new the pod's Job is, by which a mutex's `onConflict` compares requests.
             stamp = JobStamp.parse(os.environ.get(JOB_STAMP))
             host = host.as_pod(
                 job=stamp.for_annotations(owner(os.environ).uid, is_final=RESTARTS_ALWAYS not in os.environ)
@@ -232,6 +240,7 @@ def _join_hold(
             if hold.goes_on(_seconds_left(leases)) or kept_holder:
                 undo.pop_all()
                 return leases
+    # The hold has ended. The controller may have queued for it while the pod was unscheduled.
     hold.cancel_parked_request()
     return ask(hold.host, kept_holder or own)
 
@@ -240,7 +249,7 @@ def _announce(names: Sequence[str], leases: Sequence[Lease]) -> None:
     """Log each acquired lease."""
     for ref, lease in zip(names, leases, strict=True):
         expiry = f"expires in {to_text(lease.ttl_ms)} unless renewed" if lease.ttl_ms else "never expires"
-        if lease.is_start:
+        if lease.is_start:  # a rate limit's permit, which is neither renewed nor released
             expiry = "counted as started"
         kind, name, key = leased_object(ref)
         what = named(kind, name, lease.permits, key) + (f" ({' '.join(lease.slots)})" if lease.slots else "")
@@ -274,6 +283,7 @@ def _await_keeper(volume: Volume, deadline: Deadline, *, is_keeper: bool) -> Non
     """Wait without permits until the keeper runs. Raises `WaitTimeout`."""
     message(f"{KEEPER} has not taken the permits: gave them back, and waiting until it runs")
     seconds = inf if deadline.left is None else max(deadline.left, KEEPER_PATIENCE)
+    # Only a running keeper takes an offer, so an offer without grants shows when it runs.
     if not hand_over.offer(volume, (), seconds, is_keeper=is_keeper):
         raise WaitTimeout(f"{KEEPER} does not run, so nothing would renew the leases", hint="see its log for the cause")
 

@@ -1,5 +1,7 @@
 """The in-memory volume that the containers of a pod share.
 
+A *grant* is the stored copy of a *lease*: a granted lock or permit. The *keeper* is the sidecar that renews the leases.
+
     grants/<kind>-<name>/token        the fencing token; of a keyed object grants/<kind>-<name>/<key>/token
                          holder       the name of the holder
                          slot         the name of each slot on a line, if the semaphore has slots

@@ -7,6 +7,10 @@ back to the volume, so that it can continue them again after a restart.
 
 A grant is `shown` if the pod's annotations asked for it. The app can then read its token and state from files. The
 other grants were acquired through the local API.
+
+A *lease* is a granted lock or permit. Its *fencing token* is a number that is higher than the previous holder's. An
+*offer* is a file with grants, which the acquire container writes for a keeper that runs already. The volume's file
+`started` exists once the app may have started, and `ready` while the keeper is ready to renew.
 """
 
 from __future__ import annotations
@@ -147,8 +151,9 @@ class PodLeases:
     def interval(self) -> float:
         """Seconds until the next `check`."""
         if self.releases_after_init:
+            # Until the init containers have succeeded, poll the volume often, so that the release follows at once.
             return IDLE_INTERVAL if self._is_release_due else hand_over.LOOK_INTERVAL
-        if self.takes_offers and not any(held.grant.shown for held in self.held):
+        if self.takes_offers and not any(held.grant.shown for held in self.held):  # the app waits for the hand-over
             return hand_over.LOOK_INTERVAL
         shortest_interval = min(
             (entry.lease.ttl_ms / 12_000 for entry in self.held if entry.lease.ttl_ms), default=MAX_INTERVAL
@@ -215,6 +220,7 @@ class PodLeases:
         An expired lease is lost if the pod's own containers have started. Before that it is acquired again, because no
         container has relied on it.
         """
+        # An earlier keeper has recorded the loss, in its list of grants or in the state file that the app reads.
         was_lost = grant.lost or (grant.shown and self.volume.state(grant) == LOST and self.volume.has("started"))
         if was_lost:
             self._unreported.append((grant, "found by a keeper that has ended since"))
@@ -222,6 +228,7 @@ class PodLeases:
         # Confirming a lease renews it. A lease that its container renews must still expire if that container hangs.
         seconds_left = self._confirm(grant) if grant.renewing else grant.seconds_left()
         if seconds_left <= 0 and grant.shown and not self.volume.has("started"):
+            # A timeout of None waits without end, and 0 tries once.
             grant, seconds_left = self._acquire_again(grant, None if queues else 0)
         self._keep(grant, seconds_left)
 
@@ -376,7 +383,7 @@ class PodLeases:
         afterwards, no other holder has had it, and the app may still run. If `on_lost` has stopped the app, the loss is
         reported nevertheless.
         """
-        if not grant.shown or reason == ENDED:
+        if not grant.shown or reason == ENDED:  # with `ENDED`, Redis itself has said that the lease is gone
             return False
         handle = self._handle(grant.object)
         try:
@@ -442,6 +449,7 @@ class PodLeases:
             return
         if self.held and self._presence_ms:
             seconds -= GONE_TIMEOUT
+            # The results may include errors, so look for `True` itself.
             if True in all_in_time(GONE_TIMEOUT, self._in_each_namespace(presence.is_gone)):
                 message("the pod was deleted by force: the controller releases its leases when the app has ended")
                 all_in_time(seconds, self._in_each_namespace(presence.linger))
@@ -458,11 +466,12 @@ class PodLeases:
             # that is under way.
             with suppress(KonductorError, TimeoutError):
                 in_time(CALL_TIMEOUT, held.lease.renew)
+            # Stop the renewals, without a release.
             held.lease._give_up()  # noqa: SLF001 - our own
         for grant in self.volume.read_grants():
             if grant.shown:
-                keys = ObjectKeys(self.host.namespace, *leased_object(grant.object))
-                if self.k.driver.run(binding.bind_patiently(keys, grant.holder, owner(os.environ), grace_ms)):
+                redis_keys = ObjectKeys(self.host.namespace, *leased_object(grant.object))
+                if self.k.driver.run(binding.bind_patiently(redis_keys, grant.holder, owner(os.environ), grace_ms)):
                     message(f"{grant.object}: an init container may still run, so the lease lasts until the pod ends")
 
     def release_all(self, seconds: float) -> None:

@@ -1,4 +1,7 @@
-"""A small HTTP/1.1 server over asyncio's streams, with limits for clients, sizes and times. Replies are JSON."""
+"""A small HTTP/1.1 server over asyncio's streams, with limits for clients, sizes and times. Replies are JSON.
+
+It serves the local API of the *keeper*, the sidecar that renews a pod's locks.
+"""
 
 from __future__ import annotations
 

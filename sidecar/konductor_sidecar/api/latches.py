@@ -1,4 +1,8 @@
-"""The local API's handlers for the *latches* that processes wait at: barriers, wait groups and gates."""
+"""The local API's handlers for the *latches* that processes wait at: barriers, wait groups and gates.
+
+To *arrive* is to be counted at a barrier, once for each arrival ID. `body.done()` refuses the fields of a request that
+the handler has not read. `handle` returns the library's object for a reference.
+"""
 
 from __future__ import annotations
 

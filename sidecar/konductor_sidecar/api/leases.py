@@ -1,4 +1,9 @@
-"""The local API's handlers for semaphores, leases, mutexes and RWMutexes, and for onces, whose runs are leases too."""
+"""The local API's handlers for semaphores, leases, mutexes and RWMutexes, and for onces, whose runs are leases too.
+
+A *lease* is any granted lock or permit. A once's *run* is one try to do its work. The *keeper* is the sidecar that
+serves this API. `body.done()` refuses the fields of a request that the handler has not read. `pod_leases.k` is the
+client for the pod's namespace, and `pod_leases.host` the one for the namespace of its locks.
+"""
 
 from __future__ import annotations
 
@@ -69,6 +74,7 @@ class LeaseVerbs:
         timeout = body.timeout("0")
         renew = body.flag("renew")
         body.done()
+        # A grant is `shown` if the pod's annotations asked for it.
         held_through_api = sum(not entry.grant.shown for entry in self._pod_leases.held)
         if held_through_api >= MAX_LEASES:
             what = f"this pod holds {MAX_LEASES} leases already"
@@ -189,7 +195,7 @@ class LeaseVerbs:
             document["expiresIn"] = to_text(int(lease.expires_in * 1000))
         if lease.superseded_by:
             document["supersededBy"] = lease.superseded_by
-        if lease.exceeded_ms:
+        if lease.exceeded_ms:  # held for longer than `maxHold`
             document["overdue"] = True
         return document
 

@@ -1,4 +1,8 @@
-"""Extends the keeper's leases by those that the pod's containers acquire, renew and finish through the local API."""
+"""Extends the keeper's leases by those that the pod's containers acquire, renew and finish through the local API.
+
+The *keeper* is the pod's sidecar. A *lease* is a granted lock or permit, and its *grant* is the copy that the keeper
+saves for its own restart. A grant is `shown`, as files for the app, only if the pod's annotations asked for it.
+"""
 
 from __future__ import annotations
 
@@ -67,7 +71,8 @@ class ApiPodLeases(AsyncPodLeases):
         try:
             await self.renew(held, ttl)
         except LeaseLost:
-            # Redis has made a new grant. Unless another request has got it too, it would block others for a whole TTL.
+            # The first lease had ended, so `repeated` is a new one. Release it, unless another request has got it too:
+            # nothing would use it, and it would block others for a whole TTL.
             if self.find(held.grant.object, held.grant.holder) is None:
                 with suppress(KonductorError):
                     await repeated.release()

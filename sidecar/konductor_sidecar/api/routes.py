@@ -118,7 +118,7 @@ class Routes:
         if "/" not in target:  # the OpenAPI document has name and key in one parameter, as `table%2Fcustomers`
             target = re.sub("%2F", "/", target, count=1, flags=re.IGNORECASE)
         name, key = split_key(target)
-        log_typo(target)
+        log_typo(target)  # only logs, if the key looks like a typo
         return await handler(ObjectRef(kind, self._namespace, name, key), Body(request.body))
 
     def _unknown(self, path: str) -> Refusal:
