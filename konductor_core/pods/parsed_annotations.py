@@ -361,17 +361,9 @@ def _refuse_other_timeout(values: AnnotationValues, parsed: ParsedAnnotations) -
     """Raise `InvalidInput` for `wait-timeout` on a pod that only acquires, and for `acquire-timeout` in reverse."""
     is_waiting = bool(parsed.conditions or parsed.waits)
     if parsed.acquires and not is_waiting:
-        wrong, right, doing = (
-            Annotation.WAIT_TIMEOUT,
-            Annotation.ACQUIRE_TIMEOUT,
-            "waits only for locks or permits",
-        )
+        wrong, right, doing = Annotation.WAIT_TIMEOUT, Annotation.ACQUIRE_TIMEOUT, "waits only for locks or permits"
     elif is_waiting and not parsed.acquires:
-        wrong, right, doing = (
-            Annotation.ACQUIRE_TIMEOUT,
-            Annotation.WAIT_TIMEOUT,
-            "acquires nothing",
-        )
+        wrong, right, doing = Annotation.ACQUIRE_TIMEOUT, Annotation.WAIT_TIMEOUT, "acquires nothing"
     else:
         return
     if wrong in values:
