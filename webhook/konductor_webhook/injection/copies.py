@@ -1,7 +1,7 @@
 """Handles copies of injected pods, such as those of `kubectl debug --copy-to`.
 
 A copy has the original's containers and variables, but no owner, and it lacks the labels or the annotations. Left as it
-is, it could arrive at a barrier in the original's name.
+is, it could *arrive* in the original's name: a barrier or wait group would count it as the original.
 """
 
 from __future__ import annotations
@@ -37,6 +37,8 @@ def as_copy(pod: Json) -> Json:
     """
     copy = KubeObject(pod)
     spec, annotations = copy.spec, copy.annotations
+    # An original has an owner, or has both the webhook's label and its annotations. An original whose name is yet to
+    # be generated may have got no annotation.
     has_annotations = WORK in annotations or Annotation.STATUS in annotations or not copy.name
     if copy.owners or (has_annotations and COORDINATED_LABEL in copy.labels):
         return pod

@@ -1,7 +1,8 @@
 """Gives a pod without a sidecar the files with its fencing tokens and slots.
 
-The controller acquires for such a pod, and writes the grants to its annotations. A downward API volume shows those
-annotations as files.
+A *fencing token* is a number that is higher than that of the lock's previous holder. A *slot* is a permit with a name.
+The controller acquires for such a pod, and writes both (its *grants*) to the pod's annotations. A downward API volume
+shows those annotations as files.
 """
 
 from __future__ import annotations

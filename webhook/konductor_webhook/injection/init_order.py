@@ -1,4 +1,8 @@
-"""Checks of a pod's own init containers against its locks and barriers: refusals of `acquire-for`, and warnings."""
+"""Checks of a pod's own init containers against its locks and barriers: refusals of `acquire-for`, and warnings.
+
+`plan.requested` is the pod's parsed annotations. `plan.ordinary` are the pod's own init containers, without those that
+`init-first` or a service mesh puts first or last.
+"""
 
 from __future__ import annotations
 
@@ -22,21 +26,21 @@ __all__ = ["check_scope", "order_warnings"]
 def check_scope(plan: Plan, spec: Json) -> None:
     """Raise `InvalidInput` if `acquire-for`, which lists the containers that need the locks, has no clear meaning."""
     requested = plan.requested
-    init = plan.ordinary
+    init_containers = plan.ordinary
     if not requested.acquire_for:
         return
-    app = [container["name"] for container in named(spec, "containers", "spec.")]
-    known_names = [*(container["name"] for container in init), *app]
+    app_names = [container["name"] for container in named(spec, "containers", "spec.")]
+    known_names = [*(container["name"] for container in init_containers), *app_names]
     for name in requested.acquire_for:
         if name not in {"*", *known_names}:
             _refuse_name(name, requested, spec, known_names)
-    sidecars = [container["name"] for container in init if is_sidecar(container)]
-    if plan.releases_after_init:
+    sidecars = [container["name"] for container in init_containers if is_sidecar(container)]
+    if plan.releases_after_init:  # `acquire-for` names only init containers
         _check_release(requested, sidecars)
     elif requested.early_release:
-        for name in (*sidecars, *app):
+        for name in (*sidecars, *app_names):
             is_covered = "*" in requested.acquire_for or name in requested.acquire_for
-            if is_covered and name not in requested.releases_after(app):
+            if is_covered and name not in requested.releases_after(app_names):
                 _refuse(f"covers {name}, for which {Annotation.EARLY_RELEASE} does not wait: leave out one of them")
 
 
@@ -88,6 +92,7 @@ def order_warnings(plan: Plan) -> Iterator[str]:
             f"{subject} outside {mutex.id}: list the containers that need the lock in {Annotation.ACQUIRE_FOR}; "
             "list only the app to keep this order"
         )
+    # A start barrier is one at which the pod both arrives and waits, so that several pods start together.
     barrier = next((arrive for arrive in requested.arrives if requested.meets_at(arrive)), None)
     if barrier:
         yield (

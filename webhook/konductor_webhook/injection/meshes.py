@@ -22,6 +22,8 @@ def mesh_warnings(metadata: Json, spec: Json, defaults: Defaults) -> Iterator[st
         settings |= {**mapping(source, "labels", "metadata."), **mapping(source, "annotations", "metadata.")}
     for mesh in MESHES:
         is_injected = mesh.proxy in app_names or bool({mesh.redirect, mesh.validator} & init_names)
+        # `mesh.wanted` are the settings that turn the proxy on or off. `mesh.native` ends the name of the setting that
+        # makes the proxy a native sidecar.
         switch = next((settings[name] for name in mesh.wanted if name in settings), "false")
         is_native = any(str(name).endswith(mesh.native) and value == "true" for name, value in settings.items())
         if mesh.proxy in init_names:  # a native sidecar runs as long as any container needs it
@@ -29,9 +31,9 @@ def mesh_warnings(metadata: Json, spec: Json, defaults: Defaults) -> Iterator[st
         may_block_redis = is_injected or (switch not in {"false", "disabled"} and not is_native)
         if not may_block_redis:
             continue
-        excluded = str(annotations.get(mesh.excluded) or "")
-        if missing := [str(port) for port in defaults.redis_ports if not _includes_port(excluded, port)]:
-            value = ",".join([excluded, *missing] if excluded else missing)
+        excluded_ports = str(annotations.get(mesh.excluded) or "")
+        if missing := [str(port) for port in defaults.redis_ports if not _includes_port(excluded_ports, port)]:
+            value = ",".join([excluded_ports, *missing] if excluded_ports else missing)
             unless = "" if is_injected else ", unless it is a native sidecar"
             yield (
                 f"Redis may be out of reach before {mesh.proxy} starts and after it ends{unless}: "

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 __all__ = ["RUN_MOUNT", "moved_mounts", "with_mount"]
 
 RUN_MOUNT: Final = {"name": VOLUME_NAME, "mountPath": RUN_DIRECTORY, "readOnly": True}
+"""The mount of the volume with the pod's *grants*: files with the token and the state of each of its locks."""
 
 _FALLBACKS: Final = {
     RUN_DIRECTORY: ("KONDUCTOR_RUN_DIRECTORY", "/konductor-run"),

@@ -34,6 +34,7 @@ def within_pod(
     pod_requests = mapping(pod_resources, "requests", "spec.resources.")
     pod_limits = mapping(pod_resources, "limits", "spec.resources.")
     pod_level_names = pod_requests.keys() | pod_limits.keys()
+    # `fit` moves an amount into the LimitRange's bounds, and `size_of` returns a quantity in thousandths.
     # Start with the usual amounts of the pod-level resources that a LimitRange demands. `amounts` override them.
     usual = (
         amount for amount in (*RESOURCES, *defaults.resources) if amount.resource in pod_level_names & limits.demanded
@@ -46,7 +47,7 @@ def within_pod(
         # A pod without a request has no room to spare: the API server sets it to the sum of its own containers.
         pod_request = size_of(pod_requests.get(name, 0))
         room = pod_request - _requested(spec, name, limits, beside_app=has_sidecar)
-        if has_sidecar:  # the keeper also runs beside another added container
+        if has_sidecar:  # Konductor's sidecar also runs beside another added container, so each gets half
             room = min(room, (pod_request - _requested(spec, name, limits, beside_app=False)) // 2)
         request = min(amount.request, limit, quantity(name, max(0, room)), key=size_of)
         chosen[name] = replace(amount, request=request, limit=limit)

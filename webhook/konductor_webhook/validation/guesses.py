@@ -28,6 +28,7 @@ __all__ = ["guess_warnings", "objects_to_read"]
 
 def objects_to_read(namespace: str, requested: ParsedAnnotations) -> list[ObjectRef]:
     """Return the resources on which the `guess_warnings` of a pod depend."""
+    # `behind_kind` finds a name like `semaphore/db`, which begins with a kind. `parent` is a reference without its key.
     refs = [ref.parent for ref in _named_objects(namespace, requested) if behind_kind(ref)]
     if requested.priority > 0:
         refs += _locks(namespace, requested)
