@@ -1,7 +1,7 @@
 """Notices that a pod's own containers have exited, about a second before the kubelet does.
 
-With `early-release`, the keeper then releases the pod's locks at once. It sees the containers' processes because the
-pod shares one process namespace.
+With `early-release`, the *keeper* (Konductor's sidecar) then releases the pod's locks at once. It sees the containers'
+processes because the pod shares one process namespace.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 The kubelet starts this container only after that success. The next holder waits meanwhile, so this imports next to
 nothing, and waits neither for the keeper nor for Redis.
+
+The *keeper* is the sidecar that renews the pod's *leases*, which are its granted locks and permits.
 """
 # ruff: noqa: PTH123 - pathlib is slow to import
 

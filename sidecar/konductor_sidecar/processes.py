@@ -1,4 +1,7 @@
-"""The processes of the keeper's pod, found in /proc. Those of other pods and of the node may be visible there too."""
+"""Finds and signals a pod's processes in /proc, for the *keeper*: Konductor's sidecar in that pod.
+
+The processes of other pods and of the node may be visible there too.
+"""
 
 from __future__ import annotations
 

@@ -2,7 +2,8 @@
 
 The program runs as process 1 of its container, where the kernel drops signals that have no handler. So the handlers are
 set before anything else is imported. Even importing `signal` would take as long as Python's own start. Until the
-handlers are set, the hook in `signal_hook` keeps the kubelet from sending SIGTERM to a keeper.
+handlers are set, the hook in `signal_hook` keeps the kubelet from sending SIGTERM to a *keeper*: the sidecar
+that runs the command `keep`, and renews the pod's locks.
 """
 
 import _signal  # type: ignore[import-not-found,unused-ignore]

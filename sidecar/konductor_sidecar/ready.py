@@ -1,4 +1,7 @@
-"""`ready`: the postStart hook or the probe of the keeper. A pod's start waits for it, so it imports next to nothing."""
+"""`ready`: the postStart hook or the probe of the *keeper*, the sidecar that renews a pod's locks.
+
+A pod's start waits for it, so it imports next to nothing.
+"""
 
 import os
 import time

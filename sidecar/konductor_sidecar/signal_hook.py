@@ -1,5 +1,7 @@
 """The keeper's postStart hook, which ends once the keeper cannot miss a SIGTERM. It imports next to nothing.
 
+The *keeper* is the sidecar that renews a pod's locks, and releases them on SIGTERM.
+
 The kernel drops a signal to process 1 of a container unless the process handles or blocks it, and a pod gets only one
 SIGTERM. No program can set a handler before it runs. But the kubelet stops no container during its postStart hook.
 """
