@@ -114,7 +114,7 @@ class FunctionLoader:
         if name == RESERVE:
             return ""  # it only occupies memory, so nothing needs it, and nothing is freed for it
         for freeing_command in (("FUNCTION", "DELETE", RESERVE), ("SCRIPT", "FLUSH")):
-            # A `problem` is left from the last attempt, so freeing has been tried and has not helped.
+            # Without a `problem` from the last check, a master that is out of memory has only just become full.
             if not self.problem and any(isinstance(error, OutOfMemoryError) for error in errors):
                 await self._redis_servers.run(*freeing_command, masters=True)
                 errors = await self._try_to_load(name)

@@ -403,8 +403,9 @@ def _with_phase_of_newest_run(keys: KeysStatus | None, status: Status | None) ->
     """Return a snapshot for the metrics, in which a keyed barrier has the phase of its newest key.
 
     Each key is one run of a pipeline, and the alert for a failed barrier should follow the latest. Two sorts of runs do
-    not count: one that was skipped for a newer one (*superseded*), and a failed one after which a later run has
-    succeeded. The timeout of the keyed barrier itself means nothing. Any other snapshot is returned as it is.
+    not count: one that a mutex's `onConflict` has skipped or cancelled (*superseded*), and a failed one that nothing
+    waits for, and after which a later run has succeeded. The timeout of the keyed barrier itself means nothing. Any
+    other snapshot is returned as it is.
     """
     if keys is None or not isinstance(status, BarrierStatus):
         return status

@@ -105,7 +105,8 @@ class LostLeaseHandler:
         counts: Counter[str] = Counter()
         for uid, losses in self._lost.items():
             pod = self._live_pod(uid)
-            if pod is None or pod.lease_use.has_released:  # after `early-release`, a pod needs no lease
+            # A pod needs no lease once it has released early: after its init containers, or when it became ready.
+            if pod is None or pod.lease_use.has_released:
                 continue
             if any(ref in pod.acquires for ref in losses):
                 counts[pod.key.namespace] += 1

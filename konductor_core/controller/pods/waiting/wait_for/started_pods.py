@@ -119,5 +119,5 @@ async def _read_revision(api: KubernetesClient, pod: KubePod) -> tuple[Revision,
 
 def _parse_annotations(pod: KubePod, scheduled: datetime | str) -> ParsedAnnotations:
     """Return what a replacement of the pod will wait for. Raises `InvalidInput`."""
-    # The webhook normally replaces the variables in the annotations, but it has not seen a pod from a bypass.
+    # The webhook normally replaces the variables in the annotations, but a pod that it has not seen still has them.
     return ParsedAnnotations.from_annotations(Variables(pod.labels, pod.annotations, scheduled).replaced())
