@@ -15,6 +15,7 @@ NAMES: Final = (
     "uncontended",
     "released",
     "instructions",
+    "footprint",
     "kinds",
     "keys",
     "many_keys",

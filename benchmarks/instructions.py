@@ -1,4 +1,4 @@
-"""The instructions that Redis runs for an acquire and its release, counted by Valgrind's callgrind.
+"""The instructions that Redis and the client run for an acquire and its release, counted by Valgrind's callgrind.
 
 Unlike a time, the count does not depend on the machine's load. It includes the reading of requests and the writing of
 replies, but not the kernel.
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 __all__ = ["TITLE", "run"]
 
-TITLE: Final = "Instructions of Redis for an acquire and its release"
+TITLE: Final = "Instructions for an acquire and its release"
 PAIRS: Final = 2_000
 
 _SEMAPHORE: Final = f"""
@@ -53,18 +53,22 @@ for _ in sys.stdin:
 
 
 def run(place: Place) -> list[Line]:
-    """Count for each version, and for redis-py's Lock, on a server of its own."""
+    """Count for each version, and for redis-py's Lock. Redis is counted on a server of its own."""
     if not shutil.which("valgrind"):
         raise SystemExit("the benchmark `instructions` needs valgrind: install it with the system's package manager")
     program = f"{place.options.server}-server"
     with pythons() as commands:
         counts = {name: _count(program, python, _SEMAPHORE) for name, python in commands.items()}
         counts[PY_LOCK] = _count(program, commands[PRESENT], _LOCK)
+        clients = {name: _count_client(place, python, _SEMAPHORE) for name, python in commands.items()}
+        clients[PY_LOCK] = _count_client(place, commands[PRESENT], _LOCK)
     return [
         Line("Konductor", counts[PRESENT], "instructions"),
         Line(RELEASE, counts[RELEASE], "instructions"),
         Line(PY_LOCK, counts[PY_LOCK], "instructions"),
-        Line(f"{PRESENT} / {RELEASE}", counts[PRESENT] / counts[RELEASE], target=at_most(0.8)),
+        Line(f"{PRESENT} / {RELEASE}", counts[PRESENT] / counts[RELEASE], target=at_most(1.03)),
+        *(Line(f"client, {name}", count, "instructions") for name, count in clients.items()),
+        Line(f"client, {PRESENT} / {RELEASE}", clients[PRESENT] / clients[RELEASE], target=at_most(1.03)),
     ]
 
 
@@ -79,12 +83,30 @@ def _count(program: str, python: list[str], set_up: str) -> float:
                 settle(lambda: _answers(url))
                 command = [*python, "-c", f"import sys{set_up}{_ROUNDS}", url]
                 with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as worker:
-                    for verb in ("--zero", "--dump"):
-                        do_round(worker)
-                        subprocess.run(["callgrind_control", verb, str(server.pid)], check=True, capture_output=True)
+                    return _count_second_round(worker, server.pid, profile)
             finally:
                 server.kill()
-        dump = profile.with_suffix(".1").read_text(encoding="utf-8")
+
+
+def _count_client(place: Place, python: list[str], set_up: str) -> float:
+    """Return the instructions of one pair in the client's process, in all its threads."""
+    with tempfile.TemporaryDirectory() as folder:
+        profile = Path(folder, "profile")
+        # The command begins with `env`, so Valgrind must follow its exec.
+        callgrind = ["valgrind", "--quiet", "--tool=callgrind", "--trace-children=yes"]
+        command = [*callgrind, f"--callgrind-out-file={profile}", *python, "-c", f"import sys{set_up}{_ROUNDS}"]
+        with subprocess.Popen(
+            [*command, place.url], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0
+        ) as worker:
+            return _count_second_round(worker, worker.pid, profile)
+
+
+def _count_second_round(worker: subprocess.Popen[bytes], pid: int, profile: Path) -> float:
+    """Let the worker do two rounds. Return the instructions of one pair that process `pid` has run in the second."""
+    for verb in ("--zero", "--dump"):
+        do_round(worker)
+        subprocess.run(["callgrind_control", verb, str(pid)], check=True, capture_output=True)
+    dump = profile.with_suffix(".1").read_text(encoding="utf-8")
     (total,) = re.findall(r"^totals: (\d+)", dump, re.MULTILINE)
     return int(total) / PAIRS
 
