@@ -109,7 +109,8 @@ class AnnotationValues(Mapping[str, str]):
     def targets_with_amounts(self, annotation: Annotation, kind: Kind) -> tuple[tuple[Target, int | None], ...]:
         """Return a list of `name/key=amount`, with key and amount optional, as targets and permits.
 
-        The permits are None for a semaphore without a number.
+        The amount is a number of permits for a semaphore, and the mode `read` or `write` for a read-write lock. The
+        permits are None for a semaphore without a number.
         """
         what = f"annotation {annotation}"
         permits: dict[Target, int | None] = {}

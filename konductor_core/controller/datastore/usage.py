@@ -156,7 +156,8 @@ class UsageReader:
     async def clear(self, namespace: str, *, keep_leases: bool = False) -> None:
         """Delete all keys of a namespace, also those that Konductor did not write.
 
-        With `keep_leases`, the leases stay that a deleted custom resource leaves to a new one of the same name.
+        When a custom resource is deleted, its leases stay for a minute, so that a new one of the same name can take
+        them over. `keep_leases` spares those. The script knows such an object by the field `former` in its hash.
         """
         for server, load in (await self.loads()).items():
             if not load.is_master:

@@ -128,7 +128,8 @@ class GuestAccessManager:
     async def access_of(self, guest: str) -> AsyncIterator[frozenset[str]]:
         """Yield a guest's hosts to a block that writes the guest's user. Raises `Unavailable`.
 
-        No check changes users until the block has ended.
+        If a host has invited the guest since the last check, the Redis Functions are told of that first. No check
+        changes users until the block has ended.
         """
         async with self._changing_access:
             for host in tuple(self._hosts):
@@ -259,12 +260,14 @@ class GuestAccessManager:
         secret = self._secrets.get(host)
         if secret is None:
             return
+        # A guest that is no longer invited keeps its access while it has a lease, which it must renew and release.
         to_list = self._announced[host]
         if leaving := self._guests_of(host) - to_list:
             to_list |= await self._guests_with_leases(host, leaving)
         if self._granted.get(host, frozenset()) != to_list:
             self._granted[host] = to_list
-            self._check_wanted.set()
+            self._check_wanted.set()  # the next check changes the users of those guests
+        # Once the Secret lists the right guests, the list from the former cluster is no longer needed.
         if host in self._inherited and secret.guests == to_list:
             self._end_inheritance(host)
         if secret.guests != to_list:
@@ -295,6 +298,7 @@ class GuestAccessManager:
             if isinstance(status, PermitStatus) and status.holders_total:
                 holding |= {use.namespace for use in status.namespaces if use.in_use}
                 holding |= {lease.namespace or namespace_by_pod_uid.get(lease.uid, "") for lease in status.holders}
+        # The namespace's marker in Redis is missing from a loss of data until the restore.
         has_its_data = await self._store.run(namespace_markers.is_marked(host))
         return among & holding if has_its_data else among
 

@@ -124,6 +124,7 @@ class Job:
         Once the Job's deletion has begun, further successes are ignored: they may be pods that the deletion has
         stopped.
         """
+        # Reports come from the watch and from reads, so a later one may be older. A Job never goes backwards.
         is_outdated = (before.outcome and not self.outcome) or before.succeeded > self.succeeded
         latest = replace(before, gone=self.gone) if is_outdated else self
         if not latest.outcome:  # an unfinished Job ends only by its deletion, whose first time counts
@@ -135,7 +136,10 @@ class Job:
 
     @classmethod
     def progress_of(cls, job: KubeJob) -> Job:
-        """Return a Job with only the fields that show, together with its pods, whether it was stopped or superseded."""
+        """Return a Job with only the fields that show, together with its pods, why it has ended without success.
+
+        It may have been stopped, or skipped in favour of another Job by a mutex's `onConflict` (*superseded*).
+        """
         return cls(
             namespace=job.namespace,
             name=job.metadata["name"],
@@ -199,12 +203,14 @@ def _templates(text: str) -> tuple[bool, tuple[Attempt, ...]]:
         first_pod = Attempt.of(pod_of(job))
         if first_pod is None:  # the Job's pods arrive nowhere
             return False, ()
-        # An annotation may use the index without an effect on arrivals. One template is then enough.
+        # An annotation may use the index without an effect on arrivals. Pod 1 then differs from pod 0 only in its
+        # index, and one template is enough.
         if not by_index or Attempt.of(pod_of(job, index=1)) == replace(first_pod, index="1"):
             return False, (first_pod,)
         pods = (Attempt.of(pod_of(job, index=index)) for index in range(min(job.size, MAX_TEMPLATES)))
         return True, tuple(replace(pod, uid=f"{pod.uid}/{pod.index}") for pod in pods if pod)
-    except InvalidInput:  # the webhook refuses its pods, or something else gives them a label that they need
+    except InvalidInput:
+        # The webhook refuses such pods, or they use `$(label:…)` for a label that is added only when they are created.
         return by_index, ()
 
 

@@ -140,7 +140,11 @@ def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
 
 
 def role_in_hold(metadata: Json, requested: ParsedAnnotations, job: PodJob) -> PodRole:
-    """Return a pod's part in its `hold-until` lock. `metadata` must include the `work_annotations`."""
+    """Return a pod's role in its *hold*: a lock that, with `hold-until`, passes from pod to pod of a Job or pipeline.
+
+    Redis uses the role to tell a pod that replaces another from one that works beside it. `step` names the work that
+    the pod does. `metadata` must include the `work_annotations`.
+    """
     annotations = mapping(metadata, "annotations", "metadata.")
     step = annotations.get(WORK, "")
     job_name, job_uid = job_of(metadata)
@@ -253,6 +257,9 @@ def uses_redis(
     If the pod has the annotation `connect`, that names the containers. Otherwise all get the connection, with one
     exception: if `is_strict` and the pod asks for coordination, a container must mention koncli or Konductor in its
     image, command or variables. The variables named in `added` do not count, because all containers get them.
+
+    `is_strict` is the installation's setting `connect: detected`, which keeps the password of Redis from an app whose
+    coordination is done by the added containers.
     """
     if requested.connect is not None:
         return requested.connect == ("*",) or container["name"] in requested.connect

@@ -62,6 +62,7 @@ class LeaseOrRequest:
         is_bound = bool(self.grace_ms)
         if self.is_shared or is_bound:
             return False
+        # The holder is a plain pod name such as `db-0` if it has no suffix that identifies a process.
         return _pod_name_in(self.holder) == split_guest(self.holder)[1]
 
 
@@ -113,6 +114,11 @@ class LeaseIndex:
         return after - before
 
     def _holdings_in(self, key: ObjectRef, status: PermitStatus) -> frozenset[LeaseOrRequest]:
+        """Return an entry for each pod that uses a lease of an object, and for each request in its queue.
+
+        A lease's `users` are its `members` if several share it, and else its only holder. A user with a `client` is a
+        program in the pod, as opposed to the pod's annotations.
+        """
         leases = {
             LeaseOrRequest(
                 key,

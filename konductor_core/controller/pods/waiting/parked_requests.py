@@ -232,6 +232,7 @@ class ParkedRequestManager:
         if parked_pod is None:
             return
         if after is None or after.uid != before.uid or not after.is_active:
+            # The pod has ended. Cancel its request, unless it cannot have one because it may not use the namespace.
             is_known_to_redis = parked_pod.state in {Code.QUEUED, Code.GRANTED, BOUND}
             self._forget(parked_pod, cancels=self._is_invited(parked_pod) or is_known_to_redis)
         elif parked_pod.pod.is_bound and SCHEDULING_GATE not in after.gates:
@@ -334,6 +335,7 @@ class ParkedRequestManager:
             await self._emit_once(parked_pod, "AcquireFailed", f"cannot acquire {parked_pod.request.what}: {error}")
             return
         if code in {Code.QUEUED, Code.ABSENT}:
+            # A request for an object that does not exist (`ABSENT`) also waits, until the object is created.
             # The heartbeat is due at once, because only its reply shows whether the queue has granted the request.
             parked_pod.state, parked_pod.due_at = Code.QUEUED, 0.0
         elif code == Code.GRANTED:
@@ -344,7 +346,8 @@ class ParkedRequestManager:
 
     async def _give_up(self, parked_pod: _ParkedPod, error: KonductorError) -> None:
         """Handle a request that has lost to other work: Redis has answered with `Superseded` or `LeaseLost`."""
-        if not parked_pod.pod.is_bound:  # let the pod start: its acquire container will exit with the error's code
+        if not parked_pod.pod.is_bound:
+            # The pod has a sidecar. Let it start: its acquire container will exit with the error's code.
             await self._store.run(parked.cancel(parked_pod.request, "abandoned"))
             parked_pod.state, parked_pod.due_at = TAKEN, inf
         else:
@@ -420,6 +423,8 @@ class ParkedRequestManager:
         if pod.node:
             parked_pod.scheduled_at = parked_pod.scheduled_at or self._now()
             waited_s = self._now() - parked_pod.scheduled_at
+        # Use the rule for pods whose containers do not start. No container has begun here, and a start at the time 0
+        # makes `now` the time that the pod has waited.
         start = FailedStart(pod, container="", since=0.0, has_pulled=parked_pod.has_pulled)
         is_node_ready = pod.node not in self._nodes
         start, verdict = await judge_with_events(self._api, start, held=(), now=waited_s, is_node_ready=is_node_ready)
@@ -457,6 +462,7 @@ def _parked_pod_for(pod: Pod, installation: str) -> _ParkedPod | None:
         return None
     requested, home = pod.requested, pod.key.namespace
     try:
+        # With `hold-until`, the lock belongs to the pod's Job or pipeline, under a holder name of its own.
         hold_holder = requested.hold_holder(pod.job, pod.job_uid)
         request = parked.request_for(
             tuple(keys_of(acquire.ref(home)) for acquire in requested.acquires),
@@ -466,6 +472,7 @@ def _parked_pod_for(pod: Pod, installation: str) -> _ParkedPod | None:
             uid=pod.uid,
             ttl_ms=UNBOUND_TTL if pod.is_bound else requested.ttl_ms,
             priority=requested.priority,
+            # The stamp tells a mutex with `onConflict` which of two Jobs is newer.
             job=pod.stamp.for_annotations(pod.uid, is_final=pod.can_fail or not pod.is_bound),
             is_hold=bool(hold_holder),
             role=pod.role,

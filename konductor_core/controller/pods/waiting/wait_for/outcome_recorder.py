@@ -59,6 +59,7 @@ class _TrackedDependent:
         """Return whether a Job's outcome counts for the dependent through `target`. False until that is listed."""
         if target not in self.listings or not job.counts_for(target.name, self.dependent.run):
             return False
+        # The Job is one that the target means. Whether it existed together with the dependent decides the rest.
         has_coexisted = self.listings[target].has_coexisted(job.uid, entry.seen_version)
         return self.dependent.accepts_outcome(job, has_coexisted=has_coexisted)
 
@@ -154,7 +155,7 @@ class OutcomeRecorder:
             self._unproven.forget(ref)
             return None
         dependent = tracked.dependent
-        readable_targets = [
+        readable_targets = [  # a target in another namespace needs that namespace's permission
             target for target in dependent.targets if self._state_reader.may_read(target, ref.namespace)
         ]
 
@@ -174,7 +175,7 @@ class OutcomeRecorder:
                 # A proof `covers` the outcomes that count for its dependent.
                 if not any(proof.covers(entry.stored or JobOutcome(job)) for proof in proofs):
                     uids_without_proof.add(job.uid)
-                if entry.stored is None:
+                if entry.stored is None:  # no WaitRecord has the Job's outcome yet
                     jobs_without_outcome.append(target._replace(name=job.name))
 
         is_proven = not uids_without_proof or await self._write_proof(tracked, uids_without_proof)
@@ -233,8 +234,9 @@ class OutcomeRecorder:
         if self._cache.is_terminating(namespace):  # also true for a namespace that the watch has yet to show
             return False
         owner = self._cache.namespaces.items[namespace]
+        # Check each Job's state against its pods. If that leaves it provisional (*unverified*), and this replica has
+        # `seen` the Job itself, then its outcome must be written again later.
         jobs = await self._jobs.verify(namespace, entries)
-        # An unverified state is provisional, so its outcome must be written again later.
         is_done = not any(
             entry.seen and job.observed_state.is_unverified for entry, job in zip(entries, jobs, strict=True)
         )
@@ -281,6 +283,7 @@ class OutcomeRecorder:
         for outcome in earlier:
             record = self._records.table.items.get(outcome_key(namespace, outcome.job))
             runs = self._records.runs_of(outcome)
+            # `runs` are those of the dependents that rely on the outcome. A repeat of another run leaves it valid.
             if record and any(is_of_run(repeat.observed_state.run, run, is_selected=False) for run in runs):
                 await self._records.delete(record)
 

@@ -52,7 +52,8 @@ class OutdatedPodDeleter:
         ):
             return unmet
         if outdated.remedy:
-            # The user keeps the pod at its revision on purpose, so a Job that may yet succeed needs no warning.
+            # We must not delete the pod: the user keeps it at its revision on purpose, as with `OnDelete` or a
+            # `partition`. So only advise, and only for Jobs that are missing or have failed, not for `pending` ones.
             futile_waits = [condition for condition in job_waits if condition.outlook != "pending"]
             return _with_remedy(unmet, futile_waits, outdated.remedy)
         message = (
