@@ -40,7 +40,7 @@ def nudges(driver: Driver, channel: str, interval: float) -> Generator[tuple[Kin
             try:
                 message = session.perform(Listen(channel, max(0.0, quiet_at - boottime())))
             except RedisError as error:
-                reraise_interruption(error)
+                reraise_interruption(error)  # do not swallow what a signal handler has raised
                 sleep(retry_budget.pause(error, driver.failure(error)))
                 continue
             if message is None and boottime() < quiet_at:

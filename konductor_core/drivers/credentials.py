@@ -89,7 +89,7 @@ Credentials: TypeAlias = _FromSettings | _Provided
 
 
 def _provider_failure(error: Exception) -> AuthenticationError:
-    reraise_interruption(error)
+    reraise_interruption(error)  # do not swallow what a signal handler has raised
     return NoCredentialsError(f"{type(error).__name__}: {error}")
 
 

@@ -1,6 +1,8 @@
 """Classifies the errors of connections and servers, and translates them into Konductor's errors, with hints.
 
 Only this module depends on the error texts of servers, redis-py and OpenSSL.
+
+A *guest* is a namespace that uses the locks of another namespace, its *host*.
 """
 
 from __future__ import annotations
@@ -59,7 +61,11 @@ class UnacknowledgedError(exceptions.ResponseError):
 
 
 class NoMasterError(exceptions.ConnectionError):
-    """No Sentinel has named a master. `problems` are the errors of those that could not be asked."""
+    """No Sentinel has named a master.
+
+    `problems` has one error for each Sentinel that could not be reached, refused the request, or has promoted a replica
+    without naming it. A Sentinel that merely knows no usable master adds none.
+    """
 
     def __init__(self, problems: list[RedisError]) -> None:
         super().__init__(f"no master: {'; '.join(map(str, problems))}")
@@ -81,7 +87,7 @@ def normalized(error: Exception, server: tuple[str, int] | str | None, *, is_new
     `is_new` says that the connection has sent no command yet. Raises a signal handler's exception that looks like an
     error of a connection, or that redis-py has turned into one.
     """
-    reraise_interruption(error)
+    reraise_interruption(error)  # do not swallow what a signal handler has raised
     text = str(error)
     cause = error.__context__
     # If redis-py has wrapped an `OSError`, and quotes its text, go by that original.
@@ -371,7 +377,11 @@ def _diagnose(error: Exception, text: str, url: RedisUrl) -> _Diagnosis | None:
 
 
 def _no_master(problems: list[RedisError], url: RedisUrl) -> _Diagnosis:
-    """Return why no Sentinel has named a master. `problems` are the errors of those that could not be asked."""
+    """Return why no Sentinel has named a master.
+
+    `problems` has one error for each Sentinel that could not be reached, refused the request, or has promoted a replica
+    without naming it.
+    """
     if any(isinstance(problem, AuthenticationError) for problem in problems):
         return _Diagnosis(
             "has Sentinels that refuse the password, or the lack of one", "set KONDUCTOR_SENTINEL_PASSWORD"

@@ -91,7 +91,7 @@ class Options(NamedTuple):
     @property
     def wait_ms(self) -> int:
         """The milliseconds that WAIT may take. Its reply must come before the socket's timeout."""
-        return max(1, int(self.timeout * 500))
+        return max(1, int(self.timeout * 500))  # half of the timeout, which is in seconds
 
     def of(self, target: Target, login: tuple[str, ...], seconds: float) -> dict[str, Any]:
         """Return redis-py's arguments for one connection, with timeouts of at most `seconds`.

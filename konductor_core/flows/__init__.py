@@ -1,7 +1,8 @@
 """The protocol of every operation with Redis, as generators that yield steps. `protocol/steps.py` explains them.
 
-`acquisition/` has the flows of the kinds that grant permits, and `opening/` those of the kinds that open. `reading/`
-reads statuses, and `maintenance/` has the upkeep that mostly the controller, the sidecar and local runs do.
+`acquisition/` has the flows of locks and semaphores, which grant permits. `opening/` has those of barriers, wait
+groups, gates and Onces, which open for all their waiters at once. `reading/` reads statuses, and `maintenance/` has the
+upkeep that mostly the controller, the sidecar and local runs do.
 
 Modules are imported when they are first used, as in `flows.barriers.arrive`, because a program needs few of them.
 """

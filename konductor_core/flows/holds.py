@@ -3,6 +3,8 @@
 A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened. Between two pods, nobody but
 the controller renews it. The controller first renews a hold, then looks at its Job or barrier, and then concludes.
 Redis ignores the conclusion if a pod has joined the hold in between.
+
+An *epoch* identifies one life of an object, from its creation or reset to the next.
 """
 
 from __future__ import annotations

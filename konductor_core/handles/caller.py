@@ -196,7 +196,7 @@ def _user() -> str:
     try:
         return check_holder(getuser(), "user")
     except (InvalidInput, KeyError, OSError) as error:
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         return str(os.getuid())
 
 

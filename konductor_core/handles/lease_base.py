@@ -1,4 +1,7 @@
-"""What the leases for threads and for asyncio share: their fields, and the logic that does not wait."""
+"""What the leases for threads and for asyncio share: their fields, and the logic that does not wait.
+
+Work is *superseded* if it is skipped or cancelled in favour of other work, because of a mutex's `onConflict`.
+"""
 
 from __future__ import annotations
 

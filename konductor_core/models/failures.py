@@ -1,6 +1,8 @@
 """The model of a barrier's or wait group's participant that has failed, with the commands that repair it.
 
 A *participant* is a Job, an index of a Job, or a pod without a Job.
+
+Work is *superseded* if it is skipped or cancelled in favour of other work, because of a mutex's `onConflict`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The models that all kinds share: the common fields of a status, the waiters at a latch, and events."""
+"""The models that all kinds share: the common fields of a status, the waiters at a latch, and events.
+
+A *latch* is a barrier, wait group, gate or Once: an object that opens for all its waiters at once. An *epoch*
+identifies one life of an object, from its creation or reset to the next.
+"""
 
 from __future__ import annotations
 

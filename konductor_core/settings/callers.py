@@ -134,7 +134,7 @@ def has_ended(name: str) -> bool:
     except ProcessLookupError:
         return True
     except OSError as error:  # another user's process, which /proc may hide
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         return False
     # The PID exists, but shows no running process. If /proc showed its start before, it is a zombie now.
     return bool(start)
@@ -168,7 +168,7 @@ def _read_process_with_ps(pid: int) -> _Process | None:
         parent, *start, program = result.stdout.decode(errors="replace").split(maxsplit=6)
         started = timegm(strptime(" ".join(start), "%a %b %d %H:%M:%S %Y"))
     except (OSError, subprocess.SubprocessError, ValueError) as error:
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         return None
     return _Process(pid, int(parent), program.strip().rpartition("/")[2], started)
 
@@ -187,7 +187,7 @@ def _is_substitution(process: _Process) -> bool:
             if not file.stat(follow_symlinks=False).st_mode & S_IWUSR  # the writing end has the same name
         }
     except OSError as error:
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         return False
     return output.startswith("pipe:") and output in read_by_parent
 
@@ -199,7 +199,7 @@ def _is_reaper(process: _Process) -> bool:
     try:
         return process.pid == 1 and os.getsid(0) != os.getsid(1)
     except OSError as error:
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         return True
 
 
@@ -208,6 +208,6 @@ def _machine() -> str:
     try:
         identity = read("/proc/sys/kernel/random/boot_id") + os.readlink("/proc/self/ns/pid")  # noqa: PTH115 - slow import
     except OSError as error:
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         identity = os.uname().nodename
     return f"{crc32(identity.encode()):x}"

@@ -174,6 +174,8 @@ class Route(Protocol):
     def address(self, host: str, port: int) -> tuple[str, int]:
         """Return the host and port that lead to a server. Raises `OSError`."""
 
+    # A connection calls this when it is lost while connecting. koncli then ends a port-forward that leads nowhere,
+    # so that the next `address` starts a new one. If the result is True, the connection tries once more.
     def renew(self, host: str, port: int) -> bool:
         """Return whether another attempt makes sense, on a new way, after a connection was made and got no answer."""
 
@@ -253,6 +255,8 @@ class Settings(NamedTuple):
         given = {name: value for name, value in (flags or {}).items() if value is not None}
         values: dict[str, Any] = {}
         file = _read_file(env)
+        # Under `koncli exec`, KONDUCTOR_HOLDER may be a name that koncli has made up for the locks that it holds.
+        # Hide that name, so that it does not become the default holder for all other objects.
         env = ExecHolders.read(env).hide(env)
         for name, (variables, reader) in SOURCES.items():
             dashed = _dashed(name)

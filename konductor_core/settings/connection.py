@@ -86,7 +86,7 @@ def _read(directory: str, name: str) -> str:
         with open(os.path.join(directory, name), encoding="utf-8") as file:  # noqa: PTH118, PTH123 - pathlib is slow to import
             return file.read()
     except (OSError, UnicodeDecodeError) as error:
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         return ""
 
 

@@ -41,7 +41,7 @@ class ExecHolders(NamedTuple):
         try:
             record = cls(tuple((namespace, ref, check_holder(holder)) for namespace, ref, holder in json.loads(text)))
         except (TypeError, ValueError, InvalidInput) as error:
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             raise InvalidInput(f"{VARIABLE} {quoted(text)} is not what koncli exec has written: unset it") from None
         return record if env.get("KONDUCTOR_HOLDER") in record.names else cls()
 
@@ -51,7 +51,7 @@ class ExecHolders(NamedTuple):
         return [holder for _, _, holder in self.leases]
 
     def of(self, namespace: str, ref: str) -> str | None:
-        """Return the holder under which an exec holds an object like `mutex/x`, or None."""
+        """Return the holder name under which an enclosing koncli holds an object like `mutex/x`, or None."""
         for its_namespace, its_ref, holder in self.leases:
             if (its_namespace, its_ref) == (namespace, ref):
                 return holder

@@ -186,6 +186,9 @@ All kinds:
                                                   the leases of its keys, with key and limit; TTL 7 days
     o:state                               channel `open|failed|progress <epoch> <cycle> <count> <target>`,
                                                   `reset|deleted|defined|look <epoch>`
+
+An *epoch* identifies one life of an object, from its creation or reset to the next. A *mirror* is a custom resource
+that the controller creates for an object made with koncli or Python.
 """
 
 from __future__ import annotations
@@ -465,4 +468,4 @@ class ObjectKeys:
 
 def keys_limit(kind: Kind) -> int:
     """Return the most keys that a keyed object may have. `lua/lib/key_lists.lua` enforces that."""
-    return 20_000 if kind.opens else 10_000
+    return 20_000 if kind.opens else 10_000  # barriers, wait groups, gates and Onces open; locks and semaphores do not

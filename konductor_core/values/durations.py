@@ -66,7 +66,7 @@ KEY_TTL: Final = HOUR
 """Time after which an unused key of an object that grants permits is forgotten, unless its spec has another."""
 
 OPENING_KEY_TTL: Final = 7 * DAY
-"""Time after which an unused key of an object that opens is forgotten, unless its spec has another."""
+"""Time after which an unused key of a barrier, wait group, gate or Once is forgotten, unless its spec has another."""
 
 MIN_TTL: Final = 100
 """The shortest TTL of a lease. With less, a round trip to Redis could outlast the lease."""
@@ -188,7 +188,7 @@ def _parse(text: str, what: str) -> int:
     try:
         return -(-nanoseconds(text) // 1_000_000)
     except ValueError as error:
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         raise InvalidInput(f"{what} {quoted(text)} {error}") from None
 
 
@@ -197,7 +197,7 @@ def is_duration(text: str) -> bool:
     try:
         nanoseconds(text)
     except ValueError as error:
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         return False
     return True
 

@@ -47,6 +47,7 @@ class Kind(StrEnum):
     @property
     def opens(self) -> bool:
         """True for kinds that open, false for those that grant permits. A run is the default key of what opens."""
+        # To *open* is to let all waiters continue at once, as a barrier, wait group, gate or Once does.
         return self in _OPENING
 
     @classmethod

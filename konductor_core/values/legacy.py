@@ -1,6 +1,8 @@
 """Decodes or guesses what earlier releases store only inside a name, a number or a sentence.
 
 Each function is the fallback for data that lacks a field. Clients import this module, so it imports nothing slow.
+
+Work is *superseded* if it is skipped or cancelled in favour of other work, because of a mutex's `onConflict`.
 """
 
 from __future__ import annotations

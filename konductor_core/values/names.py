@@ -2,6 +2,8 @@
 
 Every name passes one of the `check_*` functions before it reaches Redis. Each returns its argument, or raises
 `InvalidInput` with the value and the remedy.
+
+A *guest* is a namespace that uses the locks of another namespace, its *host*.
 """
 
 from __future__ import annotations

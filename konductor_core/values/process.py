@@ -171,5 +171,5 @@ def read(path: str) -> str:
         with open(path, encoding="utf-8", errors="replace") as file:  # noqa: PTH123 - pathlib is slow to import
             return file.read()
     except OSError as error:
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         return ""

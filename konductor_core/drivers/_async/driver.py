@@ -144,7 +144,7 @@ class AsyncDriver:
                     else:
                         result = await self._perform(step, cleanup, stop)
                 except KonductorError as error:
-                    reraise_interruption(error)
+                    reraise_interruption(error)  # do not swallow what a signal handler has raised
                     failure = error
 
     async def _perform(self, step: Any, cleanup: _Cleanup, stop: AsyncFlag | None) -> Any:  # noqa: ANN401 - any step and its result
@@ -157,7 +157,7 @@ class AsyncDriver:
         try:
             return await cleanup.session.perform(step)
         except RedisError as error:
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             raise self.failure(error) from None
 
     async def _abort(self, cleanup: _Cleanup, error: BaseException) -> None:
@@ -175,7 +175,7 @@ class AsyncDriver:
                 if call := cleanup.undos[-1].call_for(error):
                     await self.call(call, share)
             except KonductorError as failure:  # what stays in Redis expires by its TTL
-                reraise_interruption(failure)
+                reraise_interruption(failure)  # do not swallow what a signal handler has raised
             cleanup.undos = cleanup.undos[:-1]
 
     async def call(self, step: Call | Command, share: float = 1.0) -> Answer:
@@ -207,7 +207,7 @@ class AsyncDriver:
         redirections = 0
         retry_budget = RetryBudget(self.retries, servers.failover_timeout)
         while True:
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             try:
                 is_redirected = isinstance(error, MovedError) and redirections < MAX_REDIRECTIONS
                 owner = servers.follow(error, server) if server and is_redirected else None  # type: ignore[arg-type]

@@ -93,7 +93,7 @@ class AsyncServer:
             try:
                 reply = await connection.exchange(step.words, pool.timeout(until, is_reused=is_reused))
             except ResponseError as error:
-                reraise_interruption(error)
+                reraise_interruption(error)  # do not swallow what a signal handler has raised
                 reply = await self._repair(connection, step, error, until)
             acks = 0
             wanted_acks = pool.options.replicas  # as of now: the deployment may change during a wait

@@ -145,7 +145,7 @@ class Driver:
                     else:
                         result = self._perform(step, cleanup, stop)
                 except KonductorError as error:
-                    reraise_interruption(error)
+                    reraise_interruption(error)  # do not swallow what a signal handler has raised
                     failure = error
 
     def _perform(self, step: Any, cleanup: _Cleanup, stop: Flag | None) -> Any:  # noqa: ANN401 - any step and its result
@@ -158,7 +158,7 @@ class Driver:
         try:
             return cleanup.session.perform(step)
         except RedisError as error:
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             raise self.failure(error) from None
 
     def _abort(self, cleanup: _Cleanup, error: BaseException) -> None:
@@ -176,7 +176,7 @@ class Driver:
                 if call := cleanup.undos[-1].call_for(error):
                     self.call(call, share)
             except KonductorError as failure:  # what stays in Redis expires by its TTL
-                reraise_interruption(failure)
+                reraise_interruption(failure)  # do not swallow what a signal handler has raised
             cleanup.undos = cleanup.undos[:-1]
 
     def call(self, step: Call | Command, share: float = 1.0) -> Answer:
@@ -208,7 +208,7 @@ class Driver:
         redirections = 0
         retry_budget = RetryBudget(self.retries, servers.failover_timeout)
         while True:
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             try:
                 is_redirected = isinstance(error, MovedError) and redirections < MAX_REDIRECTIONS
                 owner = servers.follow(error, server) if server and is_redirected else None  # type: ignore[arg-type]

@@ -112,7 +112,7 @@ class Cluster:
                     self._map.learn(answer.reply, address)
                     return
             except RedisError as error:
-                reraise_interruption(error)
+                reraise_interruption(error)  # do not swallow what a signal handler has raised
                 last_error = error
         raise last_error
 

@@ -94,7 +94,7 @@ class Server:
             try:
                 reply = connection.exchange(step.words, pool.timeout(until, is_reused=is_reused))
             except ResponseError as error:
-                reraise_interruption(error)
+                reraise_interruption(error)  # do not swallow what a signal handler has raised
                 reply = self._repair(connection, step, error, until)
             acks = 0
             wanted_acks = pool.options.replicas  # as of now: the deployment may change during a wait

@@ -89,7 +89,7 @@ class Session:
         try:
             return self._wait(step, boottime() + min(step.connect_timeout, self._connect_timeout))
         except RedisError as error:
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             is_withdrawn = self._borrowed and self._borrowed.is_withdrawn
             if not is_full(error) and not is_withdrawn:
                 self._lost(error)
@@ -168,7 +168,7 @@ class Session:
                 if self._borrowed:
                     return self._borrowed.wait(step.keys, step.seconds)
             except RedisError as error:
-                reraise_interruption(error)
+                reraise_interruption(error)  # do not swallow what a signal handler has raised
                 if not is_full(error):
                     raise
                 self.close()
@@ -257,7 +257,7 @@ class _Blocker(Borrowed[Connection]):
         try:
             reply = self.connection.read(min(seconds, self._overdue - boottime()))
         except redis.TimeoutError as error:
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             if boottime() >= self._overdue:
                 raise
             return None

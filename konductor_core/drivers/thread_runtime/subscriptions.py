@@ -62,7 +62,7 @@ class Subscription(Borrowed["Connection"]):
         try:
             return str(self.connection.read(min(seconds, self._due - boottime()))[2])
         except RedisTimeoutError as error:
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             return None
 
     def call(self, step: Call, until: float) -> Answer | None:
@@ -85,7 +85,7 @@ class Subscription(Borrowed["Connection"]):
                 self._messages.append(str(reply[2]))
                 reply = self.connection.read(until - boottime())
         except RedisError as error:
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             self.pool.leave(self.master_identity.term)
             return None
         return reply
@@ -103,7 +103,7 @@ class Subscription(Borrowed["Connection"]):
             call_connection.exchange(("SUBSCRIBE", self._channel), pool.timeout(until))
         except BaseException as error:
             pool.drop(call_connection)
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             if isinstance(error, RedisError):
                 return False
             raise

@@ -33,7 +33,7 @@ def reserve_file(connection: object) -> bool:
         try:
             os.get_inheritable(descriptor)
         except OSError as error:  # the descriptor is free
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             needed -= 1
             if needed == 0:
                 return True

@@ -42,7 +42,7 @@ def bind(
     answer = yield Call(FUNCTIONS["permit_bind"], objects[0].meta, (*terms, *(keys.id for keys in objects)), CONFIGURED)
     if answer.reply[0] != Code.RENEWED:
         return []
-    rows = answer.reply[2:]
+    rows = answer.reply[2:]  # for each lease, the three fields of a `BoundLease`
     return [BoundLease(int(rows[i]), int(rows[i + 1]), tuple(rows[i + 2].split())) for i in range(0, len(rows), 3)]
 
 

@@ -43,6 +43,7 @@ def await_winner(lease: LeaseState) -> Flow[str]:
     Return "" when the flow is told to stop, or once the lease has ended.
     """
     pause = 0.0
+    # `Sleep` returns True if the flow was told to stop. `lease.reason` is set once the lease counts as lost.
     while not (yield Sleep(pause)) and not lease.reason and not lease.has_expired((yield Clock())):
         try:
             on_conflict, latest = yield Command(("HMGET", lease.keys.meta, "conflict", "latest"))

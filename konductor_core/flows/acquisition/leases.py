@@ -1,4 +1,10 @@
-"""Keeps a lease renewed, decides when it is lost, and reports its loss."""
+"""Keeps a lease, which is a granted lock or permit, renewed. Decides when it is lost, and reports its loss.
+
+A grant to a queued waiter is at first only a *claim*, which lasts a few seconds, because the waiter may be dead. The
+waiter's first renewal is the *confirmation*, which gives the lease its full TTL. The acquire may return before the
+reply to the confirmation has come. It then leaves a handle in `lease.confirmation`, with which a flow here reads that
+reply.
+"""
 
 from __future__ import annotations
 
@@ -60,16 +66,22 @@ def prolong(lease: LeaseState, ttl_ms: int | None = None) -> Flow[None]:
     if ttl_ms is not None:
         lease.ttl_ms = ttl_ms
         lease.deadline = min(lease.deadline, reliable_until(now, ttl_ms) if ttl_ms else math.inf)
-    if sent := lease.take_confirmation():
+    # Discard the unread reply to a confirmation. If it were read later, it would replace the deadline of this renewal.
+    if confirmation := lease.take_confirmation():
         with suppress(Unavailable):
-            yield Receive(sent, SHORTEST_TRY)  # read later, it would replace the deadline of this renewal
-    seconds = max(SHORTEST_TRY, lease.deadline - now) if now < lease.deadline else math.inf
-    renewed = yield from _renewal(lease, now, seconds)
+            yield Receive(confirmation, SHORTEST_TRY)
+    # Wait for the reply until the lease's deadline. If that has passed already, only the client's call timeout applies.
+    timeout = max(SHORTEST_TRY, lease.deadline - now) if now < lease.deadline else math.inf
+    renewed = yield from _renewal(lease, now, timeout)
     lease.deadline, lease.ttl_ms = renewed.deadline, renewed.ttl_ms
 
 
 def _renewal(lease: LeaseState, now: float, seconds: float, sent: object = None) -> Flow[LeaseState]:
-    """Renew a lease once, and note meanwhile the deadline that the renewal may give it. Return the renewed state."""
+    """Renew a lease once, within `seconds`, and return a new state with the deadline and TTL that Redis has given it.
+
+    `sent` is the handle of a confirmation that is already on its way: then only its reply is read. While the reply is
+    missing, `lease.pending_until` has the deadline that the renewal may have given the lease.
+    """
     if not sent and now < lease.deadline:
         lease.pending_until = reliable_until(now, lease.ttl_ms)
     renewed = yield from renew(
@@ -81,7 +93,8 @@ def _renewal(lease: LeaseState, now: float, seconds: float, sent: object = None)
         sent,
         member=lease.member,
         ends_with_pod=lease.ends_with_pod,
-        by_name=lease.sharing is None,  # only a client's own acquires have `sharing`
+        # Without `sharing`, this client has not acquired the lease itself, and renews it by the holder's name.
+        by_name=lease.sharing is None,
     )
     lease.is_claim, lease.pending_until, lease.failure = False, -math.inf, ""
     return renewed
@@ -89,55 +102,70 @@ def _renewal(lease: LeaseState, now: float, seconds: float, sent: object = None)
 
 def _try_timeout(ttl_ms: int) -> float:
     """Return the seconds that one renewal may take: a third of the TTL, so that there is time for another."""
+    # `/ 3000` takes a third, and turns ms into seconds. A TTL of 0 means that the lease has no end.
     return max(SHORTEST_TRY, min(ttl_ms / 3000 if ttl_ms else math.inf, LONGEST_TRY))
 
 
 def first_renewal(lease: LeaseState) -> float:
     """Return when the first renewal of a lease is due, by the boot clock."""
     if lease.confirmation:
-        return lease.deadline - CLAIM_WINDOW / 1000 + SHORTEST_TRY  # to read its reply
-    return lease.deadline - lease.ttl_ms / 1500  # two thirds of the TTL, in seconds
+        # The deadline is still the claim's, about `CLAIM_WINDOW` after the grant. The reply to the confirmation is to
+        # be read `SHORTEST_TRY` after the grant.
+        return lease.deadline - CLAIM_WINDOW / 1000 + SHORTEST_TRY
+    # Renew when two thirds of the TTL are left: `/ 1500` is `* 2 / 3`, and `/ 1000` for seconds.
+    return lease.deadline - lease.ttl_ms / 1500
 
 
 def keep_renewed(lease: LeaseState, *, at_once: bool = False, once: bool = False) -> Flow[str]:
-    """Renew a lease after each third of its TTL. Return why it was lost, or "" when the flow is told to stop.
+    """Renew a lease after each third of its TTL. Return why it was lost, or "" if the flow ends without a loss.
 
-    With `at_once` the first renewal is now, for a lease that another process has acquired. With `once` the flow only
-    confirms a claim. While Redis is unavailable, or has lost the object, renewals are repeated; a `Watchdog` ends that.
+    While Redis is unavailable, or has lost the object, renewals are repeated; a `Watchdog` ends that.
+
+    - `at_once`: the first renewal is now, for a lease that another process has acquired.
+    - `once`: end as soon as the claim is confirmed, for a holder that wants no automatic renewal.
     """
-    sent = lease.take_confirmation()
-    if once and not sent:
-        return ""  # it is being released
+    confirmation = lease.take_confirmation()
+    if once and not confirmation:
+        return ""  # a release or a manual renewal has taken the confirmation
     now = yield Clock()
     pause = 0.0 if at_once else _until_renewal(lease, now)
-    while sent or not (yield Sleep(pause)):
+    # The reply to a confirmation is read without a pause. `Sleep` returns True if the flow was told to stop.
+    while confirmation or not (yield Sleep(pause)):
         now = yield Clock()
-        if not sent and lease.has_expired(now):
+        if not confirmation and lease.has_expired(now):
             return expiry_reason(lease)
         try:
-            renewed = yield from _renewal(lease, now, SHORTEST_TRY if sent else _try_timeout(lease.ttl_ms), sent)
+            renewed = yield from _renewal(
+                lease, now, SHORTEST_TRY if confirmation else _try_timeout(lease.ttl_ms), confirmation
+            )
         except LeaseLost:
             return ENDED
         except KonductorError as error:
-            pause = RETRY if lease.failure else 0.0  # at once for the first time: a connection may have died silently
+            # `failure` is the error of the previous renewal. The first error is retried at once, because only the
+            # connection may have died.
+            pause = RETRY if lease.failure else 0.0
             lease.failure = error.message
         else:
-            if not lease.reason:
+            if not lease.reason:  # `reason` is set once the lease counts as lost, which a late reply must not undo
                 lease.deadline = renewed.deadline
             if once:
                 break
             pause = _until_renewal(lease, (yield Clock()))
-        sent = None
+        confirmation = None
     return ""
 
 
 def _until_renewal(lease: LeaseState, now: float) -> float:
     """Return the seconds until only two thirds of a lease's TTL are left."""
-    return max(0.0, lease.deadline - now - lease.ttl_ms / 1500)
+    return max(0.0, lease.deadline - now - lease.ttl_ms / 1500)  # `/ 1500`: two thirds, and ms to seconds
 
 
 def expiry_reason(lease: LeaseState, early: float = 0.0) -> str:
-    """Return why a lease counts as lost at its deadline. `early` is that of its `Watchdog`."""
+    """Return why a lease counts as lost for lack of a renewal, with the error of the last renewal if that has failed.
+
+    `early` is the fraction of the TTL by which the holder gives up before the deadline. Above 0, the TTL has not passed
+    yet.
+    """
     reason = "it could not be renewed in time" if early else "its TTL passed before it could be renewed"
     reason = "it could not be confirmed in time" if lease.is_claim else reason
     return f"{reason}: {lease.failure}" if lease.failure else reason
@@ -153,20 +181,25 @@ class Watchdog:
 
     def __init__(self, lease: LeaseState, early: float = 0.0) -> None:
         self._lease, self._early = lease, early
+        # `_due` is when the next check is planned. After a stall, the lease is not lost before `_grace_until`.
         self._due, self._grace_until = math.inf, -math.inf
 
     def check(self, now: float) -> float | None:
         """Return the moment of the next check, or None if the lease is lost."""
         lease = self._lease
+        # A check that comes late shows that the process was stalled. If a renewal is unanswered and may have prolonged
+        # the lease beyond now, allow time to read its reply.
         if now - self._due > STALL and now < lease.pending_until:
             self._grace_until = now + GRACE
-        if lease.deadline - now > LOOK + MARGIN and not self._early:  # the usual case
+        # Checks are at most `LOOK` seconds apart, because timers stop while the machine sleeps.
+        if lease.deadline - now > LOOK + MARGIN and not self._early:  # the usual case: the deadline is far away
             self._due = now + LOOK
             return self._due
-        spare = max(lease.ttl_ms / 1000 * self._early, min(lease.ttl_ms / 50_000, MARGIN))
-        end = max(lease.deadline - spare, self._grace_until)
-        self._due = min(end, now + LOOK)
-        return self._due if now < end else None
+        # Give up this many seconds before the deadline. `/ 50_000` is 2 % of the TTL, in seconds.
+        seconds_early = max(lease.ttl_ms / 1000 * self._early, min(lease.ttl_ms / 50_000, MARGIN))
+        lost_at = max(lease.deadline - seconds_early, self._grace_until)
+        self._due = min(lost_at, now + LOOK)
+        return self._due if now < lost_at else None
 
 
 _POD_UID: Final = "; pod uid "

@@ -1,4 +1,7 @@
-"""`maxHold`: a holder learns that its lease is overdue. `lua/lib/max_hold.lua` decides that."""
+"""Tells a holder that its lease is *overdue*: held for longer than the object's `maxHold` allows.
+
+`lua/lib/max_hold.lua` decides that.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +28,7 @@ def await_overdue(lease: LeaseState) -> Flow[int]:
     Return 0 when the flow is told to stop, or once the lease has ended.
     """
     pause = 0.0
+    # `Sleep` returns True if the flow was told to stop. `lease.reason` is set once the lease counts as lost.
     while not (yield Sleep(pause)) and not lease.reason and not lease.has_expired((yield Clock())):
         try:
             _, left_ms, limit_ms = (yield Call(TIME_LEFT, lease.keys.meta, (lease.holder, lease.token))).reply

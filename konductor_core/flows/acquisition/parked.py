@@ -79,5 +79,5 @@ def cancel(request: AcquireRequest, reason: str) -> Flow[None]:
 def heartbeat(namespace: str, requests: Sequence[str]) -> Flow[list[ParkedState]]:
     """Keep the places and grants of these requests, and return the state of each. Raises `Unavailable`."""
     answer = yield Call(FUNCTIONS["permit_heartbeat"], layout.dirty(namespace), tuple(requests))
-    rows = answer.reply[2:]
+    rows = answer.reply[2:]  # for each request, the three fields of a `ParkedState`
     return [ParkedState(str(rows[i]), int(rows[i + 1]), int(rows[i + 2])) for i in range(0, len(rows), 3)]

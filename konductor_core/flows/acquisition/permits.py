@@ -409,7 +409,7 @@ def _block(request: AcquireRequest, reply: AcquireReply, deadline: WaitDeadline)
         try:
             check_at = _moment(now, int(rest))
         except (ValueError, OverflowError) as error:  # users may write anything into the lists of their namespace
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             return NO_MESSAGE
         if message_type == "arm":
             reply = _at_head(reply)

@@ -1,4 +1,8 @@
-"""The errors for requests that get neither permits nor a place in the queue."""
+"""The errors for requests that get neither permits nor a place in the queue.
+
+A *guest* is a namespace that uses the locks of another namespace, its *host*. Work is *superseded* if it is skipped or
+cancelled in favour of other work, because of a mutex's `onConflict`.
+"""
 
 from __future__ import annotations
 

@@ -42,8 +42,8 @@ def clean(namespace: str, snapshots: Mapping[str, int]) -> Flow[None]:
     `snapshots` has the server's time in ms at which each was read. An object that has changed since then stays.
     """
     pairs = list(snapshots.items())
-    for at in range(0, len(pairs), CLEANED_AT_ONCE):
-        batch = pairs[at : at + CLEANED_AT_ONCE]
+    for start in range(0, len(pairs), CLEANED_AT_ONCE):
+        batch = pairs[start : start + CLEANED_AT_ONCE]
         args = tuple(part for pair in batch for part in pair)
         yield Call(CLEAN, layout.dirty(namespace), args)
 

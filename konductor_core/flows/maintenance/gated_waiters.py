@@ -1,4 +1,9 @@
-"""Reads latches for the pods behind the scheduling gate, and counts those pods as waiters."""
+"""Reads latches for the pods behind the scheduling gate, and counts those pods as waiters.
+
+A *latch* is an object that lets all its waiters continue when it opens: a barrier, wait group, gate or Once. A *cyclic*
+latch closes again after it has opened, and numbers these *cycles*. A pod behind Kubernetes' scheduling gate runs no
+container yet, so the controller waits in its place.
+"""
 
 from __future__ import annotations
 
@@ -39,6 +44,8 @@ class Latch(NamedTuple):
             return True
         if not self.cyclic:
             return False
+        # The first test finds an opening since the controller's first check for this pod. The second also finds one
+        # between the pod's creation and that check. A `since_ms` of 0 is no real time, and proves nothing.
         return self.last_cycle > cycle_then or 0 < since_ms <= self.opened_ms
 
 
@@ -62,12 +69,14 @@ def latch(keys: ObjectKeys) -> Flow[Latch | None]:
 def count_waiter(keys: ObjectKeys, pod: str, uid: str) -> Flow[None]:
     """Count a pod that is not scheduled yet as a waiter of a latch, until `WAITER_TTL` has passed.
 
-    As with any wait, this creates a missing key, so that its deadline counts and its conditions are evaluated.
+    A keyed latch has an independent copy for each *key*, such as tonight's date. As with any wait, this creates the
+    copy if it is missing, so that the copy's timeout begins and, for a gate, its conditions are evaluated.
     """
     # A barrier's function also takes a holder, a cycle and an epoch; a wait group's, a round and `allow_idle`.
-    arguments: dict[Kind, tuple[str | int, ...]] = {Kind.BARRIER: ("", 0, ""), Kind.WAITGROUP: (0, 0)}
-    more = (*arguments.get(keys.kind, ()), waiter_name(pod, pod))
-    yield Call(FUNCTIONS[f"{keys.kind.key}_wait"], keys.meta, (f"pod/{uid}", *more))
+    neutral_arguments: dict[Kind, tuple[str | int, ...]] = {Kind.BARRIER: ("", 0, ""), Kind.WAITGROUP: (0, 0)}
+    # A waiter is stored as a holder name and the place where that runs. Here the pod's name serves as both.
+    arguments = (*neutral_arguments.get(keys.kind, ()), waiter_name(pod, pod))
+    yield Call(FUNCTIONS[f"{keys.kind.key}_wait"], keys.meta, (f"pod/{uid}", *arguments))
 
 
 def drop_waiter(keys: ObjectKeys, uid: str) -> Flow[None]:

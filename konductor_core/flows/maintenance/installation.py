@@ -36,18 +36,21 @@ def write_mark(mark: InstallationMarker | None) -> Flow[None]:
 
 
 def inherit_objects(namespace: str) -> Flow[int]:
-    """Detach the objects of a namespace from the resources of the former cluster, and return their number.
+    """Detach the objects of a namespace from the resources of the former cluster, and return the number of objects.
 
-    No controller may run meanwhile. Nothing else deletes the object of a custom resource, so each one stays whole.
+    No controller may run meanwhile. Only a controller deletes the object of a custom resource, so none can vanish
+    between the read of its owner and the write, which would leave a hash with nothing but an owner.
     """
     objects = yield from list_objects(namespace, None)
     for kind, name in objects:
         meta = layout.ObjectKeys(namespace, kind, name).meta
         owner = yield Command(("HGET", meta, "owner"))
-        if owner and owner.startswith("cr/"):
+        if owner and owner.startswith("cr/"):  # `cr/<uid>` names a custom resource, which this cluster does not have
             yield Command(("HSET", meta, "owner", INHERITED_OWNER))
-        if kind == Kind.GATE:
+        if kind == Kind.GATE:  # discard its verdict, which is about the Jobs and other objects of the former cluster
             with suppress(Unreadable):  # what one team has written must not stop the takeover
                 yield Call(FUNCTIONS["gate_inherit"], meta, ())
-    yield Command(("UNLINK", layout.mirrors(namespace)))  # else each missing mirror would count as deleted by a user
+    # A *mirror* is a custom resource that the controller creates for an object made with koncli or Python. Forget
+    # those of the former cluster: this cluster lacks them, so each would count as deleted by a user.
+    yield Command(("UNLINK", layout.mirrors(namespace)))
     return len(objects)

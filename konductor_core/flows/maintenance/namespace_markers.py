@@ -37,13 +37,16 @@ def is_marked(namespace: str) -> Flow[bool]:
 
 
 def are_marked(namespaces: Collection[str]) -> Flow[bool]:
-    """Return `is_marked` for all of these namespaces, which one server must have."""
+    """Return whether all these namespaces still have their markers. In a Redis Cluster, they must be on one server."""
     existing = yield Command(("EXISTS", *map(layout.marker, namespaces)))
     return int(existing) == len(namespaces)
 
 
 def has_awaited(namespaces: Collection[str]) -> Flow[bool]:
-    """Return whether a request waits for an absent object in any of these namespaces, which one server must have."""
+    """Return whether a request waits for an absent object in any of these namespaces.
+
+    In a Redis Cluster, they must all be on one server.
+    """
     return bool((yield Command(("EXISTS", *map(layout.awaited, namespaces)))))
 
 

@@ -1,4 +1,10 @@
-"""Reads and writes what Redis stores about an object besides its state: its epoch, its mirror and its expiry."""
+"""Reads and writes what Redis stores about an object besides its state: its epoch, its mirror and its expiry.
+
+An *epoch* identifies one life of an object, from its creation or reset to the next. A *mirror* is a custom resource
+that the controller creates for an object made with koncli or Python. A *latch* is a barrier, wait group, gate or Once:
+an object that opens for all its waiters at once. A keyed object has an independent copy for each *key*, such as
+tonight's date.
+"""
 
 from __future__ import annotations
 

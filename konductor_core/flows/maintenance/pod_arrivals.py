@@ -1,4 +1,10 @@
-"""Tells barriers and wait groups which Jobs and pods are at work, have failed, or have arrived."""
+"""Tells barriers and wait groups which Jobs and pods are at work, have failed, or have arrived.
+
+A *participant* is a Job, an index of a Job, or a single pod; it *arrives* when it is counted. Its *work* stays the same
+if its Job is created again, and each such Job is one *attempt*. An *epoch* identifies one life of an object, from its
+creation or reset to the next. Work is *superseded* if it is skipped or cancelled in favour of other work, because of a
+mutex's `onConflict`.
+"""
 
 from __future__ import annotations
 
@@ -45,8 +51,8 @@ EXPECTED: Final = 1_000
 
 def has_arrived(keys: ObjectKeys, arrival: str) -> Flow[bool]:
     """Return whether an arrival of the current cycle, or a member that is done, is stored under this ID."""
-    counted = keys.finished if keys.kind is Kind.WAITGROUP else keys.arrivals
-    return (yield Command(("ZSCORE", counted, arrival))) is not None
+    redis_key = keys.finished if keys.kind is Kind.WAITGROUP else keys.arrivals
+    return (yield Command(("ZSCORE", redis_key, arrival))) is not None
 
 
 class AttemptRecord(NamedTuple):
@@ -79,8 +85,8 @@ class Repeat(NamedTuple):
 def withdraw_repeated(keys: ObjectKeys, repeats: Sequence[Repeat]) -> Flow[None]:
     """Take back the arrivals that earlier attempts at this work have made, unless the object has opened."""
     rows: list[Record] = [{"id": work, "attempt": attempt, "created": created} for work, attempt, created in repeats]
-    for at in range(0, len(rows), EXPECTED):
-        yield Call(REPEAT, keys.meta, to_words({}, repeats=rows[at : at + EXPECTED]))
+    for start in range(0, len(rows), EXPECTED):
+        yield Call(REPEAT, keys.meta, to_words({}, repeats=rows[start : start + EXPECTED]))
 
 
 class Expected(NamedTuple):

@@ -49,5 +49,6 @@ def is_gone(namespace: str, uid: str) -> Flow[bool]:
 
 def lives_for(namespace: str, uid: str) -> Flow[float]:
     """Return for how many seconds the keeper of a pod still counts as alive; 0 if it does not."""
-    left = int((yield Command(("PTTL", layout.alive(namespace, uid)))))
-    return left / 1000 if 0 < left <= PRESENCE_TTL else 0.0
+    left_ms = int((yield Command(("PTTL", layout.alive(namespace, uid)))))
+    # PTTL is negative for a key that is missing or has no expiry. No keeper sets more than `PRESENCE_TTL`.
+    return left_ms / 1000 if 0 < left_ms <= PRESENCE_TTL else 0.0

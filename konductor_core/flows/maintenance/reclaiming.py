@@ -34,8 +34,9 @@ def reclaim(keys: ObjectKeys, holder: str, token: int, uid: str) -> Flow[bool]:
 
 def waiter_uid(namespace: str, request: str) -> Flow[str]:
     """Return the UID of the pod that waits with a request, or nothing if there is none or the wait has ended."""
-    of_guest, uid = yield Command(("HMGET", layout.request(namespace, request), "guestuid", "uid"))
-    return str(of_guest or uid or "")
+    # `guestuid` is set for a *guest*: a pod of another namespace, with which this one shares its locks.
+    guest_pod_uid, uid = yield Command(("HMGET", layout.request(namespace, request), "guestuid", "uid"))
+    return str(guest_pod_uid or uid or "")
 
 
 def abandon(keys: ObjectKeys, holder: str, request: str) -> Flow[None]:

@@ -1,4 +1,8 @@
-"""Restore objects that Redis has lost from their last known state."""
+"""Restore objects that Redis has lost from their last known state.
+
+A keyed object has an independent copy for each *key*, such as tonight's date. An *epoch* identifies one life of an
+object, from its creation or reset to the next.
+"""
 
 from __future__ import annotations
 

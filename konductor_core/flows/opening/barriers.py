@@ -1,4 +1,8 @@
-"""Arrive at barriers and wait for them."""
+"""Arrive at barriers and wait for them.
+
+A *latch* is a barrier, wait group, gate or Once: an object that opens for all its waiters at once. An *epoch*
+identifies one life of an object, from its creation or reset to the next.
+"""
 
 from __future__ import annotations
 

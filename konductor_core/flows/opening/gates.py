@@ -1,4 +1,8 @@
-"""Define gates, open and close them manually, store the result of their conditions, and wait for them."""
+"""Define gates, open and close them manually, store the result of their conditions, and wait for them.
+
+A *latch* is a barrier, wait group, gate or Once: an object that opens for all its waiters at once. An *epoch*
+identifies one life of an object, from its creation or reset to the next.
+"""
 
 from __future__ import annotations
 

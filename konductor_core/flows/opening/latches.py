@@ -6,6 +6,8 @@ thousand waiters do not all ask after every arrival.
 
 It asks again when its connection was lost, when the object changes by itself (a deadline passes), when a message calls
 for that (as after a reset), and every 25 seconds, as its heartbeat.
+
+An *epoch* identifies one life of an object, from its creation or reset to the next.
 """
 
 from __future__ import annotations
@@ -269,7 +271,7 @@ class LatchWait(ABC, Generic[Result]):
             try:
                 message = Message.parse(text)
             except ValueError as error:  # users may publish anything in their namespace
-                reraise_interruption(error)
+                reraise_interruption(error)  # do not swallow what a signal handler has raised
                 return None
             if message.type in {"reset", "deleted", "defined", "look"}:
                 yield from self._object_changed(message, deadline)

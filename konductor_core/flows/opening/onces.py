@@ -1,4 +1,7 @@
-"""Complete a Once, fail it, and wait until it is done. To begin one is to acquire it: see `acquisition/permits.py`."""
+"""Complete a Once, fail it, and wait until it is done. To begin one is to acquire it: see `acquisition/permits.py`.
+
+A *latch* is a barrier, wait group, gate or Once: an object that opens for all its waiters at once.
+"""
 
 from __future__ import annotations
 

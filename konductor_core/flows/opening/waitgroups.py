@@ -1,4 +1,8 @@
-"""Add members to wait groups, mark them as done, and wait until all are done."""
+"""Add members to wait groups, mark them as done, and wait until all are done.
+
+A *latch* is a barrier, wait group, gate or Once: an object that opens for all its waiters at once. An *epoch*
+identifies one life of an object, from its creation or reset to the next.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Define, list, reset and delete objects of all kinds, and read their events."""
+"""Define, list, reset and delete objects of all kinds, and read their events.
+
+An *epoch* identifies one life of an object, from its creation or reset to the next. A keyed object has an independent
+copy for each *key*, such as tonight's date.
+"""
 
 from __future__ import annotations
 
@@ -101,7 +105,10 @@ def find(keys: ObjectKeys, seconds: float = inf) -> Flow[ObjectKeys | None]:
 
 
 def resolve(ref: ObjectRef, run: str) -> Flow[ObjectRef]:
-    """Return the object that a pod of a run means by `ref`: the run is the default key of a keyed latch."""
+    """Return the object that a pod means by `ref`, given the pod's *run*, such as tonight's date.
+
+    The run is the default key of a keyed barrier, wait group, gate or Once: the kinds that *open*.
+    """
     if ref.key or not run or not Kind(ref.kind).opens:
         return ref
     keys = yield from find(ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, run=run))
@@ -152,7 +159,7 @@ def _means_same(stored: str, spec: GateSpec, namespace: str) -> bool:
     try:
         former = decoder(models.GateSpec)({"conditions": stored})
     except (InvalidInput, *MISREAD) as error:
-        reraise_interruption(error)
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
         return False
     return former.conditions_hash(namespace) == spec.conditions_hash(namespace)
 

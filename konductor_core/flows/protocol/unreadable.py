@@ -30,7 +30,7 @@ MISREAD: Final = (ArithmeticError, AttributeError, LookupError, RecursionError, 
 
 def refuse_misread(error: BaseException, result: object) -> None:
     """Raise `Unreadable` if a flow has ended with `error` because `result`, Redis' last answer, has another form."""
-    reraise_interruption(error)
+    reraise_interruption(error)  # do not swallow what a signal handler has raised
     if isinstance(error, MISREAD) and isinstance(result, Answer):
         raise _unreadable("the object", error) from error
 
@@ -45,7 +45,7 @@ def reads(
         try:
             return (yield from flow(keys, *args, **kwargs))
         except MISREAD as error:
-            reraise_interruption(error)
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
             raise _unreadable(keys.id, error) from error
 
     return checked

@@ -6,6 +6,8 @@
 A *host* is another namespace whose locks this one, its *guest*, may use. A *hold* is a lock that belongs to a whole Job
 or run. A keyed object has an independent copy for each *key*, and usually only the busy keys, which are held or waited
 for, are read.
+
+A *latch* is a barrier, wait group, gate or Once: an object that opens for all its waiters at once.
 """
 
 from __future__ import annotations
@@ -352,7 +354,7 @@ def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
 
     # A failed key need not be busy. Search the latest keys without their lists, and read the failed ones in full below.
     further_keys = {named} if named else set()
-    if kind.opens and busy_keys.total > len(statuses):
+    if kind.opens and busy_keys.total > len(statuses):  # a kind that `opens` is a latch
         latest_keys = yield from read_keys(object_keys, 0, LATEST_READ, items=0)
         for status in latest_keys.statuses:
             has_failure = getattr(status, "failures", ()) or status.phase == "Failed"

@@ -2,6 +2,8 @@
 
 Only the controller sees that a pod cannot start, or that a ResourceQuota refuses a Job's pods. It stores such obstacles
 as JSON in Redis, where `koncli explain` finds them.
+
+A *guest* is a namespace that uses the locks of another namespace, its *host*.
 """
 
 from __future__ import annotations
