@@ -3,6 +3,8 @@
 -- ARGV: objects_limit waiters_limit
 -- REPLY: code next_change_ms (field value)*
 -- GUARANTEE: consistent within itself; only objects that are awaited now, up to the limits.
+--
+-- A *listener* is a waiter that stands in no queue, but subscribes to the object's channel.
 
 --@import listeners: listeners_of
 --@import names: awaited_key, meta_of
@@ -11,6 +13,7 @@
 
 local LONGEST_OBSTACLES = 200000
 
+-- Returns the ids of the objects that do not exist, among the first `limit` that requests still wait for.
 local function absent_objects(limit)
   local absent = {}
   for _, id in ipairs(members_between(awaited_key(), '(' .. text(NOW), '+inf', limit)) do
@@ -35,6 +38,7 @@ operation('awaited_read', FREES, function()
       listeners[#listeners + 1] = listener
     end
   end
+  -- The controller's note on why pods cannot start. `try` returns a table with `err` in place of failing.
   local obstacles = try('GET', PREFIX .. 'obstacles') or ''
   return records.append({READ, -1}, {
     now = text(NOW), obstacles = obstacles.err and '' or string.sub(obstacles, 1, LONGEST_OBSTACLES),

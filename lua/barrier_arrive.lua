@@ -4,6 +4,9 @@
 -- ARGV: request arrival (name|attempt|pool|pod|ended value)*
 -- REPLY: code next_change_ms epoch cycle arrived expected target phase reason
 -- GUARANTEE: an id counts once a cycle; a retry answers as the first call did; an acknowledged arrival stays.
+--
+-- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
+-- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
 
 --@import barrier: BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target
 --@import coming: coming
@@ -14,7 +17,8 @@
 --@import participants: participants
 --@import retries: remember
 
--- With `ended` 'rename', gives an arrival under a uid the id of its work. Earlier releases compare only that.
+-- If `ended` is 'rename', moves an arrival that is stored under the uid of its Job or pod to the id of its work.
+-- Earlier releases compare only that id.
 local function rename(object, who)
   local at = who.ended == 'rename' and call('ZSCORE', object.arrivals, who.uid)
   if at and call('ZADD', object.arrivals, 'NX', at, who.id) == 1 then
@@ -73,10 +77,12 @@ end
 operation('barrier_arrive', GROWS, function()
   local request, who = ARGV[1], participants.of(ARGV[2], 3)
   local object = latch_for(MAKES, BARRIER)
+  -- Fails the barrier if its deadline has passed.
   advance(object)
   if not object.epoch then
     return {ABSENT, -1, '', '0', 0, 0, 0, '', ''}
   end
+  -- A retry gets the reply that `arrive` has stored for its request.
   local before = answered(object, request)
   local reply = before or arrive(object, request, who)
   finish(object)

@@ -3,6 +3,8 @@
 -- ARGV: owner labels (field value)*
 -- REPLY: code next_change_ms epoch owner
 -- GUARANTEE: no-op if equal; only its custom resource may change an owned object; a new uid starts a new epoch.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import barrier: BARRIER
 --@import latch_lifecycle: define

@@ -3,11 +3,16 @@
 -- ARGV: owner labels within delay (field value)* + state (field value)* (+ arrivals (field value)*)*
 -- REPLY: code next_change_ms
 -- GUARANTEE: acts only where no such object exists, and restores no epoch that has ended since.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
 
 --@import barrier: BARRIER, arrived, is_cyclic, set_deadline
 --@import latch: change, clear_fields, note_name, number
 --@import latch_lifecycle: import
 
+-- Writes the arrivals, the last opened cycle and the deadline from `lost`, the arguments. Returns the number of
+-- arrivals, for the history.
 local function revive(object, lost)
   for _, arrival in ipairs(lost.lists.arrivals or {}) do
     call('ZADD', object.arrivals, arrival.at, arrival.id)

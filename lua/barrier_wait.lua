@@ -3,6 +3,9 @@
 -- ARGV: request holder cycle epoch who
 -- REPLY: code next_change_ms epoch cycle arrived target deadline_ms|open_for_ms reason
 -- GUARANTEE: a waiter that subscribed before misses nothing; one bound to an epoch repeats an arrival that was lost.
+--
+-- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import barrier: BARRIER, add_arrival, advance, deadline, is_cyclic, open_if_complete, progress, resume_deadline
 --@import keys: MAKES
@@ -45,8 +48,10 @@ operation('barrier_wait', GROWS, function()
     await_creation(object, request)
     return {ABSENT, -1, '', 0, 0, 0, -1, ''}
   end
+  -- Fails the barrier if its deadline has passed.
   advance(object)
   local wanted, code = awaited(object, holder, cycle), RESET
+  -- A waiter that names an epoch has arrived in it. If the barrier has another epoch now, the code stays RESET.
   if epoch == '' or epoch == object.epoch then
     wanted = epoch ~= '' and arrive_again(object, holder, wanted) or wanted
     code = state_of(object, wanted)

@@ -5,6 +5,8 @@
 -- REPLY: code next_change_ms
 -- GUARANTEE: the arrival of a pod that has replaced this one stays; a retry changes nothing; the arrival of
 -- `request` does not count if it is still on its way.
+--
+-- A *gang* is a group of pods that wait for each other at a barrier, to start together.
 
 --@import barrier: BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target
 --@import journal: record
@@ -15,6 +17,7 @@
 --@import participants: participants
 --@import retries: memory_key
 
+-- Removes the arrival of the participant `who`. An open barrier that is below its target then waits again.
 local function withdraw(object, who)
   local was_counted = call('ZREM', object.arrivals, who.id) == 1
   call('ZREM', object.cycles, who.id, who.uid)
@@ -40,12 +43,15 @@ operation('barrier_withdraw', FREES, function()
     return {ABSENT, -1}
   end
   advance(object)
+  -- A pod takes back only an arrival that is noted as its own. Any other caller takes one back only before the opening.
   local is_present = who.pod and notes.get(object, 'present', who.id) == who.pod
     or not who.pod and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
   if is_present then
     withdraw(object, who)
   end
   if who.request then
+    -- Stores a reply for that request, unless it has one. If its barrier_arrive comes late, it is taken for a retry,
+    -- and counts nothing.
     try('SET', memory_key(object, who.request), ABSENT .. ' -1 0 0 0 0 0 -', 'NX', 'PX', MEMORY_TTL)
   end
   finish(object)

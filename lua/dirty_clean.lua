@@ -3,6 +3,8 @@
 -- ARGV: (object looked_at_ms)*
 -- REPLY: code next_change_ms now_ms
 -- GUARANTEE: an object that changed in the millisecond of the read, or later, stays.
+--
+-- The *dirty set* lists the changed objects that the controller has not reconciled.
 
 operation('dirty_clean', FREES, function()
   for i = 1, #ARGV, 2 do

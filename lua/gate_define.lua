@@ -4,6 +4,10 @@
 -- ARGV: owner labels (field value)*
 -- REPLY: code next_change_ms epoch owner
 -- GUARANTEE: no-op if equal; only its custom resource may change an owned object; a new uid starts a new epoch.
+--
+-- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
+-- A *key* is one independent copy of a keyed gate, its *parent*: `gate/ready/monday` is a key of `gate/ready`.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import gate: GATE
 --@import latch_lifecycle: define

@@ -3,6 +3,9 @@
 -- ARGV: epoch conditions verdict met reason checks superseded superseded_checks
 -- REPLY: code next_change_ms epoch phase
 -- GUARANTEE: applies only to the epoch and the conditions evaluated; a verdict is final; no-op if equal.
+--
+-- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import gate: GATE, advance, deadline, decide
 --@import journal: set
@@ -23,6 +26,7 @@ local function note(object, verdict, fields)
     end
   end
   set(object, 'evaluated', text(NOW))
+  -- Shows the waiters of the namespace's other gates that gates are being evaluated.
   call('SET', evaluated_key(), object.meta, 'PX', EVALUATED_TTL)
   set(object, 'asked', '')
   if verdict ~= 'Waiting' then
@@ -39,6 +43,7 @@ operation('gate_evaluate', GROWS, function()
   if not object.epoch then
     return {ABSENT, -1, '', ''}
   end
+  -- Fails the gate if its deadline has passed.
   advance(object)
   local code = UNCHANGED
   if epoch ~= object.epoch or conditions ~= object.state.conditions then

@@ -3,6 +3,9 @@
 -- ARGV: owner labels within delay (field value)* + state (field value)*
 -- REPLY: code next_change_ms
 -- GUARANTEE: acts only where no such object exists, and restores no epoch that has ended since.
+--
+-- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import gate: GATE, set_deadline
 --@import latch_lifecycle: import

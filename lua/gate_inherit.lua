@@ -3,6 +3,11 @@
 -- ARGV:
 -- REPLY: code next_change_ms
 -- GUARANTEE: the epoch and manual overrides stay; the timeout starts again; a key notices at its next use.
+--
+-- In a *takeover*, another cluster continues with the data in Redis.
+-- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
+-- A *key* is one independent copy of a keyed gate, its *parent*: `gate/ready/monday` is a key of `gate/ready`.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import gate: GATE, change_cluster, deadline
 --@import keys: keys
@@ -16,6 +21,7 @@ operation('gate_inherit', FREES, function()
   end
   change_cluster(object)
   if is_whole(object) then
+    -- The gate is keyed. Its new version makes each key compare itself with the gate at its next use.
     keys.renew_version(object)
   end
   finish(object)

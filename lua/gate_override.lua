@@ -3,6 +3,8 @@
 -- ARGV: request override
 -- REPLY: code next_change_ms epoch phase
 -- GUARANTEE: lasts until it is undone or reset; a retry gets the first reply and changes nothing.
+--
+-- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
 
 --@import gate: GATE, advance, deadline, settle
 --@import keys: MAKES
@@ -19,6 +21,7 @@ operation('gate_override', GROWS, function()
   if not object.epoch then
     return {ABSENT, -1, '', ''}
   end
+  -- A retry gets the reply that `remember` has stored below.
   local before = answered(object, request)
   if before then
     return before
@@ -28,6 +31,7 @@ operation('gate_override', GROWS, function()
   if (object.state.override or '') ~= override then
     code = UPDATED
     change(object, 'override', override)
+    -- Sets the phase from the override and the verdict, and tells the waiters.
     settle(object, override ~= '' and 'by hand' or 'by its conditions again')
   end
   local reply = {code, until_moment(deadline(object)), object.epoch, object.state.phase}

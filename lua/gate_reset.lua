@@ -3,6 +3,9 @@
 -- ARGV: request detail
 -- REPLY: code next_change_ms epoch
 -- GUARANTEE: nothing is carried over; a retry does not reset again.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
 
 --@import gate: GATE
 --@import latch_lifecycle: reset

@@ -12,6 +12,7 @@
 -- Counts the waiter. Returns when it should ask again, and 1 if its request for an evaluation is not answered.
 local function stay(object, request)
   register(object, request)
+  -- `asked` is the moment of the first request for an evaluation that is not answered, or math.huge.
   local asked = ask(object)
   local next_change = look_again(object, deadline(object), request)
   if asked + UNATTENDED_AFTER <= NOW then
@@ -40,6 +41,7 @@ operation('gate_wait', GROWS, function()
   end
   tell_progress(object, number(object, 'met'), number(object, 'total'), object.state.reason)
   finish(object)
+  -- For the reply: the ms until the deadline, or since the gate has opened or failed.
   local span = until_moment(deadline(object))
   if code == OPEN then
     span = open_for(object, 'opened')

@@ -5,6 +5,13 @@
 -- ARGV: epoch unlisted queued began (+ participants (field value)*)*
 -- REPLY: code next_change_ms lost
 -- GUARANTEE: a failure stays until its work is tried again or counts; a report on another epoch has no effect.
+--
+-- A *latch* is a barrier, wait group or gate.
+-- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
+-- A *gang* is a group of pods that wait for each other at a barrier, to start together.
+-- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
 
 --@import coming: coming
 --@import failing: failing
@@ -65,12 +72,14 @@ local function replace(object, counted, list)
   call('UNLINK', object.coming)
   for rank, who in ipairs(list) do
     local owed = given[who.id] and tonumber(who.lost or '') or 0
+    -- Other attempts have done as many pieces of the work as this failed one has left undone.
     local is_paid = owed > 0 and notes.count(object, 'pool', who.id) >= owed
     if not is_paid and not participants.has(object, counted, who.id) then
       if given[who.id] then
         note_failure(object, who, rank)
       end
       if not who.gone then
+        -- Failed participants get a score of 0 or less, in the order of the list, and so come before the others.
         call('ZADD', object.coming, (who.at or who.failure) and rank - #list or 1, who.id .. '\n' .. who.name)
       end
     end
@@ -130,6 +139,7 @@ end
 operation('latch_expect', GROWS, function()
   local epoch, unlisted, began = ARGV[1], whole(2, 'unlisted', 0), whole(4, 'began', 0)
   local list, has_failure = read_arguments()
+  -- Only the report of a failure that names no epoch creates a missing key.
   local object, kind = failing.latch(has_failure and epoch == '' and MAKES or USES)
   if not object.epoch or epoch ~= '' and epoch ~= object.epoch then
     finish(object)

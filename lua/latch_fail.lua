@@ -3,12 +3,16 @@
 -- ARGV: request reason
 -- REPLY: code next_change_ms phase reason
 -- GUARANTEE: what is open stays open; the first reason stays; a retry does not undo a reopening.
+--
+-- A *latch* is a barrier, wait group or gate.
+-- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
 
 --@import failing: failing
 --@import keys: MAKES
 --@import latch: change
 
 operation('latch_fail', GROWS, function()
+  -- `failing.once` opens the latch, runs the function unless the call is a retry, and builds the reply.
   return failing.once(MAKES, function(object, kind)
     local phase = object.state.phase
     if phase == 'Open' or phase == 'Done' then

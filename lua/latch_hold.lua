@@ -3,6 +3,11 @@
 -- ARGV: holder superseded
 -- REPLY: code next_change_ms
 -- GUARANTEE: creates no key; where holds share a barrier, only the last one that went on counts.
+--
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
+-- A *run* is one execution of a pipeline, such as tonight's.
+-- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
 
 --@import coming: coming
 --@import failing: failing
@@ -15,6 +20,7 @@ operation('latch_hold', GROWS, function()
     return {ABSENT, -1}
   end
   local state, code = object.state, UNCHANGED
+  -- `state.hold` is the last hold that went on. That another one is superseded does not matter.
   local is_relevant = superseded == '' or (state.hold or holder) == holder
   if state.phase == 'Waiting' and is_relevant then
     if state.hold ~= holder then -- no status shows it, so it is not announced

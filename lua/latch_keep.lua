@@ -3,6 +3,9 @@
 -- ARGV:
 -- REPLY: code next_change_ms
 -- GUARANTEE: creates no key, and revives none whose object was reset or deleted.
+--
+-- A *latch* is a barrier, wait group or gate.
+-- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
 
 --@import barrier: BARRIER
 --@import gate: GATE
@@ -16,6 +19,7 @@ local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
 
 operation('latch_keep', FREES, function()
   local object = latch_for(MENTIONS, KINDS[string.match(id_of(KEY), '^%a+')])
+  -- `finish` renews the TTLs of a key that is `used`.
   object.used = true
   finish(object)
   return {object.epoch and UPDATED or ABSENT, -1}

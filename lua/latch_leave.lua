@@ -3,6 +3,8 @@
 -- ARGV: request
 -- REPLY: code next_change_ms
 -- GUARANTEE: the waiter is no longer counted.
+--
+-- A *latch* is a barrier, wait group or gate.
 
 --@import latch: finish, latch, unregister
 

@@ -3,6 +3,9 @@
 -- ARGV: request timeout detail
 -- REPLY: code next_change_ms phase reason
 -- GUARANTEE: the epoch and all finished work stay; no participant that failed before makes it fail again.
+--
+-- A *latch* is a barrier, wait group or gate.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import failing: failing
 --@import journal: record
@@ -11,6 +14,7 @@
 
 operation('latch_reopen', GROWS, function()
   local timeout = whole(2, 'timeout', 0)
+  -- `failing.once` opens the latch, runs the function unless the call is a retry, and builds the reply.
   return failing.once(USES, function(object, kind)
     local phase = object.state.phase
     if phase == 'Failed' or phase == 'Waiting' and timeout > 0 then
@@ -21,6 +25,7 @@ operation('latch_reopen', GROWS, function()
       kind.resume(object, timeout)
       return UPDATED
     elseif phase == 'Waiting' and failing.is_eager(object) then
+      -- The latch has `onFailure: Fail`. No participant that has failed before this moment makes it fail.
       change(object, 'reopened', text(NOW)) -- the controller may not have reported the failure yet
     end
     return UNCHANGED

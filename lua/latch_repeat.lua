@@ -4,6 +4,8 @@
 -- ARGV: (+ repeats (field value)*)*
 -- REPLY: code next_change_ms
 -- GUARANTEE: what has opened stays open; the attempt's own arrival stays, as does any made since its creation.
+--
+-- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
 
 --@import failing: failing
 --@import journal: record
@@ -15,6 +17,7 @@
 operation('latch_repeat', FREES, function()
   local repeats = records.rows(1, 'repeats', {created = true})
   for _, who in ipairs(repeats) do
+    -- `created` is rounded down to a second, so an arrival up to the end of that second counts as earlier.
     who.attempt, who.before = who.attempt or '', tonumber(who.created) + 1000
   end
   local object, kind = failing.latch(USES)

@@ -3,6 +3,9 @@
 -- ARGV: request holder token result
 -- REPLY: code next_change_ms executor
 -- GUARANTEE: one completion per epoch, by the holder of the lease to run; a retry gets the first reply.
+--
+-- A *Once* runs a task one time: its *runner* holds its only permit, and is the *executor* after completing.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import finish: finish, next_moment
 --@import journal: broadcast, record
@@ -39,6 +42,7 @@ local function complete(object, request, holder, token, result)
   return COMPLETED, holder
 end
 
+-- Returns the code of the reply, and the executor. `recall` finds a retry of a request that has completed the Once.
 local function decide(object, request, holder, token, result)
   local before = recall(object, request)
   if before then
@@ -57,6 +61,7 @@ operation('once_complete', FREES, function()
   local code, executor = decide(object, ARGV[1], ARGV[2], ARGV[3], ARGV[4])
   finish()
   if code == COMPLETED then
+    -- The message is 'open <epoch> <cycle> <count> <target> <executor>', as for a barrier with one arrival.
     broadcast(object, 'open ' .. object.epoch .. ' 1 1 1 ' .. executor)
   end
   return {code, until_moment(next_moment(object)), executor}

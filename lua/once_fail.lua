@@ -3,6 +3,8 @@
 -- ARGV: request holder token reason
 -- REPLY: code next_change_ms executor
 -- GUARANTEE: only the holder of the lease to run; a retry gets the first reply and ends no later run.
+--
+-- A *Once* runs a task one time: its *runner* holds its only permit, and is the *executor* after completing.
 
 --@import finish: finish, next_moment
 --@import journal: record
@@ -11,6 +13,7 @@
 --@import permits: object_for
 --@import retries: recall, remember
 
+-- Ends the run as failed if the caller has the lease, and returns the code of the reply. `recall` finds a retry.
 local function decide(object, request, holder, token, reason)
   if recall(object, request) then
     return FAILED
@@ -34,6 +37,7 @@ end
 operation('once_fail', FREES, function()
   local object = object_for(USES)
   local code = decide(object, ARGV[1], ARGV[2], ARGV[3], ARGV[4])
+  -- Grants the freed permit to the next request, and saves the object.
   finish()
   return {code, until_moment(next_moment(object)), call('HGET', object.meta, 'executor') or ''}
 end)

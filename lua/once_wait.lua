@@ -3,6 +3,8 @@
 -- ARGV: request who
 -- REPLY: code next_change_ms epoch cycle done failures deadline_ms runner
 -- GUARANTEE: a waiter that subscribed before this call misses nothing after it.
+--
+-- A *Once* runs a task one time: its *runner* holds its only permit, and is the *executor* after completing.
 
 --@import finish: finish
 --@import journal: note_awaited

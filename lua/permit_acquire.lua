@@ -6,6 +6,18 @@
 -- REPLY: code next_change_ms (token expires_in_ms)* (field value)*
 -- REPLY: only a grant has tokens; expires_in_ms is -1 without an end, and -2 for a start, which ends by itself
 -- GUARANTEE: never more than `permits` live; never ahead of a waiter whose turn it is; once per request id.
+--
+-- A *lease* is the permits that one holder has of one object.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
+-- A *guest* is a holder from another namespace than the object's.
+-- A *slot* is a permit with a name, such as that of a test database.
+-- A lease is *overdue* once it has lasted longer than the object's `maxHold`.
 
 --@import ages: ages
 --@import claims: stand_guard
@@ -194,7 +206,8 @@ local function read_arguments()
   return request
 end
 
--- True if the lease would never end: a ttl of -1 is the object's own, and no pod is known whose end would end it.
+-- True if the lease would never end: it would get the object's TTL, which is 0 for no end. A request has the ttl -1 if
+-- no pod is known whose end would end the lease.
 local function would_never_end(request, object)
   return request.ttl == -1 and object.ttl == 0 and object.epoch and not object.window
 end
@@ -264,6 +277,7 @@ local function wait_in_line(request)
       end
     end
   end
+  -- `serve` then grants to the waiters whose turn it is, and sets CALLER_TOKENS if this request is among them.
   join_queues(request, keep_request(request))
   serve()
   if CALLER_TOKENS then
@@ -406,6 +420,7 @@ local function decide_for_hold(request)
     return code, object, next_change
   end
   ages.identify(request)
+  -- `decide` sees only the objects that the hold lacks. After their grant, `continue` joins the leases of all objects.
   local all = request.items
   request.items = holds.lacking(request)
   drop_outdated(request)
@@ -530,6 +545,7 @@ operation('permit_acquire', GROWS, function()
   if reply then
     return reply
   end
+  -- The caller learns of a grant from this reply, so it needs no message. No client waits for a parked request.
   CALLER = not is_parked(request.id) and request.id
   local code, object, next_change = (request.is_hold and decide_for_hold or decide)(request)
   object = object or request.items[1].object
@@ -538,6 +554,7 @@ operation('permit_acquire', GROWS, function()
     wake_followers(request.id)
   end
   CALLER_AT = CALLER and code == QUEUED and object
+  -- Grants to further waiters, tells them when to ask again, and saves all opened objects.
   finish()
   if code == GRANTED then
     return granted(request)
@@ -547,6 +564,7 @@ operation('permit_acquire', GROWS, function()
   local rank = code == QUEUED and call('ZRANK', object.queue, entry_of(object, request)) or 0
   next_change = next_change or look_again(object, rank)
   if code == QUEUED and CALLER then
+    -- The caller may have to ask sooner, so that its call finds out whether the waiters that got a grant are alive.
     next_change = stand_guard(object, next_change)
     note_look(request.id, next_change)
   end

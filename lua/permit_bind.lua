@@ -5,6 +5,12 @@
 -- ARGV: holder member request grace installation object*
 -- REPLY: code next_change_ms (token since_ms slots)*
 -- GUARANTEE: binds all or none; never grants, and never revives a lease; works at maxmemory.
+--
+-- A *lease* is the permits that one holder has of one object.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *claim* is a grant that its waiter has not confirmed yet.
+-- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 
 --@import finish: finish
 --@import leases: moment_after, set_expiry
@@ -46,6 +52,7 @@ operation('permit_bind', FREES, function()
   check_count(#ARGV - FIRST_OBJECT + 1)
   local leases = {}
   for i = FIRST_OBJECT, #ARGV do
+    -- All leases are checked before the first is changed.
     local lease = own_lease(object_named(ARGV[i]), request)
     if not lease then
       finish()

@@ -5,6 +5,10 @@
 -- ARGV: request holder reason object* ("member" member)?
 -- REPLY: code next_change_ms
 -- GUARANTEE: afterwards the request holds nothing and never will, even if its acquire is still on its way.
+--
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *follower* is a request that waits behind a queued request of the same holder for the same permits.
+-- A *bound* lease has no expiry: the controller releases it when its pod has ended.
 
 --@import enqueue: pass_place
 --@import finish: finish
@@ -44,10 +48,12 @@ operation('permit_cancel', FREES, function()
   local member = #ARGV > 4 and ARGV[#ARGV - 1] == 'member' and ARGV[#ARGV]
   local last = member and #ARGV - 2 or #ARGV
   check_count(last - 2)
+  -- Opens all objects of the request, which puts them into OBJECTS.
   object_of_key()
   for i = 4, last do
     object_named(ARGV[i])
   end
+  -- The first follower, if there is one, gets the request's places in the queues.
   pass_place(request)
   for _, object in ipairs(OBJECTS) do
     withdraw(object, request, holder, reason, member)

@@ -4,6 +4,12 @@
 -- REPLY: code next_change_ms epoch owner, or if its kind of leases cannot change, 'keyed' or ''
 -- GUARANTEE: no-op if equal; only its custom resource may change an owned object; a new uid starts a new epoch, which
 -- takes over the living leases, and gets the `bound` ones of running pods.
+--
+-- A *lease* is the permits that one holder has of one object.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *bound* lease has no expiry: the controller releases it when its pod has ended.
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 
 --@import finish: finish, next_moment
 --@import journal: record
@@ -39,6 +45,7 @@ local function differs(object, spec)
   return changes_kind(object, spec)
 end
 
+-- Stores the spec and the owner, and adds `event` to the history.
 local function write(object, owner, spec, event)
   keys.adapt(object, spec)
   spec.owner = owner
@@ -48,11 +55,14 @@ end
 
 -- Starts the epoch of a new object, or of a custom resource that replaces another.
 local function create(object, owner, spec, event)
+  -- `former` is the first epoch whose leases the new one takes over. None are taken over if the object gains or loses
+  -- its window or its keys.
   local former = lifecycle.former_epoch(object)
   if not object.window ~= not spec.window or object.epoch and keys.changes_keyed(object, spec) then
     former = false
   end
   if not former and not lifecycle.drop_leases(object) then
+    -- There are more leases than one call may end. The client calls again.
     return UNFINISHED, owner
   end
   lifecycle.begin_epoch(object, former)

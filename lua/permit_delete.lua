@@ -4,6 +4,9 @@
 -- ARGV: request owner
 -- REPLY: code next_change_ms owner
 -- GUARANTEE: leaves no key without a TTL; only the owner may delete; a retry spares an object created since.
+--
+-- A *lease* is the permits that one holder has of one object.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import competitors: competitors
 --@import finish: finish
@@ -13,7 +16,8 @@
 --@import permits: lifecycle, object_for
 --@import retries: recall, remember
 
--- Returns false if there is more to end than one call may.
+-- Deletes the object and tells its waiters. Returns false if there is more to end than one call may; the client then
+-- calls again.
 local function delete(object, request, owner)
   if not lifecycle.dismiss_queue(object, 'deleted') then
     return false
@@ -41,6 +45,8 @@ operation('permit_delete', FREES, function()
   local request, owner = ARGV[1], ARGV[2]
   local object = object_for()
   local current = call('HGET', object.meta, 'owner')
+  -- A retry finds the owner that `delete` has stored, and deletes nothing. The three returns below still call `finish`,
+  -- because opening the object may have ended expired leases.
   local before = recall(object, request)
   if before then
     finish()

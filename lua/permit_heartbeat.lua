@@ -3,6 +3,10 @@
 -- ARGV: request*
 -- REPLY: code next_change_ms (state age_ms look_ms)*
 -- GUARANTEE: renews no lease that the pod has taken over; a place is kept for PARKED_TTL after the last heartbeat.
+--
+-- A *claim* is a grant that its waiter has not confirmed yet.
+-- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import enqueue: await_creation
 --@import finish: WATCHERS, finish, look_again, note_look
@@ -105,6 +109,7 @@ operation('permit_heartbeat', FREES, function()
     end
     reply[#reply + 1], reply[#reply + 2], reply[#reply + 3] = state, math.max(0, NOW - since), ms
   end
+  -- The counter that numbers the requests must last as long as they do.
   call('PEXPIRE', sequence_key(), PARKED_TTL)
   finish()
   return reply

@@ -5,6 +5,10 @@
 -- ARGV: holder action seen memory
 -- REPLY: code next_change_ms seen ttl granted_ms
 -- GUARANTEE: never revives a lease that has ended; never ends one while it has a member.
+--
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
 
 --@import finish: finish
 --@import hold_records: hold_records
@@ -32,6 +36,8 @@ end
 
 operation('permit_hold', FREES, function()
   local action, known, memory = ARGV[2], whole(3, 'seen', -2 ^ 53), whole(4, 'memory', 1)
+  -- `hold.seen` says when the lease was last known to be held, and grows when a pod joins. It is nil unless the
+  -- namespace's list of holds has this one.
   local hold = hold_records.load(object_for(USES), ARGV[1])
   local code = RELEASED
   if action == 'keep' then

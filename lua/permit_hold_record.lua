@@ -5,6 +5,9 @@
 -- ARGV: holder action uid
 -- REPLY: code next_change_ms (field value)*
 -- GUARANTEE: never ends a lease while it has a member; a repeated call changes nothing.
+--
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
 
 --@import finish: finish
 --@import hold_pods: hold_pods

@@ -5,6 +5,15 @@
 -- ARGV: owner labels within delay (field value)* + state (field value)* (+ list (field value)*)*
 -- REPLY: code next_change_ms
 -- GUARANTEE: acts only where no such object exists; restores no lease released and no epoch ended since.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
+-- A *slot* is a permit with a name, such as that of a test database.
+-- A *bound* lease has no expiry: the controller releases it when its pod has ended.
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- A *competitor* is a hold, Job, task or pod that has asked for a mutex with `onConflict`.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import competitors: competitors
 --@import finish: finish, next_moment
@@ -18,7 +27,7 @@
 --@import restore: read_lost, restore
 --@import slots: slots
 
--- Fills the window of an object that counts starts: it is not known how many it had.
+-- Takes all permits of a rate limit for one window, because it is not known how many starts it had before the loss.
 local function fill_window(object)
   lost_leases.bring_back(object, {
     holder = 'before the loss', token = text(object.token), permits = text(object.permits), since = text(NOW),
@@ -77,6 +86,7 @@ operation('permit_import', GROWS, function()
   lost_leases.check(lost.lists.holders)
   lost_leases.check(lost.lists.bound)
   local object = object_for()
+  -- Leases of the lost object may be left. If there are more than one call may end, the client calls again.
   if not object.epoch and not lifecycle.drop_leases(object) then
     return {UNFINISHED, 0}
   end

@@ -3,6 +3,8 @@
 -- ARGV:
 -- REPLY: code next_change_ms
 -- GUARANTEE: creates no key, and revives none whose object was reset or deleted.
+--
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
 
 --@import finish: finish
 --@import keys: MENTIONS
@@ -10,6 +12,7 @@
 
 operation('permit_keep', FREES, function()
   local object = object_for(MENTIONS)
+  -- `finish` renews the TTLs of a key that is `used`.
   object.used = true
   finish()
   return {object.epoch and UPDATED or ABSENT, -1}

@@ -5,6 +5,8 @@
 -- ARGV: listener count request* (list message)*
 -- REPLY: code next_change_ms
 -- GUARANTEE: creates no request, and changes no queue; works at maxmemory.
+--
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import names: request_key
 
@@ -20,6 +22,7 @@ operation('permit_listen', FREES, function()
   for i = last + 2, #ARGV, 2 do
     local list = ARGV[i - 1]
     -- One message is enough, so a repeated call adds none, and a full server does not grow.
+    -- PTTL is -2 if the list does not exist.
     if may_go_on() and call('PTTL', list) == -2 then
       call('RPUSH', list, ARGV[i])
       call('PEXPIRE', list, WAITER_TTL)

@@ -12,6 +12,7 @@
 operation('permit_lost', GROWS, function()
   local request, holder, token, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
   local object = object_of_key()
+  -- `recall` finds what `remember` has stored if the call is a retry.
   if object.epoch and not recall(object, request) then
     remember(object, request, LOST)
     record(object, 'lost', holder, token, '', detail)

@@ -4,6 +4,9 @@
 -- ARGV: request ms who reason slots?
 -- REPLY: code next_change_ms now_ms own_pause parents_pause paused_slots
 -- GUARANTEE: of two pauses the later end counts; a retry changes nothing.
+--
+-- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
+-- A *slot* is a permit with a name, such as that of a test database.
 
 --@import finish: finish, next_moment
 --@import keys: MAKES
@@ -17,11 +20,14 @@
 
 operation('permit_pause', GROWS, function()
   local request, ends = ARGV[1], moment_after(whole(2, 'ms', 0))
+  -- A pause creates a missing key. Without a key in the id, it may name a keyed object as a whole.
   local object = object_for(split_id(id_of(KEY)) and MAKES)
+  -- The slots to pause: empty for the whole object, and nil if the object lacks one of them.
   local names = slots.named(object, ARGV[5])
   local code = not object.epoch and ABSENT or names and PAUSED or IMPOSSIBLE
   if code == PAUSED and not recall(object, request) then
     remember(object, request, PAUSED)
+    -- '<end> <since> <who>', a line break and the reason.
     local stored = end_of(ends) .. ' ' .. text(NOW) .. ' ' .. ARGV[3] .. '\n' .. ARGV[4]
     for _, name in ipairs(names) do
       slot_pauses.begin(object, name, stored)

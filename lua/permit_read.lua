@@ -3,6 +3,14 @@
 -- ARGV: holders_limit waiters_limit
 -- REPLY: code next_change_ms (field value)*
 -- GUARANTEE: consistent within itself; lists are bounded, totals are not.
+--
+-- A *lease* is the permits that one holder has of one object.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *follower* is a request that waits behind a queued request of the same holder for the same permits.
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
+-- A *guest* is a holder from another namespace than the object's.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 
 --@import competitors: competitors
 --@import finish: finish, next_moment
@@ -33,6 +41,7 @@ end
 local function holders_of(object, limit)
   local scored, rows = members(object.leases, 0, limit, 'WITHSCORES'), {table.concat(OF_LEASE, ' ', SHOWN)}
   for i = 1, #scored, 2 do
+    -- `weigh` returns the values as they are. It fails a call that has read too much text in all.
     local row = weigh(call('HMGET', lease_key(object, scored[i]), unpack(OF_LEASE)))
     local lease = (row[AT.shared] or row[AT.listed]) and membership.read(object, scored[i])
     row[AT.holder], row[AT.expires] = scored[i], scored[i + 1] ~= 'inf' and scored[i + 1]

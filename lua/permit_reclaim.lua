@@ -3,6 +3,8 @@
 -- ARGV: holder token uid
 -- REPLY: code next_change_ms
 -- GUARANTEE: ends only the lease that was looked at; one of another pod, or a later grant, stays.
+--
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
 
 --@import finish: finish, next_moment
 --@import journal: record

@@ -6,6 +6,11 @@
 -- REPLY: code next_change_ms client?
 -- REPLY: if the member's client has left and the lease stays, `client` is one that keeps it, or `adopted`
 -- GUARANTEE: frees before any other write; a retry gets the first reply; never frees twice.
+--
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *claim* is a grant that its waiter has not confirmed yet.
+-- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 
 --@import finish: finish
 --@import journal: announce, record
@@ -32,6 +37,7 @@ local function free(object, request, holder, token, event, detail, member)
       remember(object, request, RELEASED)
       return RELEASED -- the history has clients, not each of their acquires
     end
+    -- A member is '<uid> <node> <client> <pod>'. The history gets the pod.
     event, detail = 'left', string.match(member, '^%S* %S* %S* (.*)')
   end
   if lease.claimed and not call('ZSCORE', object.queue, holder) then
@@ -103,6 +109,7 @@ operation('permit_release', FREES, function()
     or free(object, request, holder, token, event, detail, member)
     or explain(object, request, holder, member)
   local other = code == RELEASED and member and kept_by(object, holder, token, member) or nil
+  -- `finish` grants to waiters. Without any, it is enough to save the object and announce the change.
   if object.waiters > 0 then
     finish()
     return {code, object.moment and until_moment(object.moment) or -1, other}

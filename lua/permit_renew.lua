@@ -7,6 +7,13 @@
 -- REPLY: code next_change_ms token expires_in_ms permits slots?
 -- REPLY: `refused` has the `maxHold` in place of expires_in_ms
 -- GUARANTEE: never revives a lease that has ended; works at maxmemory.
+--
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *claim* is a grant that its waiter has not confirmed yet.
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- A lease is *overdue* once it has lasted longer than the object's `maxHold`.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- An object is *calm* while nobody waits and no lease is due to expire.
 
 --@import finish: finish
 --@import grace: keep_spare
@@ -31,10 +38,12 @@ local function renew_alone(lease, member, ttl, moment)
   if lease.claimed then
     confirm(object, holder, lease.request)
     if member and member ~= lease.only_member then -- functions of earlier releases grant without the client
+      -- A member is '<uid> <node> <client> <pod>'.
       call('HSET', lease.key, 'client', string.match(member, '^%S* %S* (%S*)') or '')
     end
   end
   if lease.uid then
+    -- A copy of the lease's hash outlasts its expiry, so that the pod can still renew after an outage.
     keep_spare(object, holder, moment)
   end
 end
@@ -52,6 +61,7 @@ end
 -- Returns the reply, and whether the call has only confirmed a grant without bringing the next expiry closer. `asked`
 -- is the TTL, or -1 for that of the lease.
 local function renew(object, holder, token, asked, member, ends_with_pod, by_name)
+  -- The lease has been overdue for so long that it is not renewed any more.
   local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
   local held = call('ZSCORE', object.leases, holder)
   if not held then

@@ -3,6 +3,9 @@
 -- ARGV: request detail
 -- REPLY: code next_change_ms epoch
 -- GUARANTEE: no lease of the old epoch can be renewed or confirmed afterwards; a retry does not reset again.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *lease* is the permits that one holder has of one object.
 
 --@import finish: finish, next_moment
 --@import journal: broadcast, record
@@ -13,6 +16,7 @@
 operation('permit_reset', FREES, function()
   local request, detail = ARGV[1], ARGV[2]
   local object = object_for()
+  -- A retry finds the epoch that `remember` has stored below.
   local before = recall(object, request)
   if before then
     finish()
@@ -22,6 +26,7 @@ operation('permit_reset', FREES, function()
     return {ABSENT, -1, ''}
   end
   if not lifecycle.drop_leases(object) then
+    -- There are more leases than one call may end. The client calls again.
     return {UNFINISHED, 0}
   end
   keys.wake_waiters(object)

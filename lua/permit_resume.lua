@@ -4,6 +4,9 @@
 -- ARGV: request who slots?
 -- REPLY: code next_change_ms now_ms own_pause parents_pause paused_slots
 -- GUARANTEE: a retry gets the first code, and spares a pause that has begun since.
+--
+-- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
+-- A *slot* is a permit with a name, such as that of a test database.
 
 --@import finish: finish, next_moment
 --@import keys: keys
@@ -15,8 +18,11 @@
 
 operation('permit_resume', FREES, function()
   local request, object = ARGV[1], object_for()
+  -- `code` is set only for a retry. `names` is empty for the whole object, and nil if the object lacks one of the
+  -- slots.
   local code, names = recall(object, request), slots.named(object, ARGV[3])
   if not code and not object.epoch then
+    -- A missing key of an existing keyed object has no pause to end.
     code = object.inherited and object.inherited.version and UNCHANGED or ABSENT
   elseif not code and not names then
     code = IMPOSSIBLE

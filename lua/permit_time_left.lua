@@ -3,6 +3,8 @@
 -- ARGV: holder token
 -- REPLY: code next_change_ms max_hold_ms
 -- GUARANTEE: renews nothing; a holder is told to stop only if the history and the status say so too.
+--
+-- A lease is *overdue* once it has lasted longer than the object's `maxHold`.
 
 --@import finish: finish
 --@import max_hold: max_hold

@@ -3,6 +3,12 @@
 -- ARGV: request member count (name|attempt|pool value)*
 -- REPLY: code next_change_ms epoch cycle counter anonymous phase
 -- GUARANTEE: a name counts once an epoch; a retry answers as the first call did.
+--
+-- A *member* is a task that the wait group counts.
+-- A *round*, stored as `cycle`, lasts until all members are done.
+-- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
+-- A *pool* is work whose pieces have no names, such as the pods of a Job without indexes.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import journal: record
 --@import keys: MAKES
@@ -18,6 +24,7 @@ local function is_done(object, who)
       and (notes.get(object, 'counted', who.id) or notes.get(object, 'withdrawn', who.id))
 end
 
+-- Adds the member `who`, or `count` unnamed ones if its id is empty. Returns the code of the reply.
 local function add(object, who, count)
   local member = who.id
   if member == '' then
@@ -40,5 +47,6 @@ local function add(object, who, count)
 end
 
 operation('waitgroup_add', GROWS, function()
+  -- `change_counter` reads the arguments, calls `add` unless the call is a retry, and builds the reply.
   return change_counter(MAKES, add)
 end)

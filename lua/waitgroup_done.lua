@@ -3,6 +3,12 @@
 -- ARGV: request member count (name|attempt|pool value)*
 -- REPLY: code next_change_ms epoch cycle counter anonymous phase
 -- GUARANTEE: a name counts once an epoch; never below zero; a retry answers as the first call did.
+--
+-- A *member* is a task that the wait group counts.
+-- A *round*, stored as `cycle`, lasts until all members are done.
+-- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
+-- A *pool* is work whose pieces have no names, such as the pods of a Job without indexes.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import coming: coming
 --@import journal: record
@@ -57,12 +63,14 @@ local function finish_named(object, who)
   return is_new and 1 or 0
 end
 
+-- Marks the member `who` done, or `count` unnamed ones if its id is empty. Returns the code of the reply.
 local function finish_members(object, who, count)
   local done = (who.id == '' and finish_unnamed or finish_named)(object, who, count)
   if not done then
     return BELOW
   elseif done == 0 then
     if who.id ~= '' and who.attempt ~= '' then
+      -- The score 0 lists the attempt without counting it.
       call('ZADD', object.finished, 'NX', 0, who.uid)
     end
     return repeated(object)
@@ -76,5 +84,6 @@ local function finish_members(object, who, count)
 end
 
 operation('waitgroup_done', FREES, function()
+  -- `change_counter` reads the arguments, calls `finish_members` unless the call is a retry, and builds the reply.
   return change_counter(USES, finish_members)
 end)

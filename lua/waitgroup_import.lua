@@ -3,11 +3,17 @@
 -- ARGV: owner labels within delay (field value)* + state (field value)* (+ members|finished (field value)*)*
 -- REPLY: code next_change_ms
 -- GUARANTEE: acts only where no such object exists, and restores no epoch that has ended since.
+--
+-- A *member* is a task that the wait group counts.
+-- A *round*, stored as `cycle`, lasts until all members are done.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import latch: change, note_name, number
 --@import latch_lifecycle: import
 --@import waitgroup: WAITGROUP, counter
 
+-- Writes the members, the phase and the last ended round from `lost`, the arguments. Returns the counter, for the
+-- history.
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do

@@ -3,6 +3,8 @@
 -- ARGV: members_limit waiters_limit
 -- REPLY: code next_change_ms (field value)*
 -- GUARANTEE: consistent within itself; the list is bounded, the count is not.
+--
+-- A *member* is a task that the wait group counts.
 
 --@import latch_lifecycle: latch_for
 --@import snapshot: named_rows, snapshot
@@ -14,6 +16,7 @@ operation('waitgroup_read', FREES, function()
   if not object.epoch then
     return {ABSENT, -1}
   end
+  -- Attempts at work that was done before have the score 0, and do not count.
   local uncounted = call('ZCOUNT', object.finished, 0, 0)
   return snapshot(object, WAITGROUP, waiters_limit, {
     counter = counter(object),

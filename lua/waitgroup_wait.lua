@@ -3,6 +3,9 @@
 -- ARGV: request cycle allow_idle who
 -- REPLY: code next_change_ms epoch cycle counter added open_for_ms reason
 -- GUARANTEE: a waiter that subscribed before this call misses nothing after it.
+--
+-- A *member* is a task that the wait group counts.
+-- A *round*, stored as `cycle`, lasts until all members are done.
 
 --@import keys: MAKES
 --@import latch: await_creation, finish, number, open_for, register, tell_progress, unregister
@@ -27,6 +30,7 @@ operation('waitgroup_wait', GROWS, function()
   else
     register(object, request)
   end
+  -- `trouble` is a sentence on the first member that has failed, or nil.
   local left, added, trouble = progress(object)
   tell_progress(object, left, added, trouble)
   finish(object)

@@ -8,6 +8,10 @@
 --   text.
 -- Both have the same acquires with the same ends. They count only while the lease's hash has `listed`, because earlier
 -- releases leave them behind. `lease` is the table that `membership.read` returns.
+--
+-- The *grace period* is the time after an outage in which pods may still renew leases that have expired.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import grace: LONGEST_OUTAGE
 --@import member_lists: client_of
@@ -53,6 +57,7 @@ function acquires.beginning_with(lease, prefix, limit)
   end)
   local list = {}
   for _, stored in ipairs(entries) do
+    -- An entry is '<client>\n<end>\n<member>'.
     local ends, name = string.match(stored, '^[^\n]*\n([^\n]*)\n(.*)')
     list[#list + 1] = score_of(ends or '') and {name = name, ends = score_of(ends)} or nil
   end

@@ -3,6 +3,10 @@
 --
 -- Stores those times through lib/competitors, and keeps two strings for a day: `<object>:did:asked/<work>`, the time of
 -- work whose requests bring none, and `<object>:did:parked/<work>`, the hold in whose name the controller has asked.
+--
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- A *run* is one execution of a pipeline, such as tonight's.
+-- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 
 --@import competitors: competitors
 --@import enqueue: leader_of
@@ -33,6 +37,7 @@ local function time_of_request(request, items, since)
   for _, item in ipairs(since and {} or items) do
     time = math.max(time, newest.of(item.object).time + 1)
   end
+  -- A whole second would be taken for the time of a Job, which Kubernetes has only in seconds.
   if legacy.is_from_kubernetes(time) then
     time = time + 1
   end

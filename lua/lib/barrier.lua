@@ -5,6 +5,10 @@
 -- - A barrier opens only from the phase Waiting, and only with at least `target` distinct ids in `arrivals`.
 -- - A cyclic barrier that opens stays Waiting, with the next `cycle` and no arrivals.
 -- - Any other stays Open until a new epoch, or until a worker of its gang leaves: see barrier_withdraw.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *gang* is a group of pods that wait for each other at a barrier, to start together.
+-- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
 
 --@import coming: coming
 --@import failing: failing

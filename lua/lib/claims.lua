@@ -5,6 +5,8 @@
 -- Keeps the list `<object>:guard`, whose message makes a waiter the guard, and two fields of the object's hash:
 -- `offered` is the moment of the first grant that is not checked yet, or 0, and `guarded` is when the guard will ask. A
 -- lease is taken back only while its hash has `claim` and the id of the dead request, so never once it is confirmed.
+--
+-- A *lease* is the permits that one holder has of one object.
 
 --@import journal: record, set, wake
 --@import names: lease_key, request_key, wake_key

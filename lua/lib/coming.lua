@@ -3,6 +3,9 @@
 -- Reads the zset `<object>:coming`, which latch_expect writes. A member is an id, a line break and a name. Failed
 -- participants have a score of 0 or less, and all others 1. An arrival does not remove its entry, so `coming.list`
 -- leaves out the work that counts.
+--
+-- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
+-- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
 
 --@import legacy: legacy
 --@import notes: notes
@@ -24,6 +27,7 @@ do
   -- it.
   function coming.failure(object, id)
     local noted = notes.get(object, 'failure', id) or ''
+    -- The note is '<at> <lost> <sentence>', a line break and the JSON.
     local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\n]*)\n(.*)')
     return at and {
       at = tonumber(at), lost = tonumber(lost), is_final = legacy.is_final(lost), sentence = sentence, json = json,

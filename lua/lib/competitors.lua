@@ -4,6 +4,9 @@
 --
 -- Keeps the hash `<object>:competitors`, name -> '<time> <hold> <winner>', and the zset `<object>:competed`, name ->
 -- when that was written. Both have the same names, at most KEPT. A record counts for a week, or until a reset.
+--
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import records: FIELDS, records
 --@export competitors

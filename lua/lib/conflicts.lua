@@ -5,6 +5,11 @@
 -- Keeps the zset `<object>:entrants`, which may still list requests that have ended; the fields `winner` and `lostat`
 -- of a request that has lost; and `<object>:did:told/<uid>` for a pod that has learnt of its loss. Nothing here takes a
 -- lease from a living member: Replace only asks, and the newest request waits until the lease has ended.
+--
+-- A *competitor* is a hold, Job, task or pod that has asked for a mutex with `onConflict`.
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import ages: ages
 --@import competitors: competitors
@@ -103,6 +108,7 @@ end
 -- Returns the requests that wait for a mutex. Those of 0.2.0 are only in its queue.
 local function waiting_requests(object)
   local ids, requests, is_read = members(entrants_key(object), 0, LONGEST_ARGS), {}, {}
+  -- A request may be listed twice: as an entrant, and in the queue.
   for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
     ids[#ids + 1] = call('HGET', object.waiting, holder) or nil
   end

@@ -2,6 +2,8 @@
 -- waiters of a namespace at its cap keep their places, and all others pass them. Without a cap, every waiter contends.
 --
 -- Keeps no Redis key. It notes in `object.queued` which namespaces wait, and lib/shares stores that.
+--
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import names: namespace_of
 --@import permits: head_of, terms_of
@@ -69,6 +71,7 @@ local function next_holder(object, rank, passed)
   return nil
 end
 
+-- Returns how many permits a request asks of one of its objects.
 local function permits_of(request, object)
   for _, item in ipairs(request.items) do
     if item.id == object.id then

@@ -1,5 +1,9 @@
 -- Removes waiters from a queue after a change of their object's spec, and tells them to ask again. A request for 5
 -- permits would otherwise block the queue once the object has only 3. This file keeps no Redis key of its own.
+--
+-- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
+-- A *guest* is a holder from another namespace than the object's.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import journal: record, set, wake
 --@import names: guest_of

@@ -4,6 +4,10 @@
 -- Creates the hash `<namespace>:request:<id>`, and keeps the counter `<namespace>:seq`, which numbers the requests of
 -- all queues. A request's place in the order (`seq`, `since`, `aged`) is written with its hash, and no heartbeat
 -- changes it. A new request that replaces or follows another gets the place of that one.
+--
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 
 --@import guests: pod_fields
 --@import journal: note_awaited, record, wake

@@ -9,6 +9,11 @@
 --   is_blocked(object, lost, living)   true if it cannot open, with so many arrivals lost and participants at work
 --   take_back(object, row, work)       removes a row from the finished work
 --   note_queued(object, is_queued)     only barriers: notes whether a Job of the gang is suspended
+--
+-- A *latch* is a barrier, wait group or gate.
+-- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
+-- A *gang* is a group of pods that wait for each other at a barrier, to start together.
+-- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
 
 --@import journal: record
 --@import latch: answered, change, finish, tell
@@ -22,6 +27,7 @@ local failing = {kinds = {}}
 
 -- Returns the latch that the call is routed by, up to date, and its kind.
 function failing.latch(use)
+  -- 'barrier/etl' -> 'barrier'
   local kind = failing.kinds[string.match(id_of(KEY), '^%a+')]
   if not kind then
     error('KONDUCTOR the key must be that of a barrier or a wait group, got ' .. KEY)
@@ -60,6 +66,7 @@ function failing.once(use, act)
   if not object.epoch then
     return {ABSENT, -1, '', ''}
   end
+  -- A retry gets the code that `remember` has stored, and `act` does not run.
   local code = (answered(object, ARGV[1]) or {})[1] or act(object, kind)
   remember(object, ARGV[1], code)
   finish(object)

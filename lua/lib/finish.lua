@@ -4,6 +4,9 @@
 --
 -- Keeps the field `watched` of the object's hash, when the watchers look, and the fields `look` and `told` of a
 -- request's hash: when its waiter will look, and when that was noted.
+--
+-- A waiter has *aged* once it has waited for `maxBypass`, and then goes ahead of all priorities.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import claims: call_guard, test_next
 --@import journal: announce, set, wake

@@ -6,6 +6,11 @@
 -- - A verdict of Open or Failed is final for the conditions and the cluster that gave it. Only a new epoch, new
 --   conditions or a move to another cluster discard it. `revised` is the moment of the last move or change of
 --   conditions, and `moved` that of the last move.
+--
+-- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *key* is one independent copy of a keyed gate, its *parent*: `gate/ready/monday` is a key of `gate/ready`.
+-- In a *takeover*, another cluster continues with the data in Redis.
 
 --@import journal: broadcast, record
 --@import latch: begin_life, change, clear_fields, is_whole, number, tell

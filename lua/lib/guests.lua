@@ -3,6 +3,8 @@
 -- The hash of a guest's lease or request names its pod in the fields `guestpod` and `guestuid`, never in `pod` and
 -- `uid`. This file only reads the string `<namespace>:guests`, in which the controller lists the invited namespaces.
 -- While that string is missing, no guest counts as uninvited.
+--
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import names: guest_of, guests_key
 --@export copy_pod, is_uninvited, pod_fields

@@ -17,6 +17,7 @@ local LINES_PER_STEP = 20
 
 local hold_pods = {}
 
+-- Splits a text into lines, up to a limit, and charges them to the call's budget of loop iterations, STEPS.
 local function lines_of(list)
   local lines = {}
   for line in string.gmatch(list or '', '[^\n]+') do

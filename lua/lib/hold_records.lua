@@ -9,6 +9,14 @@
 -- A record grants nothing, and may be outdated: a lease can end, and another begin, in functions that know nothing of
 -- holds. `load` brings it up to date. After that, a hold is `active` exactly if its holder has a live lease with
 -- `hold`.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
+-- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
+-- A *run* is one execution of a pipeline, such as tonight's.
+-- A *slot* is a permit with a name, such as that of a test database.
+-- `may_go_on` is false once the call has used up STEPS, its budget of loop iterations.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import hold_pods: hold_pods
 --@import journal: HISTORY_LENGTH
@@ -43,6 +51,7 @@ local function key_of(lock, holder)
   return hold_key({meta = meta_of(lock)}, holder)
 end
 
+-- Returns the Redis key of the index that lists the holds of an object. A key has that of its parent.
 local function index_of(lock)
   return meta_of(split_id(lock) or lock) .. ':holds'
 end
@@ -86,6 +95,7 @@ end
 
 -- Returns the record that an entry of an object's index names.
 local function read_entry(listed)
+  -- 'mutex/db\nnightly' -> 'mutex/db', 'nightly'
   local lock, holder = string.match(listed, '^([^\n]*)\n?(.*)')
   return read(lock, holder)
 end

@@ -3,6 +3,12 @@
 --
 -- Keeps no Redis key of its own, but changes `<object>:lease:<holder>`. Once a second request has joined a lease, the
 -- field `request` there is empty, so that cancelling the first one does not end the lease.
+--
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *claim* is a grant that its waiter has not confirmed yet.
+-- A *bound* lease has no expiry: the controller releases it when its pod has ended.
+-- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
+-- A *slot* is a permit with a name, such as that of a test database.
 
 --@import acquires: acquires
 --@import contenders: has_contender

@@ -4,6 +4,11 @@
 --
 -- Keeps the field `hold` of `<object>:lease:<holder>`, and changes the records of lib/hold_records. Nothing here ends a
 -- lease that has a living member: the end of a hold only removes `hold`, and the lease then ends with its last member.
+--
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *run* is one execution of a pipeline, such as tonight's.
+-- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 
 --@import hold_pods: hold_pods
 --@import hold_records: hold_records

@@ -6,6 +6,11 @@
 -- - `<namespace>:awaited`, a zset of absent object -> until when it counts as awaited.
 -- - `<namespace>:wake:<request>`, the list of messages for one queued waiter. It expires WAITER_TTL after the last.
 -- It publishes on the channels `<namespace>:nudge` and `<object>:state`. No call fails because it may not publish.
+--
+-- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
+-- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import names: awaited_key, dirty_key, is_parked, wake_key
 --@import saved_events: saved_events

@@ -7,6 +7,10 @@
 -- - At the limit, an idle key with permits makes room, but never one with a live lease, a waiter or a pause, or a Once
 --   that is done or has failed. The parent's `token` is then at least that key's last token, and every new key
 --   continues above the parent's token. Keys of latches never make room.
+--
+-- A *latch* is a barrier, wait group or gate.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import journal: drop_past, set
 --@import names: acquire_keys, meta_of, waiters_key
@@ -158,6 +162,7 @@ local function evict(object, key)
   local id = object.parent_id .. '/' .. key
   local meta = meta_of(id)
   local m = call('HMGET', meta, 'token', 'wanted', 'done', 'failures', 'paused')
+  -- The field `paused` begins with the end of the pause.
   local used_until = math.max(tonumber(m[2]) or 0, score_of(string.match(m[5] or '', '^%S*')) or 0)
   if OBJECTS[id] or m[3] or m[4] or math.max(used_until, last_score(meta .. ':leases')) > NOW
     or call('HLEN', meta .. ':waiting') > 0 or last_score(waiters_key(meta)) > NOW then

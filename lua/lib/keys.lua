@@ -6,6 +6,9 @@
 -- is from. No parent has the version 0, so a copy with that version is always replaced. The parent's field `reach` is
 -- the longest TTL that a lease of a key has had, if that exceeds the spec's. This file also adds restored objects to
 -- the set `<namespace>:index`, and removes deleted ones. That set lists no keys.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import journal: broadcast, set, wake
 --@import key_lists: key_lists
@@ -38,6 +41,7 @@ do
 
   -- Gives a keyed object a new version.
   function keys.renew_version(object)
+    -- '1700000000000000.3' is the third version of the spec in that epoch.
     local epoch, version = string.match(object.keyed or '', '^(%d+)%.(%d+)$')
     object.keyed = (object.epoch or '0') .. '.' .. (epoch == object.epoch and text(tonumber(version) + 1) or '1')
     set(object, 'keyed', object.keyed)

@@ -4,6 +4,10 @@
 -- Keeps the hash `<object>`. A latch exists while that has an `epoch`. A new epoch begins without the Redis keys in
 -- PARTS, so nothing that was counted in one epoch counts in the next. In the parent of keys, `note_success` raises the
 -- fields `succeeded` and `succeededbegan`.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
+-- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
 
 --@import journal: announce, broadcast, check_types, note_awaited, read_fields, save, set
 --@import key_lists: key_lists

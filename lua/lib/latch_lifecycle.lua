@@ -9,6 +9,9 @@
 --   restarts(former, spec)          true if this change of the spec starts an epoch
 --   settle(object, former)          applies the effects of a new spec
 --   prepare(object, spec, is_new)   optional: sees the object with its former spec, and may take fields out of the new
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
 
 --@import journal: broadcast, record
 --@import keys: keys

@@ -8,6 +8,11 @@
 -- - The hash expires at the lease's end, so an expired holder in `leases` lacks its hash. Only the deletion or reset of
 --   the object gives the hash another TTL.
 -- - The hash has `claim` while the waiter that it was granted to has not confirmed the grant: see lib/claims.
+--
+-- A *lease* is the permits that one holder has of one object.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
 
 --@import guests: pod_fields
 --@import journal: record, set

@@ -1,6 +1,10 @@
 -- Encodes and decodes information that the stored formats have only inside a number or a name. Earlier releases read
 -- and write it so, and docs/redis.md lists the cases. Add none: new information gets a field. values/legacy.py has the
 -- cases that Python reads. This file keeps no Redis key.
+--
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
+-- A *latch* is a barrier, wait group or gate.
 
 --@export legacy
 

@@ -8,6 +8,10 @@
 --
 -- Keeps these fields of the object's hash, and no Redis key of its own. Once an object is opened, `object.permits` is
 -- the real number, whichever field has it.
+--
+-- A *slot* is a permit with a name, such as that of a test database.
+-- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import journal: set
 --@import keys: keys
@@ -23,6 +27,7 @@ local read_hash = plain.reader{'keyed', 'permits'}
 local function read_parent(object)
   local values, features = read_hash(object.parent)
   local version, permits = unpack(weigh(values))
+  -- `overrides` has ' <key>=<permits>' for each key that it names, such as ' orders=3'.
   local _, last = string.find(features.overrides or '', ' ' .. object.key .. '=', 1, true)
   return {
     version = version, features = features, paused = features.paused,

@@ -4,6 +4,9 @@
 -- Keeps the zset `<object>:waiters`, request -> until when it counts as alive, and the hash `<object>:names`, request
 -- -> '<since> <pod> <holder>'. Only requests in `waiters` have a name. Both expire WAITER_TTL after the last heartbeat.
 -- Neither decides whether an object opens.
+--
+-- A *latch* is a barrier, wait group or gate.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import journal: drop_past, record
 --@import names: names_key, waiters_key
@@ -76,6 +79,7 @@ local function end_waits(object)
   local names = longest_waits(object.meta)
   drop_listeners(object.meta)
   for i = 1, math.min(#names, ENDED_RECORDED) do
+    -- '<since> <pod> <holder>'. Outside pods, `pod` is '-' or begins with a slash.
     local since, pod, holder = string.match(names[i], '^(%d+) (%S+) (.+)$')
     if since then
       local is_other = pod ~= holder and pod ~= '-' and string.sub(pod, 1, 1) ~= '/'

@@ -5,6 +5,12 @@
 -- - It is restored even if it does not fit, because its holder may still be at work.
 -- - It is not restored if a *tombstone*, `<object>:did:released/<holder>`, shows that it was released in the last
 --   minute.
+--
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *bound* lease has no expiry: the controller releases it when its pod has ended.
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import guests: pod_fields
 --@import hold_records: hold_records

@@ -4,6 +4,10 @@
 -- Keeps the field `overdue` of a lease's hash, the moment at which it was marked, and the field `oldest` of the
 -- object's hash. `review_leases` sets that to the earliest grant among the leases that are not overdue, and reads them
 -- again only `maxHold` after that moment.
+--
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import hold_records: hold_records
 --@import holds: holds

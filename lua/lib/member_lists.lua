@@ -1,6 +1,9 @@
 -- Lists of members: the pods and clients that share a lease, and the requests that wait behind one request of their
 -- holder. This file keeps no Redis key of its own. Each member is a field `member <name>` of that lease's or request's
 -- hash, so that it ends with the hash, whichever release of Konductor ends that.
+--
+-- STEPS is the call's budget of loop iterations, its *steps*, which keeps it from blocking Redis.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@export MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members, read_whole
 
@@ -18,6 +21,7 @@ end
 
 -- Returns the name of a member's client: the member's own, without the slash and the ID of its acquire.
 local function client_of(member)
+  -- 'uid node client/7 pod' -> 'uid node client pod'
   local before, after = string.match(member, '^(%S* %S* [^ /]*)/%S*( .*)')
   return before and before .. after or member
 end

@@ -9,6 +9,12 @@
 -- Keeps the fields `shared`, `listed` and `member <client>` of `<object>:lease:<holder>`. Members have no permits or
 -- tokens of their own: however many there are, the lease counts once. Also keeps `<object>:did:released/<holder>`,
 -- followed by a line break and a member, for a minute after that member has left.
+--
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- The *grace period* is the time after an outage in which pods may still renew leases that have expired.
+-- A lease's *spare copy* is a copy of its hash that outlasts its expiry, for the grace period.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import acquires: acquires
 --@import grace: keep_spare, prolong_spare, read_pulse
@@ -113,6 +119,7 @@ local function list_acquires(lease)
   acquires.clear(lease) -- an earlier release leaves the lists behind when it ends a lease
   if lease.only_member then
     acquires.put(lease, lease.only_member, end_of_lease(lease))
+    -- A client's name is '<uid> <node> <client> <pod>'.
     call('HSET', lease.key, 'client', string.match(lease.only_client, '^%S* %S* (%S*)') or '')
   end
   for _, field in ipairs(lease.only_member and {} or read_members(lease.key)) do

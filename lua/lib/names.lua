@@ -1,5 +1,7 @@
 -- The names of Redis keys. This file reads and writes none of them. All Redis keys of a namespace share a hash tag, so
 -- they are on the server that the routing key leads to. `meta` is the Redis key of an object's hash.
+--
+-- A *latch* is a barrier, wait group or gate.
 
 --@export acquire_keys, alive_key, awaited_key, dirty_key, guest_of, guests_key, hold_key, holds_key, id_of, index_key
 --@export is_parked, lease_key, meta_of, names_key, namespace_of, pulse_key, request_key, sequence_key, spare_key

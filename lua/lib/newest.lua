@@ -4,6 +4,8 @@
 -- Keeps the field `latest` of the object's hash: '<time> <work> <token> <holder>'. The token is that of the lease which
 -- the request has asked to stop, if any; `legacy.deferred_stop` marks one that is still to be asked. Only a request
 -- with a later time replaces the newest one. With Skip, however, it is the request that was granted last.
+--
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import journal: set
 --@import legacy: legacy

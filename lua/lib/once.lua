@@ -1,5 +1,8 @@
 -- Checks that the *runner* of a Once, the holder of its one permit, may end its run: it must still have the lease under
 -- which it began. A runner whose lease has expired may have been replaced. This file keeps no Redis key of its own.
+--
+-- A *claim* is a grant that its waiter has not confirmed yet.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import names: lease_key
 --@import permits: return_lease

@@ -6,6 +6,10 @@
 -- Keeps no Redis key of its own, only notes: see lib/notes. It reads `counted`, the zset of what has arrived or is
 -- done, whose members are called *rows* here. *Formats* 1 to 3 are the ways in which earlier releases have stored
 -- those.
+--
+-- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import latch: number
 --@import legacy: legacy
@@ -61,6 +65,7 @@ do
     if not object.rows_by_work then
       object.rows_by_work = {}
       for _, row in ipairs(members_between(counted, '(' .. text(number(object, 'done')), '+inf', LONGEST_ARGS)) do
+        -- `participants.unused` puts a '+' before an id that was taken.
         local id = string.match(row, '^%+?(.*)')
         if legacy.is_uid(id) then
           local pool = notes.get(object, 'counted', id) or ''

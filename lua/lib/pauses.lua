@@ -3,6 +3,8 @@
 --
 -- Keeps the field `paused` of the object's hash: '<end> <since> <who paused it>', a line break and the reason. The
 -- field may outlast the end, so its presence alone does not mean that a pause is in force.
+--
+-- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
 
 --@import journal: record
 --@export pauses

@@ -7,6 +7,10 @@
 -- - A new epoch begins without leases, unless it is a successor's. `former` is then the first epoch whose leases still
 --   count.
 -- - A hash with `former` but no `epoch` is what a deleted custom resource leaves for a minute. It grants nothing.
+--
+-- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import competitors: competitors
 --@import journal: record, save, wake

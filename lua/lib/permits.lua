@@ -11,6 +11,13 @@
 -- - No lease is granted or grows unless it `fits`; lib/shortcuts makes the same test. More than `permits` are in use
 --   only after a new spec has lowered that number, or after leases were restored.
 -- - An expired lease counts as in use until a call has removed it from `leases`.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
+-- A *slot* is a permit with a name, such as that of a test database.
+-- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
+-- The *grace period* is the time after an outage in which pods may still renew leases that have expired.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import grace: prolong_for_grace
 --@import journal: check_types, record, save, set

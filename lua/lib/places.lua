@@ -5,6 +5,12 @@
 -- Adds requests to `<object>:queue`, `<object>:ageing` and `<object>:waiting`, which lib/requests describes, and counts
 -- the `moves` in a request's hash. A request's score comes from its own priority, age and number, whatever the object.
 -- So all queues have one order, and no requests wait for each other in a circle.
+--
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
+-- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- An object is *calm* while nobody waits and no lease is due to expire.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import contenders: next_contender
 --@import journal: record, set, wake

@@ -2,6 +2,8 @@
 -- The fast paths are lib/shortcuts, `grant_at_once`, and the grant that a waiter confirms by a renewal. All lists here
 -- and there name what is allowed. So a new field of a model, or a new option of a request, takes the general path until
 -- somebody lists it. This file keeps no Redis key.
+--
+-- A *slot* is a permit with a name, such as that of a test database.
 
 --@import records: FIELDS
 --@export plain

@@ -5,6 +5,8 @@
 --
 -- The build takes the names from the models. FIELDS has lists: `permit_spec`, `barrier_spec` and so on for specs;
 -- `permit_state` and so on, `holder` and `arrival` for what is restored. IS_NUMBER has the names of whole numbers.
+--
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@export FIELDS, records
 

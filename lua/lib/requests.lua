@@ -9,6 +9,11 @@
 -- A holder has at most one place in a queue (but see `entry_of` for a window). Its further requests for the same
 -- permits *follow* the queued one: the hash of that lists them, and they ask again when it is granted. A place can
 -- outlast its request, so `request_of` checks it before any grant.
+--
+-- A waiter has *aged* once it has waited for `maxBypass`, and then goes ahead of all priorities.
+-- A *guest* is a holder from another namespace than the object's.
+-- A *slot* is a permit with a name, such as that of a test database.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import guests: copy_pod, is_uninvited
 --@import journal: record, wake
@@ -46,6 +51,7 @@ local function read_request(id)
     listener = r[23],
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
+  -- The field `items` is like 'semaphore/db=2 mutex/deploy=1'.
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
     local object, permits = string.match(item, '^(.-)=(%d+)$')
     request.items[#request.items + 1] = object and {id = object, permits = tonumber(permits)}

@@ -1,15 +1,23 @@
 -- Restores an object that Redis has lost, from the last status of its custom resource. It never overwrites an object
 -- that exists, and brings back no epoch that `<object>:did:last-epoch` shows to have ended. It keeps no Redis key of
 -- its own.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
 
 --@import journal: broadcast
 --@import records: records
 --@import retries: recall
 --@export read_lost, restore
 
--- Returns the arguments of an import: the `spec` with owner and labels, the fields of the hash as `state`, and the
--- `lists`. `within` is the epoch of a key's parent. All is checked before the first write.
+-- Returns the arguments of an operation that restores an object, such as permit_import. All are checked before the
+-- first write. The result has the `spec` with owner and labels, the fields of the object's hash as `state`, and the
+-- `lists` of further records by name, such as `holders`. If the object is a key, `within` is the epoch of its parent.
+-- `delay` is the time in ms for which no key and no slot is granted, because holders that the status lacks may be at
+-- work.
 local function read_lost()
+  -- From ARGV[5] on, names and values alternate: `permits 2 + state epoch 17 + holders holder a`. The spec comes first,
+  -- and each `+ <list>` begins a record of that list.
   local spec, lists = records.read(5)
   spec.owner, spec.labels = ARGV[1], ARGV[2]
   local state = lists.state[1]
@@ -19,9 +27,11 @@ local function read_lost()
   return {spec = spec, within = ARGV[3], delay = whole(4, 'delay', 0), state = state, lists = lists}
 end
 
--- Calls `revive` to write the object, if that is lost. `conclude` is the `finish` of permits or of latches, and runs in
--- any case. Returns RESTORED or UNCHANGED.
+-- Calls `revive` to write the object from `lost`, the result of `read_lost`, unless the object exists or that epoch has
+-- ended. Returns RESTORED or UNCHANGED. `conclude` saves and announces what the call has changed. It runs even if
+-- nothing is restored, because opening the object may have changed it, for example by ending expired leases.
 local function restore(object, lost, revive, conclude)
+  -- A deletion leaves the object's last epoch here for a minute. Epochs only grow.
   local ended = tonumber(recall(object, 'last-epoch') or '') or 0
   local is_lost = not object.epoch and ended < tonumber(lost.state.epoch)
   if is_lost then
@@ -29,6 +39,7 @@ local function restore(object, lost, revive, conclude)
   end
   conclude(object)
   if is_lost then
+    -- Waiters that found the object missing ask again.
     broadcast(object, 'defined ' .. object.epoch)
   end
   return is_lost and RESTORED or UNCHANGED

@@ -4,6 +4,8 @@
 -- Keeps the strings `<object>:did:<what>`. Each has a TTL, and outlasts a reset or deletion of the object. `what` is
 -- the id of a request, or names something else to remember, such as `last-epoch` or `expired/<holder>`. lib/ages and
 -- lib/conflicts keep some for longer than a minute.
+--
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@export forget, memory_key, next_epoch, recall, remember
 
@@ -11,6 +13,7 @@ local function memory_key(object, what)
   return object.meta .. ':did:' .. what
 end
 
+-- Stores a value for a minute, such as the reply to the request with the id `what`.
 local function remember(object, what, outcome)
   call('SET', memory_key(object, what), outcome, 'PX', MEMORY_TTL)
 end

@@ -5,6 +5,9 @@
 -- Keeps the stream `<object>:saved`. Each of its events has the ID of the original, and none is about a request.
 -- Keeps three fields of the object's hash: `unsaved` counts the events of requests in this batch, `savedgrants` is the
 -- number of grants before the batch, and `saveduntil` is the ID of the last event that was read.
+--
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@export saved_events
 

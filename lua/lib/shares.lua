@@ -7,6 +7,8 @@
 --   that number of waiters.
 -- Functions of earlier releases change leases and queue, but not these fields. The stamp shows that, and leases or
 -- queue are read again.
+--
+-- STEPS is the call's budget of loop iterations, its *steps*, which keeps it from blocking Redis.
 
 --@import journal: set
 --@import names: namespace_of
@@ -23,6 +25,7 @@ local shares = {}
 function shares.load(object, stored, token)
   local stamp, extra, total, sums
   if stored and #stored <= LONGEST_FIELD then
+    -- '1700000000000000/0/3 team-a=2 team-b=1'
     stamp, extra, total, sums = string.match(stored, '^(%d+)/(%d+)/(%d+)(.*)')
   end
   object.shares = {
@@ -47,6 +50,7 @@ end
 -- Takes over the namespaces that may have waiters, unless the number of waiters has changed.
 function shares.load_queued(object)
   local stored = call('HGET', object.meta, 'queued') or ''
+  -- '5 team-a team-b'
   local waiters, words = string.match(#stored <= LONGEST_FIELD and stored or '', '^(%d+)(.*)')
   object.shares.stored_queued, object.queued = stored, waiters and tonumber(waiters) == object.waiters and words
   STEPS = STEPS - math.floor(#(words or '') / CHARACTERS_PER_STEP)

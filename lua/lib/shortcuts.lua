@@ -6,6 +6,11 @@
 --
 -- A shortcut runs before `begin_call`, so it lacks that check for a cluster that moves the hash slot. Instead it reads
 -- a Redis key that does not exist before its first write: the request's hash, or the stored reply.
+--
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *guest* is a holder from another namespace than the object's.
+-- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 
 --@import journal: HISTORY_LENGTH, announce_at
 --@import member_lists: member_name
@@ -13,6 +18,7 @@
 --@import pod_notes: note_pod
 --@export acquire_shortcut, release_shortcut
 
+-- Splits 'konductor:{ns}:mutex:db' into prefix, kind and name. A key of a keyed object has a slash, and does not match.
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local MEMORY = MEMORY_TTL .. ''
 
@@ -65,6 +71,7 @@ local function acquire_shortcut(meta, args)
     return nil
   end
   NOW, NOW_US = read_clock()
+  -- A ttl of -1 or -2 stands for the object's own, m[3].
   local ttl_text = (asked == '-1' or asked == '-2') and m[3] or string.match(asked, '^[1-9]%d*$')
   local ttl, permits, last, extra, grants = tonumber(ttl_text), tonumber(m[2]), tonumber(m[4]), tonumber(m[5]),
     tonumber(m[6])
@@ -111,6 +118,7 @@ local function release_shortcut(meta, args)
     return nil
   end
   local holder, token, memory = args[2], args[3], meta .. ':did:' .. args[1]
+  -- A stored reply shows that the call is a retry, which the general path answers.
   if call('GET', memory) then
     return nil
   end

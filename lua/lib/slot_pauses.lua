@@ -2,6 +2,8 @@
 --
 -- Keeps the field `slotpauses` of the object's hash, with one line for each paused slot: the slot, a space, and its
 -- pause as in lib/pauses, with a tab for the line break. In `object.slots`, `paused` has the pauses in force by slot.
+--
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import journal: record
 --@import pauses: pauses
@@ -14,6 +16,7 @@ function slot_pauses.load(object, most)
   local state = object.slots
   state.paused, state.ended = {}, {}
   state.lines = weigh({call('HGET', object.meta, 'slotpauses')})[1] or ''
+  -- Splits each line at its first space, into the slot and its pause.
   local lines = string.gmatch(state.lines, '([^ ]*) ?([^\n]*)\n?')
   for _ = 1, most do
     local name, stored = lines()
@@ -57,6 +60,7 @@ end
 -- Returns until when fewer than `count` slots are without a pause; nil if there are enough now.
 function slot_pauses.lacking_until(object, count)
   local ends = object.slots and slot_pauses.ends(object)
+  -- The request needs as many pauses to end as it lacks slots. If it lacks none, the index is below 1, which gives nil.
   return ends and ends[count + #ends - #object.slots.names]
 end
 

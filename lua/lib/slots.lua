@@ -3,6 +3,9 @@
 -- Keeps no Redis key of its own. The field `slots` of a lease's hash lists its slots, and nothing else says that a slot
 -- is taken. So a slot is free as soon as any release's function has ended its lease, and stays taken whatever becomes
 -- of the spec. The object's field `idle` only keeps the order in which the free slots became free.
+--
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
+-- STEPS is the call's budget of loop iterations, its *steps*, which keeps it from blocking Redis.
 
 --@import journal: set
 --@import names: hold_key, lease_key
@@ -92,6 +95,7 @@ end
 -- hold that goes on gets the slots that it had, if they are free.
 function slots.take(object, count, holder)
   local idle, state = slots.idle(object), object.slots
+  -- `weigh` returns the values as they are. It fails a call that has read too much text in all.
   local former = weigh({call('HGET', hold_key(object, holder), 'slots')})[1]
   for i = 1, former and #idle or 0 do
     if slots.overlap(idle[i], former) then

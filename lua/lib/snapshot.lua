@@ -1,4 +1,7 @@
 -- Builds the reply of a function that reads a latch. It keeps no Redis key, and writes nothing.
+--
+-- A *latch* is a barrier, wait group or gate.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import coming: coming
 --@import journal: read_fields

@@ -3,6 +3,14 @@
 --
 -- Keeps no Redis key of its own, but the fields `waited` and `longest` of the object's hash: the sum of all waits, and
 -- the longest one.
+--
+-- A *contender* is a living waiter that the cap of its namespace, `maxPerNamespace`, allows.
+-- A *claim* is a grant that its waiter has not confirmed yet.
+-- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
+-- A waiter has *aged* once it has waited for `maxBypass`, and then goes ahead of all priorities.
+-- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- A *feature* is a field that makes an object special, such as a pause or slots.
+-- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import claims: check_grants, note_offer
 --@import conflicts: conflicts
@@ -26,6 +34,7 @@ local MESSAGE_HANDLES = {
   cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
 }
 
+-- Adds the time that a request has waited to the object's fields `waited` and `longest`.
 local function count_wait(object, request)
   local terms = terms_of(object)
   local waited = math.max(0, NOW - request.since)
@@ -98,6 +107,7 @@ local function serve_queue(object)
     if not request then
       break
     end
+    -- `settle` checks all objects of the request, and may move it to the queue of one that it cannot have.
     local can_go, has_moved = settle(request, object)
     if can_go then
       admit(request)

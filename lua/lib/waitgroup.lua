@@ -5,6 +5,10 @@
 -- `<object>:finished`, member -> when it was done. The field `anonymous` counts the unnamed members that are not done.
 -- - The counter is not stored. It is the size of `members` plus `anonymous`, which never goes below zero.
 -- - An attempt that does not count is in `finished` with the score 0, so that no release counts it later.
+--
+-- A *member* is a task that the wait group counts.
+-- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
+-- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import coming: coming
 --@import failing: failing
@@ -98,6 +102,7 @@ local function change_counter(use, step)
   if not object.epoch then
     return {ABSENT, -1, '', '0', 0, 0, ''}
   end
+  -- A retry gets the reply that `remember` has stored below.
   local before = answered(object, request)
   if before then
     return before
