@@ -33,7 +33,7 @@ def call_timeout(settings: Settings, socket_timeout: float) -> float:
     """Return the seconds that one call may take, with all its attempts."""
     if settings.call_timeout_ms:
         return settings.call_timeout_ms / 1000
-    if settings.route:
+    if settings.route:  # koncli reaches Redis through `kubectl port-forward`
         return inf  # kubectl may ask the user to log in, and has limits of its own
     more_retries = max(0, settings.retries - DEFAULT_RETRIES)
     return max(socket_timeout, min(4 * socket_timeout, MAX_DEFAULT_TIMEOUT)) + more_retries * LONGEST_PAUSE
@@ -44,7 +44,7 @@ def reuse_timeout(left: float, latency: float) -> float:
 
     The rest is for a new connection. A server whose last reply had a high `latency` gets more.
     """
-    if left > 2 * REUSE_TIMEOUT > 8 * latency:  # the usual case
+    if left > 2 * REUSE_TIMEOUT > 8 * latency:  # the usual case, in which the last line would give the same result
         return REUSE_TIMEOUT
     return max(min(left / 2, REUSE_TIMEOUT), 4 * latency)
 
@@ -73,6 +73,7 @@ class RetryBudget:
         """
         self._failed += 1
         self._unanswered += isinstance(error, exceptions.TimeoutError | UnacknowledgedError)
+        # `forgotten` means that Redis has refused the login, as it may just after a restart.
         may_end_soon = isinstance(failure, Unavailable) and (failure.is_transient or (failure.forgotten and known))
         is_spent = (self._failed > self._retries or self._unanswered > 1) and boottime() >= self._failover_until
         backoff = min(LONGEST_PAUSE, FIRST_PAUSE * 2 ** (self._failed - 1)) * (0.25 + JITTER.random() / 2)

@@ -113,7 +113,7 @@ def start_again(keys: ObjectKeys, holder: str, *, anew: bool) -> Flow[Hold | Non
 def note_unstarted(locks: Iterable[ObjectRef], holder: str, uid: str) -> Flow[None]:
     """Record that a pod ends without having run its app. A hold that has had only such pods gives way."""
     for ref in locks:
-        with suppress(InvalidInput):  # it names a key of an object that has none
+        with suppress(InvalidInput):  # `ref` may name a key of an object that is not keyed
             yield from _on_record(
                 ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key), holder, "unstarted", uid
             )
@@ -134,7 +134,10 @@ def list_holds(namespace: str, known: dict[str, TendedHold]) -> Flow[set[str]]:
 
 
 def renew(hold: TendedHold) -> Flow[None]:
-    """Renew the leases of a hold. If it is superseded at one object, it gives up the others."""
+    """Renew the leases of a hold, and note in it whether it is held and when the next renewal is due.
+
+    If the hold is *superseded* at one mutex, where `onConflict` has preferred other work, it gives up its other leases.
+    """
     hold.is_held = False
     hold.pause = LONGEST_PAUSE
     hold.granted_ms = math.inf
@@ -210,5 +213,6 @@ def judge_barrier(hold: TendedHold, ref: ObjectRef) -> Flow[Verdict]:
         request = new_request_id()
         yield from count_waiter(keys, hold.holder, request)
         yield from drop_waiter(keys, request)
-    last_ms = max(map(legacy.last_held_ms, hold.seen.values()), default=0)
-    return "Deleted" if last_ms + hold.memory_ms < status.now_ms else "keep"
+    # If the hold was last held longer ago than a key lasts, the key may have existed and expired since.
+    last_held_ms = max(map(legacy.last_held_ms, hold.seen.values()), default=0)
+    return "Deleted" if last_held_ms + hold.memory_ms < status.now_ms else "keep"

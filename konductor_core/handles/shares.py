@@ -33,6 +33,7 @@ class Share(Protocol):
     _state: LeaseState
     _shares: Shares | None
     _taker: object
+    """The thread or task that has acquired the lease."""
     _is_given_up: bool
     _is_ended_by_retry: bool
     _released: bool
@@ -65,7 +66,7 @@ class Shares:
     def join(self, lease: Share, asked_at: float) -> None:
         """Add a lease that was requested at `asked_at`. It is lost if a release has overtaken its grant's reply."""
         if lease.is_start:
-            return
+            return  # it only counts in the window of a semaphore: nothing is held, so no release can end it
         lease._shares = self  # noqa: SLF001 - our own
         self._leases.add(weakref.ref(lease, self._leases.discard))
         token, released_at = self._last_release

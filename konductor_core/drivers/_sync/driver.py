@@ -126,7 +126,7 @@ class Driver:
             except StopIteration as end:
                 value: T = end.value
                 return value
-            except MISREAD as error:
+            except MISREAD as error:  # errors that a flow may raise if Redis has data of an unexpected form
                 refuse_misread(error, result)
                 raise
             failure = result = None
@@ -184,16 +184,17 @@ class Driver:
         servers = self._local.get()
         began = boottime()
         seconds = self.call_timeout * share
-        if NO_FAILOVER < step.seconds < seconds:
+        if NO_FAILOVER < step.seconds < seconds:  # `NO_FAILOVER` is a negative marker, and sets no limit of its own
             seconds = step.seconds
         server = None
         until = began + seconds
         try:
             server = servers.owner(step.key, until)
-            if step.only_reads:
+            if step.only_reads:  # a former master would still answer a read, with data that may be old
                 server.probe(step.key, seconds / 2)
             return server.perform(step, until, has_retry=self.retries > 0)
         except RedisError as error:
+            # A call with no more than `UNDO_SHARE` is a clean-up, which does not wait for a failover.
             may_await_failover = self._awaits_failovers and share > UNDO_SHARE and step.seconds != NO_FAILOVER
             if may_await_failover:
                 until = max(until, began + min(servers.failover_timeout, step.seconds))

@@ -42,7 +42,8 @@ class Server:
         With `has_retry`, wait only part of the time on an idle connection. If that is dead, the caller can still retry.
         """
         pool = self.pool
-        ticket = step if type(step) is Call else object()  # several callers may run one `Command` object at once
+        # The ticket identifies this call in the limiter. A `Command` cannot, since several callers may run it at once.
+        ticket = step if type(step) is Call else object()
         try:
             until = self._call_limiter.enter(ticket, step.lane, until)
             if connection := pool.borrow_idle():
@@ -51,6 +52,7 @@ class Server:
         except RedisError as error:
             if not is_full(error):
                 raise
+            # Redis has reached `maxclients`, so use a connection that this client already has.
             return self._perform(pool.take_over(error, until), step, until)
         finally:
             self._call_limiter.leave(ticket)
@@ -80,7 +82,7 @@ class Server:
             if connection := self.pool.next_idle(idle_until):
                 self._perform(connection, step, now + timeout)
                 return
-        self.pool.leave(term)
+        self.pool.leave(term)  # the check has failed, or no connection was idle: stop using those opened so far
         with tolerate(RedisError):  # opens the connection for the next probe
             self.perform(step, boottime() + timeout)
 

@@ -8,6 +8,10 @@ Following the lease recipe of Gray and Cheriton (1989), the holder counts its TT
 So it never believes in the lease for longer than the server does.
 
 A `mode` is `try`, `wait`, or `must-exist` for a wait that fails if the object does not exist.
+
+Several pods or clients may share a lease under one holder name: they are its *members*. A member *gives way* to a
+client if it loses its share of the lease to that client, as an ended process does. A *hold* is a lease that belongs to
+a whole Job or pipeline run.
 """
 
 from __future__ import annotations
@@ -232,6 +236,7 @@ def _send(
 
 def _resume(request: AcquireRequest, mode: str, seconds: float, answer: Answer) -> Flow[Answer]:
     """Send the request again after the reply `held`, and name the other clients of its holder that have ended."""
+    # `held` means that other clients hold the lease under the same name. `succeed` makes this one their successor.
     request.succeed(AcquireReply.parse(answer.reply).clients)
     return cast("Answer", (yield request.call(mode, seconds, Lane.ORDINARY)))
 
@@ -251,7 +256,7 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState
                     f"{lease.keys.id} has a ttl of {lease.ttl_ms}ms, which passes before a waiter knows of its grant",
                     hint=f"give it a ttl of at least {durations.MIN_TTL}ms",
                 )
-        return AcquireReply(Code.GRANTED, -1)
+        return AcquireReply(Code.GRANTED, -1)  # a grant without leases: `_queue` has the request sent again at once
     return AcquireReply.parse(answer.reply, answer.sent)
 
 
@@ -262,6 +267,7 @@ def _leases(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
             f"{answer.acks} of {answer.replicas} replicas acknowledged the grant of {request.what}: it was given back",
             hint="check the replicas, or lower KONDUCTOR_MIN_REPLICAS",
         )
+    # The reply is `code next_change_ms`, then `token left_ms` for each object, then optional `name value` pairs.
     end_of_grants = 2 + 2 * len(request.objects)
     leases = []
     for index, keys in enumerate(request.objects):
@@ -353,7 +359,7 @@ def _queue(request: AcquireRequest, mode: str, reply: AcquireReply, deadline: Wa
         return NO_MESSAGE  # it expired before this process noticed
     if mode == "try":
         raise refusal(request, reply)
-    if reply.code == Code.PROBING:
+    if reply.code == Code.PROBING:  # the request cannot queue yet, and must ask again after `next_change_ms`
         if reply.predecessor or reply.overdue:
             yield from deadline.report(reply.usage)
         now = yield Clock()
@@ -396,18 +402,20 @@ def _block(request: AcquireRequest, reply: AcquireReply, deadline: WaitDeadline)
             yield from deadline.back_off(error)
             return NO_MESSAGE
         now = yield Clock()
-        if message == KEPT:
+        if message == KEPT:  # the driver sends this waiter's heartbeats from now on
             heartbeat_at = math.inf
             is_far_back = False
         if message in {None, KEPT}:
             continue
-        message_type, _, rest = message.partition(" ")
+        message_type, _, ms_text = message.partition(" ")
         if message_type == "deleted":
             yield from deadline.report(f"{reply.object} was deleted, waiting for a new one")
+        # `arm <ms>`, for the head of the queue, and `watch <ms>` only set the time of the next check. After any other
+        # message, the request is sent again now.
         if message_type not in {"arm", "watch"} or now >= check_at - EARLY_CHECK:
             return str(message)
         try:
-            check_at = _moment(now, int(rest))
+            check_at = _moment(now, int(ms_text))
         except (ValueError, OverflowError) as error:  # users may write anything into the lists of their namespace
             reraise_interruption(error)  # do not swallow what a signal handler has raised
             return NO_MESSAGE
@@ -441,6 +449,7 @@ def _renewal(
 ) -> Call:
     """Return the call that renews a lease. `renew` describes the arguments."""
     args: tuple[str | int, ...] = (holder, "" if token is None else token, -1 if ttl_ms is None else ttl_ms)
+    # Three optional arguments follow by position: the member, a 1 for `ends_with_pod`, and a 1 for `by_name`.
     if member:
         args += (member,)
         if ends_with_pod:  # the lease of an annotation, whose release is never retried
@@ -546,7 +555,8 @@ def leave_call(lease: LeaseState, seconds: float, scope: str, request: str) -> C
         exit_code = "" if result.exit_code is None else result.exit_code
         arguments += (lease.member or "", scope, result.state, exit_code)
     elif lease.member:
-        # A member without the ID of an acquire is its whole client anyway, and each argument takes time.
+        # A member's name has a slash if it names one acquire of a client. Otherwise it means the whole client anyway,
+        # so the scope "client" is left out: each argument takes time.
         needs_scope = "/" in lease.member if scope == "client" else scope
         arguments += (lease.member, scope) if needs_scope else (lease.member,)
     return Call(RELEASE, lease.keys.meta, arguments, BEHIND_SENTINELS, seconds)
@@ -564,7 +574,7 @@ def release_others(lease: LeaseState, other: str, seconds: float) -> Flow[Releas
             break
         member = None if other == ADOPTED else other
         answer = yield release_call(lease.keys, lease.holder, lease.token, seconds=seconds, member=member)
-        if len(answer.reply) == 2:
+        if len(answer.reply) == 2:  # a third field would name the next client that keeps the lease
             return Released.RELEASED
         other = answer.reply[2]
     lease.sharing.warn_kept(lease.keys.id, lease.holder)

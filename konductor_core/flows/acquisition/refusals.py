@@ -67,7 +67,8 @@ def _denial(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
     if reply.paused:
         usage = f"{reply.paused}, {reply.waiting} waiting"
     error = WouldBlock(f"{name} would block: {usage}")
-    is_behind_itself = reply.predecessor or reply.overdue or reply.own_hold  # a resumed slot would not help
+    # If the request waits for an earlier pod, lease or hold of its own, resuming a paused slot would not help.
+    is_behind_itself = reply.predecessor or reply.overdue or reply.own_hold
     if reply.retry_after_ms >= 0:
         error.retry_after = reply.retry_after_ms / 1000
         error.retry_hint = f"try again in {durations.about(reply.retry_after_ms)}"
@@ -91,9 +92,10 @@ def _resume_command(request: AcquireRequest, reply: AcquireReply) -> str:
 def _unchangeable_lease(request: AcquireRequest, name: str) -> Denied:
     """Return the error for a holder that already has a lease of another size, which its kind cannot change."""
     if len(request.objects) == 1 and request.objects[0].kind is Kind.RWMUTEX:
-        before, after = ("reads", "write") if request.permits[0] > 1 else ("writes", "read")
+        # A reader asks for one permit, and a writer for all.
+        held_mode, asked_mode = ("reads", "write") if request.permits[0] > 1 else ("writes", "read")
         return Denied(
-            f"holder {request.holder} {before} {name} and asks to {after}: the mode of a lock cannot change",
+            f"holder {request.holder} {held_mode} {name} and asks to {asked_mode}: the mode of a lock cannot change",
             hint="unlock it first, and check again afterwards: another holder may write in between",
         )
     if len(request.objects) == 1 and request.objects[0].kind is Kind.SEMAPHORE:
@@ -150,6 +152,7 @@ def _cannot_join(request: AcquireRequest, reply: AcquireReply) -> KonductorError
             f"holder {holder} has {MEMBERS_LIMIT} pods and clients at {name}, which is the limit",
             hint="run fewer pods or processes under one holder at a time",
         )
+    # The code is `lost`: the holder is a *hold*, a lease of a whole Job or pipeline run, and no longer has the object.
     rerun = rerun_command(holder, request.objects[0].namespace)
     if reply.overtaken_by:
         return LeaseLost(

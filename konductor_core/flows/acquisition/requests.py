@@ -41,9 +41,10 @@ class AcquireRequest:
     - With `endless`, the object's own TTL may be endless.
     - `request` is the request's ID, by default a new one. `began` is the start of its wait, by the boot clock.
     - With a `client`, the request is a member of the lease by itself. Without one, it acts for its pod or host.
-    - `sharing` says which other clients of the same holder give way to it.
-    - `job` is the age by which `onConflict` compares it.
-    - With `is_hold`, the leases outlast their members, and the pod has a `role` in that hold.
+    - `sharing` says which other clients of the same holder *give way*: they lose their share of the lease to it.
+    - `job` has the identity and the age of the pod's Job, by which a mutex's `onConflict` compares requests.
+    - With `is_hold`, the leases are a *hold*: they belong to a whole Job or pipeline run, and outlast their members.
+      The pod has a `role` in that hold.
     """
 
     __slots__ = (
@@ -126,12 +127,15 @@ class AcquireRequest:
         return next(target for target in self.objects if target.id == name)
 
     def keep_permits(self) -> None:
-        """Keep the request from shrinking a lease that its client holds: other blocks rely on those permits."""
+        """Keep the request from shrinking a lease that its client holds: other `with` blocks rely on those permits."""
         if self.client:
             self._tail += ("block", 1)
 
     def succeed(self, clients: str) -> None:
-        """Name in the request the holder's other `clients`, one on each line, that give way to it."""
+        """Make this request the successor of those of the holder's other clients that give way to it.
+
+        `clients` has one name on each line. Each later call names the chosen ones to Redis as `ended`.
+        """
         ended = [client for client in clients.split("\n") if self.sharing and self.sharing.gives_way(client)]
         self._tail += ("ended", "\n".join(ended))
 
@@ -207,6 +211,7 @@ class AcquireReply(NamedTuple):
         if self.paused:
             return f"{self.object} is {self.paused}, position {self.position} in the queue"
         holders = f" (held by {self.held_by})" if self.held_by and not self.own_hold else ""
+        # For a mutex or Lease, `usage` is "it is held", and this completes that sentence.
         if holders and self.object.partition("/")[0] in {Kind.MUTEX.key, Kind.LEASE.key}:
             holders = f" by {self.held_by}"
         return f"position {self.position} in the queue, {self.usage}{holders}"

@@ -166,8 +166,9 @@ def arrive_and_wait(
     arrived: Arrived | None = None
 
     def withdrawal(_: BaseException) -> Call | None:
+        """Return the call that takes the arrival back after an error. `arrived` is None until Redis has replied."""
         if arrived is not None and not arrived.counted:
-            return None
+            return None  # this call has added nothing, and an earlier arrival under the same ID must stay
         if on_leave and arrived:
             on_leave(arrived)
         # Without a reply, the arrival may still be on its way. Naming its request keeps it from counting later.
@@ -199,7 +200,7 @@ def arrive_again(keys: ObjectKeys, participant: Participant, earlier: Arrived) -
 def withdraw(keys: ObjectKeys, participant: Participant, pod: str = "") -> Flow[bool]:
     """Take back an arrival, and return whether there was one.
 
-    An open barrier keeps its arrivals, except that of a gang's `pod`.
+    An open barrier keeps its arrivals, except that of a `pod` of a *gang*: pods that wait there to start together.
     """
     answer = yield Call(WITHDRAW, keys.meta, (participant.id, *about_participant(participant, pod=pod)))
     return bool(answer.reply[0] == Code.LEFT)

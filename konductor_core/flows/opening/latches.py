@@ -7,7 +7,9 @@ thousand waiters do not all ask after every arrival.
 It asks again when its connection was lost, when the object changes by itself (a deadline passes), when a message calls
 for that (as after a reset), and every 25 seconds, as its heartbeat.
 
-An *epoch* identifies one life of an object, from its creation or reset to the next.
+An *epoch* identifies one life of an object, from its creation or reset to the next. A latch that closes again after it
+has opened numbers these *cycles*. A keyed latch has an independent copy for each *key*. The default key is the caller's
+*run*, such as tonight's date.
 """
 
 from __future__ import annotations
@@ -234,6 +236,7 @@ class LatchWait(ABC, Generic[Result]):
             args = (*self.arguments(cycle), self._who)
             answer = yield Call(self.function, self.keys.meta, args, seconds=seconds)
             reply = LatchReply.parse(answer.reply)
+            # The reply counts unless `cycle` was chosen in an earlier epoch. `_check_epoch` handles a fixed epoch.
             if self.epoch or self._awaited_epoch in {"", reply.state.epoch}:
                 break
             self._awaited_epoch = ""  # in a new epoch, the function chooses the cycle again
@@ -278,7 +281,7 @@ class LatchWait(ABC, Generic[Result]):
                 return None
             if (yield from self._opens(message, deadline)):
                 return message.state._replace(cycle=self._awaited)
-            if message.waiter == self.request:
+            if message.waiter == self.request:  # Redis has picked this waiter to fetch the progress that it holds back
                 ask_at = min(ask_at, now + PROGRESS_INTERVAL)
         return None
 
@@ -314,8 +317,10 @@ class LatchWait(ABC, Generic[Result]):
 def failure_hint(keys: ObjectKeys) -> Flow[str]:
     """Return what to do about a barrier, wait group or gate that has failed."""
     with suppress(Unavailable):  # the failure is certain, and an outage must not replace it
+        # Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
         if (yield Command(("HGET", keys.meta, "superseded"))) == "1":
             return "the work that it needs was superseded, so this run needs no repair"
+        # `coming` has the expected participants, and those that have failed score 0 or less.
         if keys.kind is not Kind.GATE and (yield Command(("ZCOUNT", keys.coming, "-inf", 0))):
             # `reopen` alone would not start the failed work, and only a diagnosis knows whether `rerun` can.
             return f"to see how to repeat the failed work: koncli explain {keys.id} -n {keys.namespace}"
