@@ -7,6 +7,8 @@
 --
 -- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
 -- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
+-- `change` sets a field of the object's hash. `finish` ends the call: it saves and announces what has changed.
+-- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
 --@import barrier: BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target
 --@import coming: coming

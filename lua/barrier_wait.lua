@@ -6,6 +6,8 @@
 --
 -- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- `finish` ends the call: it saves and announces what has changed.
+-- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
 --@import barrier: BARRIER, add_arrival, advance, deadline, is_cyclic, open_if_complete, progress, resume_deadline
 --@import keys: MAKES

@@ -7,6 +7,8 @@
 -- `request` does not count if it is still on its way.
 --
 -- A *gang* is a group of pods that wait for each other at a barrier, to start together.
+-- `change` sets a field of the object's hash. `finish` ends the call: it saves and announces what has changed.
+-- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import barrier: BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target
 --@import journal: record

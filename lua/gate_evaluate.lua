@@ -6,6 +6,8 @@
 --
 -- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- `change` sets a field of the object's hash. `finish` ends the call: it saves and announces what has changed.
+-- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import gate: GATE, advance, deadline, decide
 --@import journal: set

@@ -5,6 +5,8 @@
 -- GUARANTEE: lasts until it is undone or reset; a retry gets the first reply and changes nothing.
 --
 -- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
+-- `change` sets a field of the object's hash. `finish` ends the call: it saves and announces what has changed.
+-- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
 --@import gate: GATE, advance, deadline, settle
 --@import keys: MAKES

@@ -3,6 +3,8 @@
 -- ARGV: waiters_limit
 -- REPLY: code next_change_ms (field value)*
 -- GUARANTEE: consistent within itself; the list is bounded, the count is not.
+--
+-- `finish` ends the call: it saves and announces what has changed.
 
 --@import gate: GATE, advance
 --@import latch: finish

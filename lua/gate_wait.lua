@@ -3,6 +3,9 @@
 -- ARGV: request who
 -- REPLY: code next_change_ms epoch cycle met total deadline_ms|decided_for_ms reason phase unattended
 -- GUARANTEE: a waiter that subscribed before this call misses nothing after it.
+--
+-- `finish` ends the call: it saves and announces what has changed.
+-- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
 --@import gate: GATE, advance, ask, deadline
 --@import keys: MAKES

@@ -2,7 +2,7 @@
 -- KEY: object
 -- ARGV: request owner
 -- REPLY: code next_change_ms owner
--- GUARANTEE: leaves no key without a TTL; only the owner may delete; a retry spares an object created since.
+-- GUARANTEE: leaves no Redis key without a TTL; only the owner may delete; a retry spares an object created since.
 --
 -- A *latch* is a barrier, wait group or gate.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.

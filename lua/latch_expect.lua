@@ -12,6 +12,8 @@
 -- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
+-- `change` sets a field of the object's hash. `finish` ends the call: it saves and announces what has changed.
+-- If the call names a missing key, MAKES creates it, and USES does not.
 
 --@import coming: coming
 --@import failing: failing

@@ -6,6 +6,7 @@
 --
 -- A *latch* is a barrier, wait group or gate.
 -- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
+-- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
 --@import failing: failing
 --@import keys: MAKES

@@ -5,6 +5,7 @@
 -- GUARANTEE: the waiter is no longer counted.
 --
 -- A *latch* is a barrier, wait group or gate.
+-- `finish` ends the call: it saves and announces what has changed.
 
 --@import latch: finish, latch, unregister
 

@@ -6,6 +6,7 @@
 --
 -- A *latch* is a barrier, wait group or gate.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import failing: failing
 --@import journal: record

@@ -6,6 +6,8 @@
 -- GUARANTEE: what has opened stays open; the attempt's own arrival stays, as does any made since its creation.
 --
 -- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
+-- `finish` ends the call: it saves and announces what has changed.
+-- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import failing: failing
 --@import journal: record

@@ -6,6 +6,8 @@
 --
 -- A *Once* runs a task one time: its *runner* holds its only permit, and is the *executor* after completing.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
+-- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import finish: finish, next_moment
 --@import journal: broadcast, record

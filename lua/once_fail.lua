@@ -5,6 +5,7 @@
 -- GUARANTEE: only the holder of the lease to run; a retry gets the first reply and ends no later run.
 --
 -- A *Once* runs a task one time: its *runner* holds its only permit, and is the *executor* after completing.
+-- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import finish: finish, next_moment
 --@import journal: record

@@ -5,6 +5,8 @@
 -- GUARANTEE: a waiter that subscribed before this call misses nothing after it.
 --
 -- A *Once* runs a task one time: its *runner* holds its only permit, and is the *executor* after completing.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
+-- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
 --@import finish: finish
 --@import journal: note_awaited

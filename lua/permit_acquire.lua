@@ -18,6 +18,7 @@
 -- A *guest* is a holder from another namespace than the object's.
 -- A *slot* is a permit with a name, such as that of a test database.
 -- A lease is *overdue* once it has lasted longer than the object's `maxHold`.
+-- With MAKES, naming a missing key creates it.
 
 --@import ages: ages
 --@import claims: stand_guard

@@ -11,6 +11,7 @@
 -- A *claim* is a grant that its waiter has not confirmed yet.
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 -- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish
 --@import leases: moment_after, set_expiry

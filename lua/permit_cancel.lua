@@ -9,6 +9,7 @@
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
 -- A *follower* is a request that waits behind a queued request of the same holder for the same permits.
 -- A *bound* lease has no expiry: the controller releases it when its pod has ended.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import enqueue: pass_place
 --@import finish: finish

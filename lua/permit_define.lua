@@ -10,6 +10,7 @@
 -- A *bound* lease has no expiry: the controller releases it when its pod has ended.
 -- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
 -- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish, next_moment
 --@import journal: record

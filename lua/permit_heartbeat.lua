@@ -7,6 +7,7 @@
 -- A *claim* is a grant that its waiter has not confirmed yet.
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import enqueue: await_creation
 --@import finish: WATCHERS, finish, look_again, note_look

@@ -8,6 +8,8 @@
 --
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
+-- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import finish: finish
 --@import hold_pods: hold_pods

@@ -14,6 +14,7 @@
 -- A *competitor* is a hold, Job, task or pod that has asked for a mutex with `onConflict`.
 -- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import competitors: competitors
 --@import finish: finish, next_moment

@@ -3,6 +3,8 @@
 -- ARGV: request holder token detail
 -- REPLY: code next_change_ms
 -- GUARANTEE: changes only the history; a retry records nothing.
+--
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish
 --@import journal: record

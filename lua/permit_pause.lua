@@ -7,6 +7,8 @@
 --
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
 -- A *slot* is a permit with a name, such as that of a test database.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
+-- With MAKES, naming a missing key creates it.
 
 --@import finish: finish, next_moment
 --@import keys: MAKES

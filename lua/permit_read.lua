@@ -11,6 +11,7 @@
 -- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
 -- A *guest* is a holder from another namespace than the object's.
 -- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import competitors: competitors
 --@import finish: finish, next_moment

@@ -5,6 +5,7 @@
 -- GUARANTEE: ends only the lease that was looked at; one of another pod, or a later grant, stays.
 --
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish, next_moment
 --@import journal: record

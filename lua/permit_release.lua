@@ -11,6 +11,7 @@
 -- A *claim* is a grant that its waiter has not confirmed yet.
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 -- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import finish: finish
 --@import journal: announce, record

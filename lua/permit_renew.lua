@@ -14,6 +14,8 @@
 -- A lease is *overdue* once it has lasted longer than the object's `maxHold`.
 -- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 -- An object is *calm* while nobody waits and no lease is due to expire.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
+-- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import finish: finish
 --@import grace: keep_spare

@@ -6,6 +6,7 @@
 --
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- A *lease* is the permits that one holder has of one object.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish, next_moment
 --@import journal: broadcast, record

@@ -5,6 +5,7 @@
 -- GUARANTEE: renews nothing; a holder is told to stop only if the history and the status say so too.
 --
 -- A lease is *overdue* once it has lasted longer than the object's `maxHold`.
+-- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish
 --@import max_hold: max_hold

@@ -9,6 +9,7 @@
 -- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
 -- A *pool* is work whose pieces have no names, such as the pods of a Job without indexes.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import coming: coming
 --@import journal: record

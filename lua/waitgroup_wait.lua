@@ -6,6 +6,8 @@
 --
 -- A *member* is a task that the wait group counts.
 -- A *round*, stored as `cycle`, lasts until all members are done.
+-- `finish` ends the call: it saves and announces what has changed.
+-- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
 --@import keys: MAKES
 --@import latch: await_creation, finish, number, open_for, register, tell_progress, unregister

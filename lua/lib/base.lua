@@ -48,7 +48,7 @@ local function begin_call(keys, args)
 end
 
 -- Takes a step of a loop over data of any length; false if the call may take no more. The server runs one function at a
--- time, and users may write anything under the keys of their namespace.
+-- time, and users may write anything under the Redis keys of their namespace.
 local function may_go_on()
   STEPS = STEPS - 1
   return STEPS >= 0

@@ -51,7 +51,7 @@ local function key_of(lock, holder)
   return hold_key({meta = meta_of(lock)}, holder)
 end
 
--- Returns the Redis key of the index that lists the holds of an object. A key has that of its parent.
+-- Returns the Redis key of the index that lists the holds of an object. A key shares that of its keyed object.
 local function index_of(lock)
   return meta_of(split_id(lock) or lock) .. ':holds'
 end

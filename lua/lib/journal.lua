@@ -63,7 +63,7 @@ local function check_type(key, wanted)
   end
 end
 
--- Fails before the first write if one of the object's keys has the wrong type. `types` maps parts to types.
+-- Fails before the first write if one of the object's Redis keys has the wrong type. `types` maps parts to types.
 local function check_types(object, types)
   for part, wanted in pairs(types) do
     check_type(object[part], wanted)
@@ -114,8 +114,8 @@ local function record(object, kind, holder, token, permits, detail, name, slots,
   object.changed = true
 end
 
--- Announces the change of an object, given the beginning of the namespace's keys. A PUBLISH that an ACL forbids must
--- not leave work half done.
+-- Announces the change of an object, given the beginning of the namespace's Redis keys. A PUBLISH that an ACL forbids
+-- must not leave work half done.
 local function announce_at(prefix, id, now)
   local dirty = prefix .. 'dirty'
   if call('ZADD', dirty, now, id) == 1 then

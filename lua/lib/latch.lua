@@ -27,7 +27,7 @@ end
 local WATCHERS = 6
 local PROGRESS_INTERVAL = 1000
 
--- Further keys of each kind of latch: zsets, and the hash `called`.
+-- Further Redis keys of each kind of latch: zsets, and the hash `called`.
 local PARTS = {
   barrier = {'arrivals', 'cycles', 'coming', 'called'}, waitgroup = {'members', 'finished', 'coming', 'called'},
   gate = {},
