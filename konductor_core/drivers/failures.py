@@ -1,8 +1,6 @@
 """Classifies the errors of connections and servers, and translates them into Konductor's errors, with hints.
 
 Only this module depends on the error texts of servers, redis-py and OpenSSL.
-
-A *guest* is a namespace that uses the locks of another namespace, its *host*.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 A *hold* is a lease that several pods share, and that lasts until a Job has ended or a barrier has opened. Its holder
 name says which: `job/train/1f0c2b9e` or `barrier/deployed/v2`.
 
-A *guest* is a namespace that uses the locks of another namespace, its *host*.
+A *guest* is a namespace that uses the locks of another namespace.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 Every name passes one of the `check_*` functions before it reaches Redis. Each returns its argument, or raises
 `InvalidInput` with the value and the remedy.
 
-A *guest* is a namespace that uses the locks of another namespace, its *host*.
+A *guest* is a namespace that uses the locks of another namespace.
 """
 
 from __future__ import annotations

@@ -52,7 +52,7 @@ class Server:
         except RedisError as error:
             if not is_full(error):
                 raise
-            # Redis has reached `maxclients`, so use a connection that this client already has.
+            # Redis, the URL or `ulimit -n` allows no further connection. Use another call's, or replace a wait's.
             return self._perform(pool.take_over(error, until), step, until)
         finally:
             self._call_limiter.leave(ticket)

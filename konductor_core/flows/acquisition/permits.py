@@ -410,8 +410,8 @@ def _block(request: AcquireRequest, reply: AcquireReply, deadline: WaitDeadline)
         message_type, _, ms_text = message.partition(" ")
         if message_type == "deleted":
             yield from deadline.report(f"{reply.object} was deleted, waiting for a new one")
-        # `arm <ms>`, for the head of the queue, and `watch <ms>` only set the time of the next check. After any other
-        # message, the request is sent again now.
+        # `arm <ms>`, for the head of the queue, and `watch <ms>` only set the time of the next check, unless a check is
+        # about to be due. Any other message, such as `granted`, is returned at once.
         if message_type not in {"arm", "watch"} or now >= check_at - EARLY_CHECK:
             return str(message)
         try:

@@ -38,8 +38,8 @@ def write_mark(mark: InstallationMarker | None) -> Flow[None]:
 def inherit_objects(namespace: str) -> Flow[int]:
     """Detach the objects of a namespace from the resources of the former cluster, and return the number of objects.
 
-    No controller may run meanwhile. Only a controller deletes the object of a custom resource, so none can vanish
-    between the read of its owner and the write, which would leave a hash with nothing but an owner.
+    No controller may run meanwhile. It could delete the object of a custom resource between the read of the owner and
+    the write, which would leave a hash with nothing but an owner.
     """
     objects = yield from list_objects(namespace, None)
     for kind, name in objects:

@@ -3,7 +3,7 @@
 Only the controller sees that a pod cannot start, or that a ResourceQuota refuses a Job's pods. It stores such obstacles
 as JSON in Redis, where `koncli explain` finds them.
 
-A *guest* is a namespace that uses the locks of another namespace, its *host*.
+A *guest* is a namespace that uses the locks of another namespace.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@ One Redis Function reads a whole object, so its status is a consistent *snapshot
 with *permits* (semaphores, locks and onces), and *latches* (barriers, wait groups and gates).
 
 An *epoch* identifies one life of an object, from its creation or reset to the next. A *guest* is a namespace that uses
-the locks of another namespace, its *host*. Work is *superseded* if it is skipped or cancelled in favour of other work,
-because of a mutex's `onConflict`.
+the locks of another namespace. Work is *superseded* if it is skipped or cancelled in favour of other work, because of a
+mutex's `onConflict`.
 """
 
 from __future__ import annotations

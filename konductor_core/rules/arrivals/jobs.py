@@ -136,9 +136,9 @@ class Job:
 
     @classmethod
     def progress_of(cls, job: KubeJob) -> Job:
-        """Return a Job with only the fields that show, together with its pods, why it has ended without success.
+        """Return a Job with only the fields that show, together with its pods, whether it was stopped or superseded.
 
-        It may have been stopped, or skipped in favour of another Job by a mutex's `onConflict` (*superseded*).
+        A Job is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job.
         """
         return cls(
             namespace=job.namespace,

@@ -116,8 +116,8 @@ class LeaseIndex:
     def _holdings_in(self, key: ObjectRef, status: PermitStatus) -> frozenset[LeaseOrRequest]:
         """Return an entry for each pod that uses a lease of an object, and for each request in its queue.
 
-        A lease's `users` are its `members` if several share it, and else its only holder. A user with a `client` is a
-        program in the pod, as opposed to the pod's annotations.
+        A lease's `users` are its `members` if it is shared or a hold, and else its only holder. A user with a `client`
+        is a program in the pod, as opposed to the pod's annotations.
         """
         leases = {
             LeaseOrRequest(

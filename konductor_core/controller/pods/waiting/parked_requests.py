@@ -347,7 +347,7 @@ class ParkedRequestManager:
     async def _give_up(self, parked_pod: _ParkedPod, error: KonductorError) -> None:
         """Handle a request that has lost to other work: Redis has answered with `Superseded` or `LeaseLost`."""
         if not parked_pod.pod.is_bound:
-            # The pod has a sidecar. Let it start: its acquire container will exit with the error's code.
+            # The pod has an acquire container. Let the pod start: that container will exit with the error's code.
             await self._store.run(parked.cancel(parked_pod.request, "abandoned"))
             parked_pod.state, parked_pod.due_at = TAKEN, inf
         else:
