@@ -6,7 +6,7 @@
 -- GUARANTEE: no-op if equal; only its custom resource may change an owned object; a new uid starts a new epoch.
 --
 -- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
--- A *key* is one independent copy of a keyed gate, its *parent*: `gate/ready/monday` is a key of `gate/ready`.
+-- A *key* is one independent copy of a keyed gate: `gate/ready/monday` is a key of `gate/ready`.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import gate: GATE

@@ -6,7 +6,7 @@
 --
 -- In a *takeover*, another cluster continues with the data in Redis.
 -- A gate's *verdict* is the result of its conditions: Waiting, Open or Failed.
--- A *key* is one independent copy of a keyed gate, its *parent*: `gate/ready/monday` is a key of `gate/ready`.
+-- A *key* is one independent copy of a keyed gate: `gate/ready/monday` is a key of `gate/ready`.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- `finish` ends the call: it saves and announces what has changed.
 

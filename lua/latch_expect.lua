@@ -74,7 +74,7 @@ local function replace(object, counted, list)
   call('UNLINK', object.coming)
   for rank, who in ipairs(list) do
     local owed = given[who.id] and tonumber(who.lost or '') or 0
-    -- Other attempts have done as many pieces of the work as this failed one has left undone.
+    -- True if the attempts at this work have by now done all the pieces that it owes, although one has failed.
     local is_paid = owed > 0 and notes.count(object, 'pool', who.id) >= owed
     if not is_paid and not participants.has(object, counted, who.id) then
       if given[who.id] then

@@ -7,7 +7,7 @@
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
 -- A *run* is one execution of a pipeline, such as tonight's.
--- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
+-- A *key* is one independent copy of a keyed object: `barrier/etl/monday` is a key of `barrier/etl`.
 -- `change` sets a field of the object's hash. `finish` ends the call: it saves and announces what has changed.
 
 --@import coming: coming

@@ -5,7 +5,7 @@
 -- GUARANTEE: creates no key, and revives none whose object was reset or deleted.
 --
 -- A *latch* is a barrier, wait group or gate.
--- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
+-- A *key* is one independent copy of a keyed object: `barrier/etl/monday` is a key of `barrier/etl`.
 
 --@import barrier: BARRIER
 --@import gate: GATE

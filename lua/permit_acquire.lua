@@ -15,7 +15,7 @@
 -- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
--- A *guest* is a holder from another namespace than the object's.
+-- A *guest* is a namespace that uses the objects of another one, or a holder from such a namespace.
 -- A *slot* is a permit with a name, such as that of a test database.
 -- A lease is *overdue* once it has lasted longer than the object's `maxHold`.
 -- With MAKES, naming a missing key creates it.
@@ -207,8 +207,8 @@ local function read_arguments()
   return request
 end
 
--- True if the lease would never end: it would get the object's TTL, which is 0 for no end. A request has the ttl -1 if
--- no pod is known whose end would end the lease.
+-- True if the lease would never end: it would get the object's TTL, which is 0 for no end. A request for that TTL has
+-- the ttl -1, and not -2, if no pod is known whose end would end the lease.
 local function would_never_end(request, object)
   return request.ttl == -1 and object.ttl == 0 and object.epoch and not object.window
 end

@@ -38,8 +38,8 @@ end
 
 operation('permit_hold', FREES, function()
   local action, known, memory = ARGV[2], whole(3, 'seen', -2 ^ 53), whole(4, 'memory', 1)
-  -- `hold.seen` says when the lease was last known to be held, and grows when a pod joins. It is nil unless the
-  -- namespace's list of holds has this one.
+  -- `hold.seen` says when the lease was last known to be held, and grows when a pod joins. It is negative for a
+  -- superseded hold, and nil unless the namespace's list of holds has this one.
   local hold = hold_records.load(object_for(USES), ARGV[1])
   local code = RELEASED
   if action == 'keep' then

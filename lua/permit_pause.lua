@@ -8,7 +8,6 @@
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
 -- A *slot* is a permit with a name, such as that of a test database.
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
--- With MAKES, naming a missing key creates it.
 
 --@import finish: finish, next_moment
 --@import keys: MAKES
@@ -22,7 +21,7 @@
 
 operation('permit_pause', GROWS, function()
   local request, ends = ARGV[1], moment_after(whole(2, 'ms', 0))
-  -- A pause creates a missing key. Without a key in the id, it may name a keyed object as a whole.
+  -- With MAKES, a pause creates a missing key. Without a key in the id, it may name a keyed object as a whole.
   local object = object_for(split_id(id_of(KEY)) and MAKES)
   -- The slots to pause: empty for the whole object, and nil if the object lacks one of them.
   local names = slots.named(object, ARGV[5])

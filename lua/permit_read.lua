@@ -9,7 +9,7 @@
 -- A *follower* is a request that waits behind a queued request of the same holder for the same permits.
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
--- A *guest* is a holder from another namespace than the object's.
+-- A *guest* is a namespace that uses the objects of another one, or a holder from such a namespace.
 -- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 

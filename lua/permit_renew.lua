@@ -63,7 +63,7 @@ end
 -- Returns the reply, and whether the call has only confirmed a grant without bringing the next expiry closer. `asked`
 -- is the TTL, or -1 for that of the lease.
 local function renew(object, holder, token, asked, member, ends_with_pod, by_name)
-  -- The lease has been overdue for so long that it is not renewed any more.
+  -- True if the lease has been overdue for so long that it is not renewed any more.
   local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
   local held = call('ZSCORE', object.leases, holder)
   if not held then

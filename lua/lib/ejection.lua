@@ -2,7 +2,7 @@
 -- permits would otherwise block the queue once the object has only 3. This file keeps no Redis key of its own.
 --
 -- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
--- A *guest* is a holder from another namespace than the object's.
+-- A *guest* is a namespace that uses the objects of another one, or a holder from such a namespace.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import journal: record, set, wake

@@ -6,7 +6,7 @@
 -- request's hash: when its waiter will look, and when that was noted.
 --
 -- A waiter has *aged* once it has waited for `maxBypass`, and then goes ahead of all priorities.
--- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
+-- STEPS is the call's budget of loop iterations, its *steps*, which keeps it from blocking Redis.
 
 --@import claims: call_guard, test_next
 --@import journal: announce, set, wake

@@ -7,7 +7,7 @@
 --
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
--- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
+-- A *cycle* lasts until a barrier opens or a wait group is done. Cyclic barriers and wait groups can have several.
 
 --@import journal: announce, broadcast, check_types, note_awaited, read_fields, save, set
 --@import key_lists: key_lists

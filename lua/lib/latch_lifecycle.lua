@@ -11,7 +11,7 @@
 --   prepare(object, spec, is_new)   optional: sees the object with its former spec, and may take fields out of the new
 --
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
--- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
+-- A *key* is one independent copy of a keyed object: `barrier/etl/monday` is a key of `barrier/etl`.
 
 --@import journal: broadcast, record
 --@import keys: keys

@@ -13,7 +13,7 @@
 --   withdrawn   work -> nothing: its arrival was taken back, because it is done again
 --   adopted     'until' -> the score up to which `adopt` in lib/participants has read
 --
--- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
+-- A *cycle* lasts until a barrier opens or a wait group is done. Cyclic barriers and wait groups can have several.
 -- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
 -- A *pool* is work whose pieces have no names, such as the pods of a Job without indexes.
 -- `weigh` returns the values that it is given. It fails a call that has read too much text in all.

@@ -7,7 +7,7 @@
 -- done, whose members are called *rows* here. *Formats* 1 to 3 are the ways in which earlier releases have stored
 -- those.
 --
--- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
+-- A *cycle* lasts until a barrier opens or a wait group is done. Cyclic barriers and wait groups can have several.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 -- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 

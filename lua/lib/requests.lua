@@ -11,7 +11,7 @@
 -- outlast its request, so `request_of` checks it before any grant.
 --
 -- A waiter has *aged* once it has waited for `maxBypass`, and then goes ahead of all priorities.
--- A *guest* is a holder from another namespace than the object's.
+-- A *guest* is a namespace that uses the objects of another one, or a holder from such a namespace.
 -- A *slot* is a permit with a name, such as that of a test database.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 

@@ -9,7 +9,7 @@
 --
 -- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
--- A *guest* is a holder from another namespace than the object's.
+-- A *guest* is a namespace that uses the objects of another one, or a holder from such a namespace.
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 
 --@import journal: HISTORY_LENGTH, announce_at
