@@ -16,12 +16,15 @@
 
 operation('once_wait', GROWS, function()
   local object = object_for(MAKES)
+  -- Register the request as a waiter, which the status shows. `is_new` is true if it was not registered before.
   local is_new = not object.done and keep_listener(object.meta, ARGV[1])
   if is_new and object.epoch then
     object.changed = true
   end
   finish()
+  -- Only an object that exists has an `epoch`.
   if not object.epoch then
+    -- Record that somebody waits for the missing object, so that this wait can be diagnosed.
     note_awaited(object, is_new)
     return {ABSENT, -1, '', 0, 0, 0, -1, ''}
   end

@@ -15,6 +15,8 @@
 
 -- Returns whether the lease lives on, and whether the pod was a member.
 local function remove_pod(lease, uid)
+  -- A lease with a single client, the usual case, has that client's pod as its `uid`, or none outside Kubernetes.
+  -- Among several members, only a uid can tell which of them belong to the pod.
   if lease.only_client then
     local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
     return not has_ended, has_ended
@@ -28,6 +30,7 @@ operation('permit_reclaim', FREES, function()
   local holder, token, uid = ARGV[1], ARGV[2], ARGV[3]
   local object = object_of_key()
   local lease, lives_on, has_left = membership.read(object, holder), true, false
+  -- A rate limit (`window`) counts starts, which stay counted when their pods end.
   if not object.window and lease and lease.token == token then
     lives_on, has_left = remove_pod(lease, uid)
   end
@@ -38,6 +41,7 @@ operation('permit_reclaim', FREES, function()
     else
       record(object, 'reclaimed', holder, token, '', why)
     end
+    -- An unconfirmed grant still counts as a waiter. Remove that entry, unless it is of a request in the queue.
     if not call('ZSCORE', object.queue, holder) then
       forget_waiter(object, holder)
     end

@@ -2,7 +2,7 @@
 --
 -- Reads the zset `<object>:coming`, which latch_expect writes. A member is an id, a line break and a name. Failed
 -- participants have a score of 0 or less, and all others 1. An arrival does not remove its entry, so `coming.list`
--- leaves out the work that counts.
+-- leaves out the participants that have arrived.
 --
 -- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
 -- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
@@ -22,9 +22,12 @@ do
     return string.find(json, '"' .. field .. '":true', 1, true) ~= nil
   end
 
-  -- Returns the failure of a participant, or nil. It has the moment `at`, the number of arrivals that are `lost`,
-  -- whether that `is_final`, a `sentence` for people, and `json`. It `needs_action` unless superseded work has caused
-  -- it.
+  -- Returns the failure of a participant as a table, or nil:
+  --   at            the moment of the failure
+  --   lost          the number of arrivals that the participant would have made, and now will not
+  --   is_final      false if the failure may still be repaired. The note has that as a leading 0 of `lost`.
+  --   needs_action  true unless superseded work has caused the failure
+  --   sentence      the failure for people; `json` has it for programs
   function coming.failure(object, id)
     local noted = notes.get(object, 'failure', id) or ''
     -- The note is '<at> <lost> <sentence>', a line break and the JSON.
@@ -42,10 +45,12 @@ do
       local id, name = string.match(row, '^([^\n]+)\n(.*)$')
       if id and not participants.has(object, counted, id) then
         local failure = coming.failure(object, id)
+        -- Each pod of a non-indexed Job counts by itself, in the note `pool`. Those that have arrived are not lost.
         local done = failure and notes.count(object, 'pool', id) or 0 -- by any attempt
         if failure then
           failure.lost = failure.lost - done
         end
+        -- Leave out a failed participant whose arrivals have all been made by now. Appending nil adds nothing.
         list[#list + 1] = (done == 0 or failure.lost > 0) and {id = id, name = name, failure = failure} or nil
       end
     end
@@ -68,7 +73,8 @@ do
     return first and first.failure and first.failure.sentence
   end
 
-  -- Returns the `given` name of an id, else that of the pod which is known to arrive under it: a user arrives for it.
+  -- Returns the name that people see for an arrival: the `given` one, or else the listed name of that id. So a user who
+  -- arrives by hand under a pod's id shows as that pod.
   function coming.name(object, id, given)
     if given ~= '' then
       return given

@@ -17,7 +17,8 @@ local LINES_PER_STEP = 20
 
 local hold_pods = {}
 
--- Splits a text into lines, up to a limit, and charges them to the call's budget of loop iterations, STEPS.
+-- Splits a text into lines, up to a limit, and charges them to the call's budget of loop iterations, STEPS. That budget
+-- has nothing to do with the steps of a hold.
 local function lines_of(list)
   local lines = {}
   for line in string.gmatch(list or '', '[^\n]+') do
@@ -50,8 +51,10 @@ local function write(hold, pods)
   hold.pods = lines[1] and table.concat(lines, '\n')
 end
 
--- Notes which pods have left the lease, and drops the replacements once none asks any more.
+-- Notes which pods have left the lease. Pods that are `replacing` repeat their acquire while they wait, which sets
+-- `hold.asked`. If none has done so for CLAIM_WINDOW, a few seconds, they count as gone and are dropped.
 function hold_pods.update(hold)
+  -- `is_member` is the set of the uids that are members of the lease now.
   local is_member, pods, left = hold.pods and hold.lease and membership.pods(hold.lease) or {}, {}, 0
   for _, pod in ipairs(read(hold)) do
     local is_listed = true
@@ -84,7 +87,8 @@ function hold_pods.put(hold, request, state)
   return hold.pods ~= before
 end
 
--- Takes a pod off the list. Returns true if it was listed, and the hold has had no other pod that joined.
+-- Takes a pod off the list that has never run its app. Returns true if it was listed, and the hold has had no other pod
+-- that joined: the hold has then done no work, and can give its lease back.
 function hold_pods.strike(hold, uid)
   local before, pods = hold.pods, read(hold, uid)
   write(hold, pods)
@@ -114,6 +118,7 @@ end
 function hold_pods.is_replaced(hold, uid)
   for _, pod in ipairs(read(hold)) do
     if pod.uid == uid then
+      -- Ask whom the pod would have to wait for if it joined again. That is nobody while it is still joined itself.
       return hold_pods.predecessor(hold, {uid = uid, step = pod.step, index = pod.index, parallelism = 1}) ~= nil
     end
   end
