@@ -99,7 +99,8 @@ class KonductorHook(BaseHook):
             try:
                 arrival = handle.arrive(arrival_id, name=arrival_id)
             except BarrierFailed as error:
-                # The task's work is done, so store the arrival like that of a pod that has ended.
+                # The task's work is done and will not run again. `ended="keep"` makes the failed barrier store the
+                # arrival, which then counts when the barrier is reopened.
                 participant = Participant(arrival_id, arrival_id, attempt=new_request_id())
                 arrival = client.driver.run(flows.barriers.arrive(_keys_of(handle), participant, 0, ended="keep"))
                 self.log.warning("%s. It keeps this arrival, but stays failed; hint: %s", error.message, error.hint)
@@ -206,7 +207,7 @@ def _render(template: str, context: Context) -> str:
 
 
 def _keys_of(barrier: Barrier) -> ObjectKeys:
-    """Return the Redis keys of a barrier, or of its key if the barrier is keyed."""
+    """Return the Redis keys of a barrier. If it has copies, such as one for each run, those of the handle's copy."""
     ref = barrier.resolve()
     return ObjectKeys(ref.namespace, barrier.kind, ref.name, ref.key)
 

@@ -46,13 +46,18 @@ def fail(keys: ObjectKeys, reason: str) -> Flow[Transition]:
 
 
 def reopen(keys: ObjectKeys, timeout_ms: int | None, detail: str) -> Flow[Transition]:
-    """Let a failed object wait again, keeping the arrivals that it has. Raises `InvalidInput`, `NotFound`."""
+    """Let a failed object wait again, keeping the arrivals that it has. Raises `InvalidInput`, `NotFound`.
+
+    `timeout_ms` is the time until it fails again; None stands for the object's own timeout. `detail` goes into its
+    history.
+    """
     if timeout_ms == 0:
         raise InvalidInput("timeout 0s is too short: leave it out for that of the barrier")
     return (yield from _change(keys, "reopen", (timeout_ms or 0, detail)))
 
 
 def _change(keys: ObjectKeys, verb: str, args: tuple[str | int, ...]) -> Flow[Transition]:
+    """Call the Redis Function that fails or reopens a barrier or wait group. A missing object is not waited for."""
     call = Call(FUNCTIONS[f"latch_{verb}"], keys.meta, (new_request_id(), *args), REPORTED)
     answer = yield from call_when_created(keys, call, 0)
     code, _, phase, reason = answer.reply
