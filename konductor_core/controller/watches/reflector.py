@@ -197,11 +197,15 @@ class NamespaceReflectors:
     async def run(self) -> None:
         """Watch until cancelled, then forget all objects."""
         try:
-            async with asyncio.TaskGroup() as self._tasks:
-                self._start_and_stop(self._tasks)
-                await asyncio.Event().wait()
+            async with asyncio.TaskGroup() as tasks:
+                self._tasks = tasks
+                try:
+                    self._start_and_stop(tasks)
+                    await asyncio.Event().wait()
+                finally:
+                    # The group now waits for its tasks to end, and would refuse one that `want` starts meanwhile.
+                    self._tasks = None
         finally:
-            self._tasks = None
             for reflector, _ in self._running.values():
                 reflector.forget()
             self._running.clear()

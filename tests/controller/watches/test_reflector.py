@@ -134,6 +134,26 @@ async def test_of_many_namespaces_the_whole_cluster_is_watched_at_once() -> None
     assert scopes._scopes() == set()
 
 
+async def test_a_watch_that_is_wanted_during_the_shutdown_is_not_started(monkeypatch):
+    started = []
+
+    async def run(reflector):
+        started.append(reflector)
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(Reflector, "run", run)
+    scopes = NamespaceReflectors(None, Table(), {"Job": dict})
+    scopes.want("Job", ["a"])
+    running = asyncio.create_task(scopes.run())
+    await eventually(lambda: started, "the first watch runs")
+    running.cancel()
+    await asyncio.sleep(0)  # the first watch has yet to end
+    scopes.want("Job", ["a", "b"])
+    with pytest.raises(asyncio.CancelledError):
+        await running
+    assert len(started) == 1
+
+
 @pytest.mark.server
 async def test_an_object_of_the_largest_size_arrives():
     """The API server takes 3 MB, and writes six bytes for some characters."""
