@@ -114,7 +114,7 @@ class AsyncLease(LeaseBase):
     def __init__(
         self,
         driver: AsyncDriver,
-        state: LeaseState,
+        hold: LeaseState,  # released programs may pass it by this name
         *,
         renewing: bool = False,
         at_once: bool = False,
@@ -122,18 +122,18 @@ class AsyncLease(LeaseBase):
         on_lost: Callable[[AsyncLease], object] | None = None,
     ) -> None:
         self._driver = driver
-        self._state = state
+        self._state = hold
         self._taker = current_thread_or_task()
         self._loop = asyncio._get_running_loop()  # noqa: SLF001 - in its `__all__`; a copy may have no loop
         self._on_lost = on_lost
         self._early = early
         self._lost = asyncio.Event()
         self._renewing = renewing
-        if renewing or state.confirmation:
+        if renewing or hold.confirmation:
             self._start_renewal(at_once=at_once)
-        if state.may_be_replaced:
+        if hold.may_be_replaced:
             self._watch_superseded()
-        if state.is_limited:
+        if hold.is_limited:
             self._watch_max_hold()
 
     @property

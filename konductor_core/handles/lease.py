@@ -99,7 +99,7 @@ class Lease(LeaseBase):
     def __init__(
         self,
         driver: Driver,
-        state: LeaseState,
+        hold: LeaseState,  # released programs may pass it by this name
         *,
         renewing: bool = False,
         at_once: bool = False,
@@ -108,16 +108,16 @@ class Lease(LeaseBase):
     ) -> None:
         self._driver = driver
         driver.has_held = True
-        self._state = state
+        self._state = hold
         self._taker = current_thread_or_task()
         self._on_lost = on_lost
         self._early = early
         self._renewing = renewing
         if renewing:
             self._start_renewal(at_once=at_once)
-        if state.may_be_replaced:
+        if hold.may_be_replaced:
             self._watch_superseded()
-        if state.is_limited:
+        if hold.is_limited:
             self._watch_max_hold()
 
     @property
