@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 import click
 
 from koncli.arguments.parameters import COUNT, timeout_option
 from koncli.arguments.targets import parse_targets
 from koncli.arguments.usage import Command
+from koncli.output.events import ObjectEvent, event_facts
 from koncli.output.formats import unbroken
-from koncli.output.tables import event_facts
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import rfc3339, to_ms
 from konductor_core.values.identity import Kind, ObjectRef
@@ -20,14 +20,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from koncli.app import App
-    from konductor_core.models import Event
-
-
-class ObjectEvent(NamedTuple):
-    """An event and its object."""
-
-    ref: ObjectRef
-    event: Event
 
 
 @click.command("events", cls=Command, example="koncli events semaphore/load-concurrency -f")

@@ -7,17 +7,14 @@ from typing import TYPE_CHECKING, Any
 
 from konductor_core.errors import one_line
 from konductor_core.explain.live.caps import cap_of
-from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import about, rfc3339, to_text
 from konductor_core.values.identity import Kind
-from konductor_core.values.legacy import is_by_resource
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from koncli.output.formats import Output
-    from konductor_core.models import Event, Holder, Listener, PermitStatus, Status, Waiter
-    from konductor_core.values.identity import ObjectRef
+    from konductor_core.models import Holder, Listener, PermitStatus, Status, Waiter
 
     Fields = list[tuple[str, str]]
     """Labels and values of a status page; empty values are left out."""
@@ -210,29 +207,6 @@ def _namespace_tables(status: PermitStatus, out: Output) -> list[str]:
     cap = [str(most)] if (most := cap_of(status)) else []
     rows = [[each.namespace, str(each.in_use), *cap, str(each.waiting)] for each in status.namespaces]
     return listed(out, ["NAMESPACE", "IN-USE", *(["CAP"] if cap else ()), "WAITING"], rows, len(rows), "")
-
-
-def event_facts(ref: ObjectRef, event: Event) -> list[str]:
-    """Return what an event says beyond its object, type and holder: `permits=2`, `token=17…`, `until=…`, `since=…`."""
-    moments = (("until", event.until_ms), ("since", event.since_ms))
-    detail = next((f"{word}={rfc3339(at_ms)}" for word, at_ms in moments if at_ms is not None), detail_of(event))
-    return [fact for fact in (_amount_of(ref, event), f"token={event.token}" if event.token else "", detail) if fact]
-
-
-def detail_of(event: Event) -> str:
-    """Return the detail of an event for people, who do not know a custom resource by its uid."""
-    if event.type == "overdue":
-        return f"maxHold={event.detail}ms"
-    return "by its custom resource" if is_by_resource(event.detail) else event.detail or ""
-
-
-def _amount_of(ref: ObjectRef, event: Event) -> str:
-    """Return the amount of a grant, for kinds where it may differ."""
-    if event.slots:
-        return f"slots={','.join(event.slots)}"
-    if event.permits and ref.kind is Kind.RWMUTEX and event.holder:
-        return f"mode={mode_of(event.permits)}"
-    return f"permits={event.permits}" if event.permits and ref.kind is Kind.SEMAPHORE else ""
 
 
 NAMESPACE = Column("NAMESPACE", lambda status: str(status.namespace))

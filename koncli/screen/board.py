@@ -16,6 +16,7 @@ from koncli.cluster.awaited_pods import PodReader
 from koncli.flags import Flags
 from koncli.live_snapshot import LiveSnapshot
 from koncli.output.commands import with_options
+from koncli.output.events import ObjectEvent
 from konductor_core.errors import NotFound
 from konductor_core.explain.live.causes import Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
@@ -54,14 +55,6 @@ class Seen:
     def now_ms(self, now: float) -> int:
         """Return the server's clock at the local moment `now`."""
         return self.status.now_ms + max(0, int((now - self.at) * 1000))
-
-
-@dataclass(frozen=True, slots=True)
-class ObjectEvent:
-    """One event and its object."""
-
-    ref: ObjectRef
-    event: Event
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from koncli.output.events import detail_of
 from koncli.output.formats import GREY, PHASE_COLORS
-from koncli.output.tables import detail_of
 from koncli.output.views import view_of
 from koncli.screen.layout import ALERT, DIM, HEADER, Column, Line, Section, Span
 from konductor_core.errors import one_line
@@ -18,7 +18,8 @@ from konductor_core.models import PermitStatus, Waiter
 from konductor_core.values.durations import MINUTE, SECOND, about, rfc3339
 
 if TYPE_CHECKING:
-    from koncli.screen.board import Frame, ObjectEvent
+    from koncli.output.events import ObjectEvent
+    from koncli.screen.board import Frame
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 

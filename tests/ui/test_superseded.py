@@ -4,9 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from koncli.output.events import ObjectEvent
 from koncli.output.formats import Output
 from koncli.output.views import view_of
-from koncli.screen.board import Frame, ObjectEvent, Seen
+from koncli.screen.board import Frame, Seen
 from koncli.screen.sections import sections
 from koncli.ui.views import grid, objects, overview, pipeline
 from tests.core.explain.live.superseded import LOSER, TIMED_OUT, dropped, failure

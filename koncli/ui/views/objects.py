@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any, Final
 
-from koncli.output.tables import event_facts, labels_text, pause_fields, phase_of
+from koncli.output.events import event_facts
+from koncli.output.tables import labels_text, pause_fields, phase_of
 from koncli.output.views import view_of
 from koncli.ui.views.load import chart
 from koncli.ui.views.shares import glance, share_of

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from koncli.follow import FAR, UNANNOUNCED, Follower
+from koncli.output.events import ObjectEvent
 from koncli.output.formats import width
-from koncli.screen.board import Board, Frame, ObjectEvent, Seen
+from koncli.screen.board import Board, Frame, Seen
 from koncli.screen.layout import Column, cut, fit, page, plain, share
 from koncli.screen.sections import head, sections
 from konductor_core import Konductor

@@ -1,0 +1,43 @@
+"""Describes the events in an object's history, such as grants, for `koncli events`, `koncli top` and the web UI."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from konductor_core.values.amounts import mode_of
+from konductor_core.values.durations import rfc3339
+from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.legacy import is_by_resource
+
+if TYPE_CHECKING:
+    from konductor_core.models import Event
+
+
+class ObjectEvent(NamedTuple):
+    """An event, with the object in whose history it stands."""
+
+    ref: ObjectRef
+    event: Event
+
+
+def event_facts(ref: ObjectRef, event: Event) -> list[str]:
+    """Return what an event says beyond its object, type and holder: `permits=2`, `token=17…`, `until=…`, `since=…`."""
+    moments = (("until", event.until_ms), ("since", event.since_ms))
+    detail = next((f"{word}={rfc3339(at_ms)}" for word, at_ms in moments if at_ms is not None), detail_of(event))
+    return [fact for fact in (_amount_of(ref, event), f"token={event.token}" if event.token else "", detail) if fact]
+
+
+def detail_of(event: Event) -> str:
+    """Return the detail of an event for people, who do not know a custom resource by its uid."""
+    if event.type == "overdue":
+        return f"maxHold={event.detail}ms"
+    return "by its custom resource" if is_by_resource(event.detail) else event.detail or ""
+
+
+def _amount_of(ref: ObjectRef, event: Event) -> str:
+    """Return the amount of a grant, for kinds where it may differ."""
+    if event.slots:
+        return f"slots={','.join(event.slots)}"
+    if event.permits and ref.kind is Kind.RWMUTEX and event.holder:
+        return f"mode={mode_of(event.permits)}"
+    return f"permits={event.permits}" if event.permits and ref.kind is Kind.SEMAPHORE else ""
