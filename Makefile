@@ -13,6 +13,10 @@ WITHOUT_CALLS := tests/controller/rules tests/webhook/test_patches.py tests/webh
 # How many histories `make test-histories` plays, and their seed. The time gives each run other histories.
 HISTORIES ?= 5000
 HISTORIES_SEED := $(shell date +%s)
+# Which mutants `make mutants` draws from, how many of them it tests, and the seed. All of them would take days.
+MUTANTS ?= *
+MUTANTS_SAMPLE ?= 400
+MUTANTS_SEED := $(shell date +%s)
 .PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter test-histories faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
 
 VENV := .venv
@@ -160,8 +164,9 @@ scenarios: $(VENV)/.all tools ## try the features of pods together on a throwawa
 coverage: $(VENV)/.all ## measure the branches that `make test` and `make test-all` cover, in all of their processes
 	$(BIN)/python -m tools.branches $(PYTEST) $(PYTEST_ARGS)
 
-mutants: $(VENV)/.mutants ## plant bugs in the modules of [tool.mutmut] in pyproject.toml; MUTANTS='koncli.rerun.cron.*' for a part
-	$(BIN)/python -m tools.mutants $(if $(MUTANTS),'$(MUTANTS)')
+mutants: $(VENV)/.mutants ## plant a random sample of bugs in the modules of [tool.mutmut] in pyproject.toml; MUTANTS='koncli.rerun.cron.*' for a part
+	@echo "to repeat this run: make mutants MUTANTS='$(MUTANTS)' MUTANTS_SAMPLE=$(MUTANTS_SAMPLE) MUTANTS_SEED=$(MUTANTS_SEED)"
+	$(BIN)/python -m tools.mutants '$(MUTANTS)' --sample=$(MUTANTS_SAMPLE) --seed=$(MUTANTS_SEED)
 
 ##@ Benchmarks
 
