@@ -44,7 +44,7 @@ controller:
   # user, for a Redis that does not let it create users.
   tenancy: isolated
   # Namespaces that may send Lua scripts, as koncli and the library of 0.1.0, build 1 do: keep, none, all, or a list of
-  # names. keep: those that may now, so none in a new installation. docs/upgrades-from-0.1.md has the risk.
+  # names. keep: those that may now, so none in a new installation. docs/upgrades-from-older-releases.md has the risk.
   scriptRights: keep
   # Further kinds that gates may name, as PLURAL.GROUP: [certificates.cert-manager.io]. The controller gets read access to
   # them in all namespaces. Secrets are refused.

@@ -25,11 +25,11 @@ PRINTED = [
     ("redis.md", "+fcall"),
     ("security.md", "controller.quotas.memory"),
     ("security.md", "webhook.clientCA"),
-    ("security.md#scripts", "(upgrades-from-0.1.md#script-rights)"),
+    ("security.md#scripts", "(upgrades-from-older-releases.md#script-rights)"),
     # 0.3.0
     ("clusters.md", "konductor-controller take-over"),
     ("holds.md", "States"),
-    ("upgrades.md", "(upgrades-from-0.1.md#script-rights)"),
+    ("upgrades.md", "(upgrades-from-older-releases.md#script-rights)"),
     # 0.4.0
     ("external-redis.md", "ACL SETUSER"),
     ("operations.md#enlarge-the-redis-volume", "redis.persistence.size"),

@@ -153,7 +153,7 @@ def waits_after_rollback(namespace, earlier, later):
         later.repeat_seed()
     later.starts("partial")
 
-    guide = (ROOT / "docs/upgrades.md").read_text(encoding="utf-8")
+    guide = (ROOT / "docs/upgrades-from-older-releases.md").read_text(encoding="utf-8")
     (delete,) = re.findall(r"kubectl delete waitrecords [^`\n]+", guide)
     assert "deleted" in run(namespace, delete)
     earlier.replace_started_pods()
