@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from tests.races.conftest import Lag
     from tests.support.servers import Server
 
-pytestmark = pytest.mark.slow
 
 SLOT = slot_of(NAMESPACE)
 

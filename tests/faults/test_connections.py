@@ -5,8 +5,6 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any
 
-import pytest
-
 from tests.faults.judge import Trial, say, wait_until
 from tests.support.proxy import Proxy
 from tests.support.servers import until
@@ -19,7 +17,6 @@ if TYPE_CHECKING:
     from tests.races.conftest import Lag
     from tests.support.servers import Server
 
-pytestmark = pytest.mark.slow
 
 BACK_MS = 3_000
 """A client whose connection was cut is back by then: 2 s is the longest pause between two tries."""

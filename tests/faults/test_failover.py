@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from tests.faults.conftest import Trials
     from tests.races.conftest import Lag
 
-pytestmark = pytest.mark.slow
 
 DOWN_MS = 500
 """Milliseconds of silence after which Sentinel considers a master down."""

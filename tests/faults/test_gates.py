@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from tests.races.workers import Zygote
     from tests.support.servers import Server
 
-pytestmark = pytest.mark.slow
 
 SECONDS = 2.0
 

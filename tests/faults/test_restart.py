@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from tests.races.conftest import Lag
     from tests.support.servers import Kind, Server
 
-pytestmark = pytest.mark.slow
 
 BACK_MS = 3_000
 """Clients are back so long after the server: 2 s is the longest pause between two tries."""

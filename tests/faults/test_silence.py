@@ -5,8 +5,6 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-import pytest
-
 from tests.faults.judge import Trial, say
 from tests.faults.objects import NAMESPACE, PERMITS, SEMAPHORE
 from tests.support.checker import LATE_MS
@@ -69,7 +67,6 @@ def test_without_the_channels_everything_works_only_later(fresh_server: FreshSer
     assert this.violations(late_ms=UNHEARD_MS + lag.worst_ms, script_ms=5 + lag.worst_ms) == []
 
 
-@pytest.mark.slow
 def test_a_waiter_on_a_dead_connection_is_not_stuck(any_server: Server, trial: Trials, lag: Lag) -> None:
     """All connections are open and dead, as behind a firewall that forgot them; the waiters look again.
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from tests.conftest import FreshServer
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.timeout(1800)
 
 SMALLEST: Final = "konductor-slim"
 IMAGES: Final = (SMALLEST, "koncli", "konductor")
