@@ -47,7 +47,7 @@ def heading(options: Options) -> str:
 
 
 def _number(value: float) -> str:
-    if value == 0 or abs(value) >= 100:
+    if isinstance(value, int) or value == 0 or abs(value) >= 100:  # an int is a count
         return f"{value:,.0f}"
     return f"{value:.2f}" if abs(value) >= 1 else f"{value:.3f}"
 

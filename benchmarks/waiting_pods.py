@@ -133,7 +133,7 @@ def measure(server: Server, pods: int, version: str, python: list[str], tls_mb: 
         Line(f"{pods:,} waiting pods: CPU of Redis", used * 100, "% of a core"),
         Line("… connections that Redis has closed to save memory", info["evicted_clients"], "", None, at_most(0)),
         Line("… from the opening of their barrier until the last one continues", last, "s"),
-        Line("connections of a pod", connections),
+        Line("connections of a pod", round(connections)),
         Line("memory of Redis for a pod, with TLS", pod_mb * 1000, "KB", None, at_most(50)),
         Line(f"{extrapolated}: connections", connections * PODS, "", None, at_most(PRESSURE * maxclients)),
         Line(f"{extrapolated}: memory that Redis limits", counted_mb * PODS, "MB", None, at_most(room_mb)),

@@ -72,6 +72,11 @@ def test_a_table_has_target_and_verdict_of_each_line() -> None:
     ]
 
 
+def test_a_count_has_no_decimals_but_a_time_and_a_mean_have() -> None:
+    table = report.table([Line("count", 55), Line("time", 4.0, "s"), Line("mean", 2.5)])
+    assert [row.split("|")[2].strip() for row in table.splitlines()[2:]] == ["55", "4.00 s", "2.50"]
+
+
 def test_a_table_replaces_that_of_an_earlier_run_on_the_page(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
     page.write_text("before\n<!-- a -->\nold\n<!-- end -->\nbetween\n<!-- b -->\nold\n<!-- end -->\nafter\n")
