@@ -62,13 +62,15 @@ def run(place: Place) -> list[Line]:
         counts[PY_LOCK] = _count(program, commands[PRESENT], _LOCK)
         clients = {name: _count_client(place, python, _SEMAPHORE) for name, python in commands.items()}
         clients[PY_LOCK] = _count_client(place, commands[PRESENT], _LOCK)
+    return [*_lines("in Redis", counts), *_lines("in the client", clients)]
+
+
+def _lines(where: str, counts: dict[str, float]) -> list[Line]:
     return [
-        Line("Konductor", counts[PRESENT], "instructions"),
-        Line(RELEASE, counts[RELEASE], "instructions"),
-        Line(PY_LOCK, counts[PY_LOCK], "instructions"),
-        Line(f"{PRESENT} / {RELEASE}", counts[PRESENT] / counts[RELEASE], target=at_most(1.03)),
-        *(Line(f"client, {name}", count, "instructions") for name, count in clients.items()),
-        Line(f"client, {PRESENT} / {RELEASE}", clients[PRESENT] / clients[RELEASE], target=at_most(1.03)),
+        Line(f"{where}: Konductor", counts[PRESENT], "instructions"),
+        Line(f"{where}: {RELEASE}", counts[RELEASE], "instructions"),
+        Line(f"{where}: {PY_LOCK}", counts[PY_LOCK], "instructions"),
+        Line(f"{where}: {PRESENT} / {RELEASE}", counts[PRESENT] / counts[RELEASE], target=at_most(1.03)),
     ]
 
 
