@@ -94,7 +94,11 @@ def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:
 
 
 def _crash(pod: KubePod) -> AwaitedPod | None:
-    """Return the problem of a pod with a container that has crashed and is not ready again, or None."""
+    """Return the problem of a pod with a container that has crashed and is not ready again, or None.
+
+    `crashes.crash_before_readiness` decides whether a pod may be deleted, and so asks another question. It overlooks
+    the crash of `web` while `migrate` still runs, and that of an ordinary init container. A diagnosis shows both.
+    """
     for status in (*pod.init_statuses, *pod.app_statuses):
         state = mapping(status, "state")
         end = state.get("terminated") or mapping(status, "lastState").get("terminated")
