@@ -1,4 +1,12 @@
-"""The answer on a pipeline: all findings, or else whether it surely finishes."""
+"""Answers whether the workloads of some manifests can finish: `never`, `fine` or `unknown`.
+
+It calls every search for a *finding*, which is a reason why something can or may never finish. If there is none, it
+tries to prove that every workload finishes in any order of events.
+
+For example, take a Job that waits for a barrier with `expected: 2`. If only one pod arrives there, the answer is
+`never`. If two Jobs arrive by annotations, it is `fine`. If they do so in shell scripts, which may skip the call, it is
+`unknown`.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +41,7 @@ if TYPE_CHECKING:
 
 __all__ = ["CheckReport", "check", "check_alone"]
 
-_CAUSES: Final = (
+_FINDING_SEARCHES: Final = (
     latches.refused,
     sharing.misspelled,
     sharing.uninvited,
@@ -59,7 +67,8 @@ _CAUSES: Final = (
     start_in_turn.locks_of_awaited_apps,
     locks.cut_short,
 )
-"""The searches, simple causes first: their objects are left out of the later ones."""
+"""The searches for findings. Simple causes come first, because later searches leave out the objects that earlier ones
+have reported."""
 
 _WARNING_SEARCHES: Final = (
     conditions.doubtful,
@@ -81,61 +90,64 @@ _WARNING_SEARCHES: Final = (
     wait_for.running_jobs,
     wait_for.short_histories,
 )
-"""The searches for slips in manifests that can work. They add warnings."""
+"""The searches for likely mistakes in manifests that can work. They add to the pipeline's warnings."""
 
-_SHORT: Final = MINUTE
+_SHORT_TIMEOUT_MS: Final = MINUTE
 """A shorter timeout may pass before the pods of a pipeline have started."""
 
 
 @dataclass(frozen=True, slots=True)
 class CheckReport:
-    """The findings in the order of the files. Without any, `fine` is true if every workload surely finishes."""
+    """The result of `koncli check`."""
 
     findings: tuple[Finding, ...]
+    """Sorted by file and line."""
     fine: bool = False
+    """True if there are no findings, and every workload surely finishes."""
     warnings: tuple[str, ...] = ()
 
     @property
     def answer(self) -> Literal["never", "unknown", "fine"]:
         """`never` if something can never finish, `fine` if all of it finishes, else `unknown`."""
-        if any(each.certain for each in self.findings):
+        if any(finding.certain for finding in self.findings):
             return "never"
         return "fine" if self.fine else "unknown"
 
     def to_dict(self) -> dict[str, Any]:
         """Return the JSON of `koncli check`."""
         warnings = {"warnings": [*self.warnings]} if self.warnings else {}
-        return {"answer": self.answer, "findings": [each.to_dict() for each in self.findings], **warnings}
+        return {"answer": self.answer, "findings": [finding.to_dict() for finding in self.findings], **warnings}
 
 
 def check(pipeline: Pipeline) -> CheckReport:
     """Check workloads that start at the same time. Programs are assumed to succeed."""
     search = Search(pipeline)
-    findings: Iterable[Finding] = [each for cause in _CAUSES for each in cause(search)]
+    findings: Iterable[Finding] = [finding for find in _FINDING_SEARCHES for finding in find(search)]
     findings = tuple(sorted(set(findings)))
     for add_warnings in _WARNING_SEARCHES:
         add_warnings(search)
     warnings = once_per_cause(pipeline.warnings)
-    if (untried := search.trials - TRIALS) > 0:
+    if (untried_orders := search.trials - TRIALS) > 0:
         warnings.append(
-            f"warning: the limit of {TRIALS} orders of events was reached, so {untried} more were not tried, and "
-            "deadlocks over locks may be missing: correct what was found, or check fewer workloads together"
+            f"warning: the limit of {TRIALS} orders of events was reached, so {untried_orders} more were not tried, "
+            "and deadlocks over locks may be missing: correct what was found, or check fewer workloads together"
         )
     return CheckReport(
-        findings, fine=not findings and untried <= 0 and _surely_finishes(search), warnings=tuple(warnings)
+        findings, fine=not findings and untried_orders <= 0 and _surely_finishes(search), warnings=tuple(warnings)
     )
 
 
 def check_alone(body: Mapping[str, Any], known: Iterable[Mapping[str, Any]] = ()) -> list[str]:
-    """Return what can never finish in one workload, or in an update of it.
+    """Return what can never finish in one workload, or in an update of it, such as two replicas with one mutex.
 
-    `known` are documents of its objects, those of a shared namespace with its name. The others may have any spec.
+    `known` has manifests of objects that the workload uses. Those of a shared namespace must name that namespace. Every
+    other object is assumed to exist, with any spec.
     """
-    pipeline = read_pipeline([Document(each, "", 1) for each in (body, *known)])
-    named = dict.fromkeys(ref for each in pipeline.workloads for step in each.steps for ref in step.objects)
+    pipeline = read_pipeline([Document(manifest, "", 1) for manifest in (body, *known)])
+    named = dict.fromkeys(ref for manifest in pipeline.workloads for step in manifest.steps for ref in step.objects)
     pipeline.objects = named | pipeline.objects
     warnings = [text for *_, text in (*conflicts.competing_replicas(pipeline), *locks.standby_replicas(pipeline))]
-    return [*(each.text for each in locks.held_forever(Search(pipeline))), *warnings]
+    return [*(manifest.text for manifest in locks.held_forever(Search(pipeline))), *warnings]
 
 
 def _surely_finishes(search: Search) -> bool:
@@ -152,6 +164,6 @@ def _surely_finishes(search: Search) -> bool:
     timeouts = [step.timeout_ms for each in pipeline.workloads for step in each.steps if step.blocks]
     timeouts += [each.deadline_ms for each in pipeline.workloads]
     timeouts += [getattr(spec, "timeout_ms", None) for spec in pipeline.objects.values()]
-    if any(each is not None and each < _SHORT for each in timeouts):
+    if any(each is not None and each < _SHORT_TIMEOUT_MS for each in timeouts):
         return False
     return all(map(search.reach(certain=True).is_up, range(len(pipeline.workloads))))

@@ -1,6 +1,8 @@
-"""Calls of koncli in the commands of containers, as steps.
+"""Finds the calls of koncli in the command of a container, and turns them into steps.
 
-A command `[koncli, barrier, wait, x]` is certain. Calls in a shell script may or may not run.
+A *step* is one thing that a pod does with an object. The command `[koncli, barrier, wait, x]` is the step "wait for
+barrier/x", and is *unconditional*: it is sure to run. A shell script is not parsed, but searched for the word `koncli`,
+so its calls may or may not run.
 """
 
 from __future__ import annotations
@@ -29,10 +31,12 @@ __all__ = ["PROGRAM", "steps_of", "unseen"]
 
 PROGRAM: Final = "koncli"
 SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "busybox"})
-_CALL: Final = re.compile(rf"(?<![-\w]){PROGRAM}(?![-\w])([^\n;&|()<>]*)")
-_COMMAND: Final = re.compile(
+_KONCLI_CALL: Final = re.compile(rf"(?<![-\w]){PROGRAM}(?![-\w])([^\n;&|()<>]*)")
+"""Matches `koncli`, and captures its arguments up to the end of the shell command."""
+_PROGRAM_IN_SCRIPT: Final = re.compile(
     r"(?:^|[;&|(){}\n]|\b(?:do|then|else|if|while|until|exec)\s)\s*(?:\w+=\S*\s+)*([^\s;&|(){}]+)"
 )
+"""Captures the first word of each command in a script, after any assignments such as `A=1`."""
 _HARMLESS: Final = frozenset(
     "sh true false : sleep echo printf date test [ [[ exit cat ls mkdir touch rm seq set cd wait hostname do done then"
     f" else fi if for while until case esac export break {PROGRAM} ".split()
@@ -40,25 +44,34 @@ _HARMLESS: Final = frozenset(
 """Programs and words of a shell that use no object of Konductor by themselves."""
 
 _WITHOUT_VERB: Final = frozenset({"exec", "acquire", "release"})
-_HOLDING: Final = {f"--{kind.key}": kind.key for kind in LEASED}
+"""The commands that do not have the form `koncli KIND VERB`."""
+_LOCK_OPTIONS: Final = {f"--{kind.key}": kind.key for kind in LEASED}
 """The options of `koncli exec` that name objects, with their kinds."""
-_TAKING: Final = frozenset({"acquire", "lock", "rlock"})
-_OWN_STEPS: Final[dict[str, Verb]] = {"release": "release", "unlock": "release", "pause": "pause", "resume": "resume"}
-_OPENING: Final = frozenset({"open", "complete", "add"})
+_ACQUIRING_VERBS: Final = frozenset({"acquire", "lock", "rlock"})
+_STEP_OF_VERB: Final[dict[str, Verb]] = {
+    "release": "release",
+    "unlock": "release",
+    "pause": "pause",
+    "resume": "resume",
+}
+_OPENING_VERBS: Final = frozenset({"open", "complete", "add"})
 
 
 def unseen(words: Sequence[str]) -> str:
-    """Return the part of a command that may use objects through the library, without a call that is visible here."""
+    """Return the part of a command that may use objects through the library, without a call that is visible here.
+
+    Return "" if there is none, as for `sleep 5`, and "?" if the command itself is unknown.
+    """
     if not words:
         return "?"  # the entrypoint of the image
     script = _script(words)
     if script is not None:
-        rest = _CALL.sub("", _joined(script))
-        return "" if all(_base(each) in _HARMLESS for each in _COMMAND.findall(rest)) else rest
-    if _base(words[0]) == PROGRAM:
+        rest = _KONCLI_CALL.sub("", _plain_script(script))
+        return "" if all(_program_name(program) in _HARMLESS for program in _PROGRAM_IN_SCRIPT.findall(rest)) else rest
+    if _program_name(words[0]) == PROGRAM:
         command = _Arguments(words[1:]).command
         return unseen(command) if command else ""
-    return "" if _base(words[0]) in _HARMLESS else " ".join(words)
+    return "" if _program_name(words[0]) in _HARMLESS else " ".join(words)
 
 
 def steps_of(words: Sequence[str], namespace: str, *, is_unconditional: bool = True) -> Iterator[PodStep]:
@@ -67,19 +80,19 @@ def steps_of(words: Sequence[str], namespace: str, *, is_unconditional: bool = T
         return
     script = _script(words)
     if script is not None:
-        for match in _CALL.finditer(_joined(script)):
-            yield from _call(_split(match[1]), namespace, is_unconditional=False)
-    elif _base(words[0]) == PROGRAM:
-        yield from _call(words[1:], namespace, is_unconditional=is_unconditional)
+        for match in _KONCLI_CALL.finditer(_plain_script(script)):
+            yield from _steps_of_call(_split(match[1]), namespace, is_unconditional=False)
+    elif _program_name(words[0]) == PROGRAM:
+        yield from _steps_of_call(words[1:], namespace, is_unconditional=is_unconditional)
 
 
-def _base(program: str) -> str:
+def _program_name(program: str) -> str:
     return program.strip("\"'").rpartition("/")[2]
 
 
 def _script(words: Sequence[str]) -> str | None:
     """Return the script of `sh -c SCRIPT`, None for any other command."""
-    if _base(words[0]) not in SHELLS:
+    if _program_name(words[0]) not in SHELLS:
         return None
     for option, following in zip(words[1:], [*words[2:], ""], strict=False):
         if option.startswith("-") and not option.startswith("--") and option.endswith("c"):
@@ -87,7 +100,7 @@ def _script(words: Sequence[str]) -> str | None:
     return None
 
 
-def _joined(script: str) -> str:
+def _plain_script(script: str) -> str:
     """Return a script without comments and continued lines."""
     return re.sub(r"(?m)(^|\s)#.*$", "", script.replace("\\\n", " "))
 
@@ -107,6 +120,7 @@ class _Arguments:
 
     def __init__(self, words: Sequence[str]) -> None:
         self.plain: list[str] = []
+        """The words that are neither options nor their values."""
         self.options: list[tuple[str, str]] = []
         rest = iter(words)
         for word in rest:
@@ -155,38 +169,40 @@ class _Arguments:
             return None
 
 
-def _call(given: Sequence[str], namespace: str, *, is_unconditional: bool) -> Iterator[PodStep]:
+def _steps_of_call(given: Sequence[str], namespace: str, *, is_unconditional: bool) -> Iterator[PodStep]:
     """Yield the steps of `koncli` with these arguments; none for a call that names no object."""
-    words = _Arguments(given)
-    namespace = words.get("--namespace") or namespace
-    if not words.plain or words.get("--help") is not None or words.get("--version") is not None:
+    arguments = _Arguments(given)
+    namespace = arguments.get("--namespace") or namespace
+    if not arguments.plain or arguments.get("--help") is not None or arguments.get("--version") is not None:
         return
-    first, *rest = words.plain
+    first, *rest = arguments.plain
     try:
         if first == "exec":
-            amounts = [f"{_HOLDING[name]}/{value}" for name, value in words.options if name in _HOLDING]
-            yield from _slips(amounts, amount_doubt, is_unconditional=is_unconditional)
-            acquire = _acquire(amounts, namespace, words, None, is_unconditional=is_unconditional)
-            yield from _around(acquire, words.command, namespace, is_unconditional=is_unconditional)
+            amounts = [f"{_LOCK_OPTIONS[name]}/{value}" for name, value in arguments.options if name in _LOCK_OPTIONS]
+            yield from _warned_steps(amounts, amount_doubt, is_unconditional=is_unconditional)
+            acquire = _acquire(amounts, namespace, arguments, None, is_unconditional=is_unconditional)
+            yield from _steps_of_exec(acquire, arguments.command, namespace, is_unconditional=is_unconditional)
         elif first == "acquire" and rest:
-            yield from _slips(rest, amount_doubt, is_unconditional=is_unconditional)
-            yield _acquire(rest, namespace, words, _tries_once(words), is_unconditional=is_unconditional)
+            yield from _warned_steps(rest, amount_doubt, is_unconditional=is_unconditional)
+            yield _acquire(
+                rest, namespace, arguments, _default_acquire_timeout_ms(arguments), is_unconditional=is_unconditional
+            )
         elif first == "release" and rest:
             yield PodStep("release", dict.fromkeys(_amounts(rest, namespace), 0), PROGRAM, is_unconditional)
         elif len(rest) >= 2:
-            yield from _slips([f"{first}/{rest[1]}"], target_doubt, is_unconditional=is_unconditional)
+            yield from _warned_steps([f"{first}/{rest[1]}"], target_doubt, is_unconditional=is_unconditional)
             ref = ObjectRef(Kind.parse(first), namespace, *split_key(rest[1]))
-            yield from _verb(ref, rest[0], rest[2:], words, is_unconditional=is_unconditional)
+            yield from _steps_of_verb(ref, rest[0], rest[2:], arguments, is_unconditional=is_unconditional)
     except ForeignObjectError as error:
         yield PodStep("refused", {}, "", is_unconditional, reason=f"{error.message}: {error.hint}")
     except InvalidInput:
         return  # not a call for an object, or its name is in a variable
 
 
-def _slips(
+def _warned_steps(
     objects: Sequence[str], warning_of: Callable[[Kind, str], str], *, is_unconditional: bool
 ) -> Iterator[PodStep]:
-    """Yield a step for each key that koncli warns of. Those with a variable are not known here."""
+    """Yield a `warned` step for each object whose key koncli warns of. A key with a variable is not known here."""
     for text in objects:
         kind, _, entry = text.partition("/")
         with suppress(InvalidInput):
@@ -194,25 +210,36 @@ def _slips(
                 yield PodStep("warned", {}, "", is_unconditional, reason=warning)
 
 
-def _tries_once(words: _Arguments) -> int | None:
-    return None if words.get("--wait") is not None else 0
+def _default_acquire_timeout_ms(arguments: _Arguments) -> int | None:
+    """Return the timeout of `acquire` without `--timeout`: none with `--wait`, else 0, because it tries only once."""
+    return None if arguments.get("--wait") is not None else 0
 
 
 def _amounts(texts: Sequence[str], namespace: str) -> dict[ObjectRef, int]:
-    found = {}
+    """Return the objects and permits of texts such as `semaphore/db=2`."""
+    amounts = {}
     for text in texts:
         name, permits = parse_amount(text)
-        found[ObjectRef.parse(name, namespace)] = permits
-    return found
+        amounts[ObjectRef.parse(name, namespace)] = permits
+    return amounts
 
 
 def _acquire(
-    texts: Sequence[str], namespace: str, words: _Arguments, otherwise: int | None, *, is_unconditional: bool
+    texts: Sequence[str],
+    namespace: str,
+    arguments: _Arguments,
+    default_timeout_ms: int | None,
+    *,
+    is_unconditional: bool,
 ) -> PodStep:
-    return PodStep("acquire", _amounts(texts, namespace), PROGRAM, is_unconditional, words.timeout_ms(otherwise))
+    return PodStep(
+        "acquire", _amounts(texts, namespace), PROGRAM, is_unconditional, arguments.timeout_ms(default_timeout_ms)
+    )
 
 
-def _around(acquire: PodStep, command: Sequence[str], namespace: str, *, is_unconditional: bool) -> Iterator[PodStep]:
+def _steps_of_exec(
+    acquire: PodStep, command: Sequence[str], namespace: str, *, is_unconditional: bool
+) -> Iterator[PodStep]:
     """Yield the steps of a command that runs while it holds permits."""
     if acquire.objects:
         yield acquire
@@ -221,31 +248,38 @@ def _around(acquire: PodStep, command: Sequence[str], namespace: str, *, is_unco
         yield PodStep("release", dict.fromkeys(acquire.objects, 0), PROGRAM, is_unconditional)
 
 
-def _verb(
-    ref: ObjectRef, verb: str, more: Sequence[str], words: _Arguments, *, is_unconditional: bool
+def _steps_of_verb(
+    ref: ObjectRef, verb: str, after_name: Sequence[str], arguments: _Arguments, *, is_unconditional: bool
 ) -> Iterator[PodStep]:
     """Yield the steps of `koncli KIND VERB NAME`."""
     name = ref.name
     if verb == "create":
         yield PodStep("define", {ref: 0}, name, is_unconditional)
     elif verb in {"arrive", "done"}:
-        own = next(iter(more), "") or words.get("--arrival-id") or words.get("--holder") or words.get("--member") or ""
-        arrival = "*" if "$" in own or "`" in own else own  # only the pod knows the value of a variable
-        yield PodStep("arrive", {ref: 1}, name, is_unconditional, arrival=arrival, run=words.get("--run") or "")
-        if words.get("--wait") is not None:
-            yield PodStep("wait", {ref: 0}, name, is_unconditional, words.timeout_ms(None))
+        given_id = (
+            next(iter(after_name), "")
+            or arguments.get("--arrival-id")
+            or arguments.get("--holder")
+            or arguments.get("--member")
+            or ""
+        )
+        arrival = "*" if "$" in given_id or "`" in given_id else given_id  # only the pod knows the value of a variable
+        yield PodStep("arrive", {ref: 1}, name, is_unconditional, arrival=arrival, run=arguments.get("--run") or "")
+        if arguments.get("--wait") is not None:
+            yield PodStep("wait", {ref: 0}, name, is_unconditional, arguments.timeout_ms(None))
     elif verb == "wait":
-        yield PodStep("wait", {ref: 0}, name, is_unconditional, words.timeout_ms(None))
+        yield PodStep("wait", {ref: 0}, name, is_unconditional, arguments.timeout_ms(None))
     elif verb == "run":
-        yield from steps_of(words.command, ref.namespace, is_unconditional=is_unconditional)
+        yield from steps_of(arguments.command, ref.namespace, is_unconditional=is_unconditional)
         yield PodStep("open", {ref: 0}, name, is_unconditional)
-    elif verb in _OPENING:
+    elif verb in _OPENING_VERBS:
         yield PodStep("open", {ref: 0}, name, is_unconditional)
-    elif verb in _OWN_STEPS:
-        is_partial = words.get("--for") or words.get("--slot")  # it neither stops all grants for good, nor ends that
-        yield PodStep("delay" if is_partial else _OWN_STEPS[verb], {ref: 0}, name, is_unconditional)
-    elif verb in _TAKING and ref.kind in LEASED:
-        permits = words.get("--permits") or "1"
+    elif verb in _STEP_OF_VERB:
+        # A call for a limited time or for one slot neither stops all grants for good, nor ends such a pause.
+        is_partial = arguments.get("--for") or arguments.get("--slot")
+        yield PodStep("delay" if is_partial else _STEP_OF_VERB[verb], {ref: 0}, name, is_unconditional)
+    elif verb in _ACQUIRING_VERBS and ref.kind in LEASED:
+        permits = arguments.get("--permits") or "1"
         amount = int(permits) if permits.isascii() and permits.isdigit() else 1
         if ref.kind == Kind.RWMUTEX:
             amount = MODE_PERMITS["read" if verb == "rlock" else "write"]
@@ -254,5 +288,5 @@ def _verb(
             {ref: amount},
             name,
             is_unconditional,
-            words.timeout_ms(_tries_once(words) if verb == "acquire" else None),
+            arguments.timeout_ms(_default_acquire_timeout_ms(arguments) if verb == "acquire" else None),
         )

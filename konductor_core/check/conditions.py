@@ -1,4 +1,11 @@
-"""Conditions of `wait-for` and of gates that the manifests cannot meet or do not decide, and keys that cannot exist."""
+"""Answers which conditions of `wait-for` and of gates the manifests cannot meet, or do not decide.
+
+Each condition is compared with the manifest of the object that it names, whatever the order of events. For example, a
+condition that asks for five completions of a Job with `completions: 3` is impossible. One that asks for a locked mutex
+is doubtful if no manifest acquires that mutex. A *waiter* is the workload or gate that has the condition.
+
+The module also finds *keys* that cannot exist, such as `orders` in `mutex/table/orders` if `table` is not keyed.
+"""
 
 from __future__ import annotations
 
@@ -28,16 +35,18 @@ if TYPE_CHECKING:
 __all__ = ["contradictory", "doubtful", "impossible", "keys_of_unkeyed"]
 
 _STATES_OF_USE: Final = frozenset({"Held", "Locked", "ReadLocked", "WriteLocked", "Full", "Running", "Waiting", "Done"})
-"""A lock, a once or a wait group has these states only if something uses it."""
+"""A lock, a Once or a wait group has these states only if something uses it."""
 
 
-class _Wanted(NamedTuple):
-    """A condition on `ref`. The `waiter`, a workload or a gate, has it in `document` at these `anchors`."""
+class _PlacedCondition(NamedTuple):
+    """A condition, with its waiter and its place in the manifests."""
 
     waiter: ObjectRef
     document: Document
     anchors: tuple[str, ...]
+    """The texts by which the condition's line is found in the waiter's `document`."""
     ref: ObjectRef
+    """The object that the condition names."""
     condition: Condition
     is_placed: bool
     """False if the waiter's namespace is a guess."""
@@ -69,10 +78,10 @@ def impossible(search: Search) -> Iterator[Finding]:
     needed = {ref.parent for ref in awaited_objects(pipeline)}
     numbers = search.unhindered.numbers
     for wanted in _conditions(pipeline):
-        if why := _flaw(pipeline, wanted, numbers):
+        if why := _why_impossible(pipeline, wanted, numbers):
             search.explained.add(wanted.ref)
             text = f"{wanted.waiter.id} waits for {wanted.name}, but {why}"
-            if wanted.waiter.kind != Kind.GATE or wanted.waiter in needed:
+            if wanted.waiter.kind != Kind.GATE or wanted.waiter in needed:  # a gate that no pod awaits stops nothing
                 yield finding(wanted.document, wanted.anchors, text)
             else:
                 pipeline.warn(wanted.document, wanted.anchors[-1], [text])
@@ -88,7 +97,7 @@ def doubtful(search: Search) -> None:
             continue
         if wanted.waiter.kind != Kind.GATE and kind_doubt(wanted.condition):
             continue  # the webhook's review has the remedy
-        if why := _obstacle(pipeline, wanted, used):
+        if why := _outside_help_needed(pipeline, wanted, used):
             pipeline.warn(
                 wanted.document, wanted.anchors[-1], [f"{wanted.waiter.id} waits for {wanted.name}, but {why}"]
             )
@@ -115,19 +124,22 @@ def contradictory(search: Search) -> None:
         others.append(wanted.condition)
 
 
-def _conditions(pipeline: Pipeline) -> Iterator[_Wanted]:
+def _conditions(pipeline: Pipeline) -> Iterator[_PlacedCondition]:
+    """Yield the conditions of all gates and of all `wait-for`. The keys of a gate would only repeat the gate's."""
     for gate, spec in pipeline.objects.items():
         for condition in spec.conditions if isinstance(spec, GateSpec) and not gate.key else ():
             ref = reference_of(condition, gate.namespace)
             document = pipeline.documents[gate]
-            yield _Wanted(gate, document, ("name", ref.name), ref, condition, bool(document.namespace))
+            yield _PlacedCondition(gate, document, ("name", ref.name), ref, condition, bool(document.namespace))
     for workload in pipeline.workloads:
         for ref, condition in workload.conditions:
-            yield _Wanted(workload.ref, workload.document, (Annotation.WAIT_FOR,), ref, condition, workload.placed)
+            yield _PlacedCondition(
+                workload.ref, workload.document, (Annotation.WAIT_FOR,), ref, condition, workload.placed
+            )
 
 
-def _flaw(pipeline: Pipeline, wanted: _Wanted, numbers: Mapping[ObjectRef, list[int]]) -> str:
-    """Return why a condition can never be met, with the remedy; or nothing."""
+def _why_impossible(pipeline: Pipeline, wanted: _PlacedCondition, numbers: Mapping[ObjectRef, list[int]]) -> str:
+    """Return why a condition can never be met, with the remedy, or "". `numbers` maps names to workload indexes."""
     ref, condition = wanted.ref, wanted.condition
     if isinstance(condition, JobSelector | StatusField):
         return ""
@@ -135,7 +147,7 @@ def _flaw(pipeline: Pipeline, wanted: _Wanted, numbers: Mapping[ObjectRef, list[
         return _key_flaw(pipeline, ref) or _missing_key(pipeline, wanted) or _too_high(pipeline, wanted)
     if ref in pipeline.services and pipeline.services[ref].spec.get("type") == "ExternalName":
         return "an ExternalName never has endpoints: wait for a Job that connects to its address"
-    workloads = [pipeline.workloads[at] for at in numbers.get(ref, ()) if ref.kind != "Service"]
+    workloads = [pipeline.workloads[index] for index in numbers.get(ref, ()) if ref.kind != "Service"]
     if not workloads:
         return ""
     if all(each.document.is_generated for each in workloads):
@@ -148,21 +160,26 @@ def _flaw(pipeline: Pipeline, wanted: _Wanted, numbers: Mapping[ObjectRef, list[
 
 
 def _key_flaw(pipeline: Pipeline, ref: ObjectRef) -> str:
+    """Return a message if `ref` has a key although its object is not keyed. Else ""."""
     spec = pipeline.objects.get(ref.parent)
     if ref.key and spec is not None and not spec.keyed:
         return f"{ref.parent.id} is not keyed: leave out the key, or set keyed: true"
     return ""
 
 
-def _missing_key(pipeline: Pipeline, wanted: _Wanted) -> str:
-    """Judge the condition of a gate. A pod's keys are those of all its steps: see `runs.without_key`."""
+def _missing_key(pipeline: Pipeline, wanted: _PlacedCondition) -> str:
+    """Return a message if a gate's condition names a keyed object without a key. Else "".
+
+    `runs.without_key` checks the keys of pods. A keyed gate passes its own key on to objects that open.
+    """
     gate, spec = pipeline.objects.get(wanted.waiter), pipeline.objects.get(wanted.ref)
     if gate is None or spec is None or not spec.keyed or wanted.ref.key:
         return ""
     return "" if gate.keyed and Kind(wanted.ref.kind).opens else "that is keyed: give the condition a key"
 
 
-def _too_high(pipeline: Pipeline, wanted: _Wanted) -> str:
+def _too_high(pipeline: Pipeline, wanted: _PlacedCondition) -> str:
+    """Return a message if a condition's number is more than its barrier or semaphore can count. Else ""."""
     spec, value = pipeline.objects.get(wanted.ref), wanted.condition.value or 0
     if isinstance(spec, BarrierSpec) and value > spec.expected:
         return f"that counts at most {counted(spec.expected, 'arrival')}, not {value}: lower the number"
@@ -173,7 +190,7 @@ def _too_high(pipeline: Pipeline, wanted: _Wanted) -> str:
     return ""
 
 
-def _obstacle(pipeline: Pipeline, wanted: _Wanted, used: set[ObjectRef]) -> str:
+def _outside_help_needed(pipeline: Pipeline, wanted: _PlacedCondition, used: set[ObjectRef]) -> str:
     """Return what a person or a program outside the manifests must do for a condition; or nothing."""
     ref, state = wanted.ref, wanted.condition.wanted
     home, host = wanted.waiter.namespace, pipeline.namespaces.get(ref.namespace)
@@ -194,7 +211,8 @@ def _obstacle(pipeline: Pipeline, wanted: _Wanted, used: set[ObjectRef]) -> str:
     return ""
 
 
-def _why_unjudged(pipeline: Pipeline, wanted: _Wanted) -> str:
+def _why_unjudged(pipeline: Pipeline, wanted: _PlacedCondition) -> str:
+    """Return why the manifests do not show whether a condition can be met, or ""."""
     ref, minimum = wanted.ref, wanted.condition.value or 0
     if why := pipeline.selections.gaps.get((wanted.waiter, ref)) or pipeline.why_unjudged(ref):
         return why
@@ -203,7 +221,11 @@ def _why_unjudged(pipeline: Pipeline, wanted: _Wanted) -> str:
     if not minimum:
         return ""
     behind = pipeline.behind(ref)
-    servers = [each for at, each in enumerate(pipeline.workloads) if each.endless and (each.ref == ref or at in behind)]
+    servers = [
+        workload
+        for index, workload in enumerate(pipeline.workloads)
+        if workload.endless and (workload.ref == ref or index in behind)
+    ]
     if servers and sum(server.pods for server in servers) < minimum:
         return f"these manifests do not give it {minimum} pods"
     return ""

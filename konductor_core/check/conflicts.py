@@ -1,4 +1,9 @@
-"""Warns of a mutex whose `onConflict` does not suit the workloads that lock it."""
+"""Answers whether the `onConflict` of a mutex suits the workloads that lock it, and warns if not.
+
+`onConflict` can *supersede* work: skip or stop it in favour of other work. The searches look for workloads that must
+not be superseded. For example, with `Replace`, each new pod of a Deployment stops the holder, whose replacement then
+stops that pod. With `Skip`, a Job may never arrive at a barrier that needs it.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ __all__ = ["competing_replicas", "replaced_forever", "skipped_arrivals"]
 
 
 def replaced_forever(search: Search) -> None:
-    """Warn of `competing_replicas`."""
+    """Warn of workloads such as Deployments whose own pods supersede each other."""
     for workload, step, text in competing_replicas(search.pipeline):
         search.pipeline.warn(workload.document, step.anchor, [text])
 
@@ -52,14 +57,14 @@ def skipped_arrivals(search: Search) -> None:
         if latch.kind not in {Kind.BARRIER, Kind.WAITGROUP}:
             continue
         skippable, other_pods = [], {}
-        for at, number in sources:
-            workload = pipeline.workloads[at]
-            if lock := _first_lock(pipeline, workload.steps[:number], "Skip"):
+        for index, step_index in sources:
+            workload = pipeline.workloads[index]
+            if lock := _first_lock(pipeline, workload.steps[:step_index], "Skip"):
                 skippable.append((workload, *lock))
             else:
-                other_pods[at] = workload.pods
+                other_pods[index] = workload.pods
         spec = pipeline.objects.get(latch)
-        if isinstance(spec, BarrierSpec) and sum(other_pods.values()) >= spec.needed:
+        if isinstance(spec, BarrierSpec) and sum(other_pods.values()) >= spec.needed:  # it opens without them
             continue
         for workload, step, mutex in skippable:
             if step.until == latch and latch not in awaited:  # the barrier only ends the hold that was skipped

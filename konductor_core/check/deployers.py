@@ -1,4 +1,9 @@
-"""The order in which Helm and Argo CD create documents, as their annotations set it."""
+"""The order in which Helm and Argo CD create documents, as their annotations set it.
+
+An *operation* is what the tool is asked to do, such as `install` or `sync`. In each, it creates some hooks, then the
+ordinary resources, and then other hooks. For example, `HELM.phase(job, "install")` ranks a `pre-install` hook before
+every ordinary resource, and is None for a `pre-upgrade` hook.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +35,7 @@ _HELM_PHASES: Final = {
     "test": {"test": _AFTER, "test-success": _AFTER},
     "delete": {"pre-delete": _BEFORE, "post-delete": _AFTER},
 }
+"""For each operation, the hooks that it runs, and when. "" stands for the ordinary resources."""
 _ARGO_PHASES: Final = {
     "sync": {"PreSync": _BEFORE, "": _ORDINARY, "Sync": _ORDINARY, "PostSync": _AFTER},
     "delete": {"PostDelete": _AFTER},
@@ -41,19 +47,21 @@ _AS_ARGO_HOOK: Final = {
     "post-upgrade": "PostSync",
     "post-delete": "PostDelete",
 }
+"""The hooks of Helm that Argo CD runs as its own."""
 
 
 class ApplyPhase(NamedTuple):
-    """When a tool creates a document: after all of a lower `rank`, as this `hook` or as an ordinary resource.
-
-    If it `blocks`, the tool goes on only when it is ready or has ended. A hook that `repeats` is created again in a
-    later phase of the operation.
-    """
+    """When a tool creates a document during one operation."""
 
     rank: tuple[int, int, str, int]
+    """The tool creates lower ranks first. The parts are: before, among or after the ordinary resources; the weight or
+    wave; and, for Helm's hooks, the name and the place of the kind."""
     hook: str
+    """The hook, such as `pre-install`. Empty for an ordinary resource."""
     blocks: bool
+    """True if the tool goes on only when the resource is ready or has ended."""
     repeats: bool = False
+    """True for a hook that is created again in a later phase of the operation."""
 
     @property
     def follows_deletion(self) -> bool:
@@ -62,21 +70,23 @@ class ApplyPhase(NamedTuple):
 
 
 class Deployer(NamedTuple):
-    """`phase` gets a document and one of the `operations`, of which the first installs. It may not create the document.
-
-    The `annotations` are that of hooks, and that of the order within a phase, which the tool calls a `level`.
-    `keeping` is the annotation and the value that exempt a document from deletion, and `deleting` has those that
-    delete a hook after its success. `update` is the operation that brings the next release.
-    """
+    """A tool that applies manifests: Helm or Argo CD."""
 
     name: str
     operations: tuple[str, ...]
+    """All its operations. The first one installs."""
     annotations: tuple[str, str]
+    """The annotation of hooks, and that of the order within a phase."""
     level: str
+    """The tool's word for the order within a phase: `weight` or `wave`."""
     keeping: tuple[str, str]
+    """The annotation and the value that exempt a document from deletion."""
     phase: Callable[[Document, str], ApplyPhase | None]
+    """Returns when an operation creates a document, or None if it does not create it."""
     deleting: tuple[tuple[str, str], ...]
+    """The annotations and values that delete a hook after its success."""
     update: str
+    """The operation that brings the next release."""
 
     def delete_policy(self, document: Document) -> str:
         """Return the policy by which the tool deletes a hook after its success, or nothing."""
@@ -91,8 +101,8 @@ def deployers_of(documents: Iterable[Document]) -> list[Deployer]:
     return [deployer for deployer in (HELM, ARGO_CD) if annotations.intersection(deployer.annotations)]
 
 
-def _helm_turn(document: Document, operation: str) -> ApplyPhase | None:
-    """Helm creates hooks one by one, by weight, name and kind. It waits for those that are Jobs or pods."""
+def _helm_phase(document: Document, operation: str) -> ApplyPhase | None:
+    """Return a document's phase. Helm creates hooks one by one, by weight, name and kind, and awaits Jobs and pods."""
     phase_ranks, kind = _HELM_PHASES[operation], str(document.body.get("kind"))
     hooks = (document.listed(_HELM_HOOK) or {""}) & phase_ranks.keys()
     hook = min(hooks, key=phase_ranks.__getitem__, default=None)
@@ -105,8 +115,11 @@ def _helm_turn(document: Document, operation: str) -> ApplyPhase | None:
     return ApplyPhase(rank, hook, blocks=kind in {"Job", "Pod"}, repeats=len(hooks) > 1)
 
 
-def _argo_turn(document: Document, operation: str) -> ApplyPhase | None:
-    """Argo CD applies a wave at once, and waits until all of it is healthy. It also runs the hooks of Helm."""
+def _argo_phase(document: Document, operation: str) -> ApplyPhase | None:
+    """Return a document's phase. Argo CD applies a wave at once, and waits until all of it is healthy.
+
+    It also runs the hooks of Helm.
+    """
     hooks = (
         document.listed(_ARGO_HOOK) or {_AS_ARGO_HOOK.get(hook, hook) for hook in document.listed(_HELM_HOOK)} or {""}
     )
@@ -134,7 +147,7 @@ HELM: Final = Deployer(
     (_HELM_HOOK, _HELM_WEIGHT),
     "weight",
     _HELM_KEEPS,
-    _helm_turn,
+    _helm_phase,
     deleting=(_HELM_DELETES,),
     update="upgrade",
 )
@@ -144,7 +157,7 @@ ARGO_CD: Final = Deployer(
     (_ARGO_HOOK, _ARGO_WAVE),
     "wave",
     _ARGO_KEEPS,
-    _argo_turn,
+    _argo_phase,
     deleting=(_ARGO_DELETES, _HELM_DELETES),
     update="sync",
 )

@@ -1,4 +1,8 @@
-"""The documents of manifests, with their places. Any part of a document may be malformed."""
+"""The YAML documents of manifests, and the lines that messages about them point to.
+
+An *anchor* is a text by which a line is found, such as the name of an annotation. Any part of a document may be
+malformed, so the functions that read a part return an empty value or a default in that case.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,7 @@ Json = Mapping[str, Any]
 Path = tuple[str | int, ...]
 """The keys and indexes that lead to a value in a document."""
 
-_KEY: Final = re.compile(
+_FIELD_IN_MESSAGE: Final = re.compile(
     r"(?<=annotation )[-\w./]+"
     r"|[-\w.]+\.\w+/[-\w]+"  # an annotation or a label with its domain
     r"|(?<=spec\.)\w+\b(?!\.\w|:)"
@@ -48,7 +52,9 @@ class Document:
 
     body: Json
     source: str
+    """The name of the file."""
     line: int
+    """The number of the document's first line in the file."""
     lines: tuple[str, ...] = ()
     template: Path = ()
     """Where the pod template is that findings are about. A document may have several."""
@@ -87,7 +93,7 @@ class Document:
 
     @property
     def shared_with(self) -> str | None:
-        """The guests that a Namespace lists, None without the annotation."""
+        """The namespaces that a Namespace shares its locks with, as written. None without the annotation."""
         guests = self.annotations.get(SHARED_WITH)
         return None if guests is None else str(guests)
 
@@ -103,7 +109,7 @@ class Document:
         """Return the first annotation, label or field of the document that a message of the webhook names."""
         text = "\n".join(self.lines)
         own = [name for name in _annotation_offsets(self.lines, self.template) if name.startswith(f"{GROUP}/")]
-        return next((anchor for anchor in (*_KEY.findall(message), *own) if anchor in text), "apiVersion")
+        return next((anchor for anchor in (*_FIELD_IN_MESSAGE.findall(message), *own) if anchor in text), "apiVersion")
 
     def line_of(self, *anchors: str) -> int:
         """Return the line of the template's annotation that the first anchor names.
@@ -171,4 +177,4 @@ def list_in(parent: Json, key: str) -> Sequence[Any]:
 
 def items_in(parent: Json, key: str) -> list[Json]:
     """Return the mappings in a list of a document."""
-    return [each for each in list_in(parent, key) if isinstance(each, Mapping)]
+    return [item for item in list_in(parent, key) if isinstance(item, Mapping)]

@@ -1,4 +1,8 @@
-"""Findings, and what the searches for them share."""
+"""Findings, and the state and graph functions that the searches for findings share.
+
+A *finding* is a reason why something can or may never finish. A *latch* is an object that opens: a barrier, gate, wait
+group or Once. Workloads are identified by their index in `Pipeline.workloads`.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ if TYPE_CHECKING:
 __all__ = ["Finding", "Search", "cycle_from", "finding", "without_dead_ends"]
 
 TRIALS: Final = 100
-"""Orders of events that one check tries out. Each takes as long as the rest of the check."""
+"""The most orders of events that one check tries out. Each takes as long as the rest of the check."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -30,6 +34,7 @@ class Finding:
     """A reason why something can never finish or, unless it is `certain`, may never finish."""
 
     source: str
+    """The file of the manifest."""
     line: int
     text: str
     certain: bool = True
@@ -49,16 +54,16 @@ def finding(document: Document, anchors: Sequence[str], text: str, *, certain: b
 
 @dataclass(slots=True)
 class Search:
-    """The pipeline, and the objects that findings are about.
-
-    Each search adds these objects to `explained`. The next ones look for further causes as if they were right.
-    """
+    """The state that all searches of one check share."""
 
     pipeline: Pipeline
     explained: set[ObjectRef] = field(default_factory=set)
+    """The objects that findings are already about. Later searches treat them as open or free, so that one mistake is
+    reported once."""
     trials: int = 0
-    """How many orders of events were asked for."""
+    """How many orders of events were asked for, including those beyond `TRIALS`."""
     _unhindered: tuple[int, Reach] | None = None
+    """The cached `unhindered`, after the size that `explained` had when it was computed."""
     _dependents: dict[int, set[int | ObjectRef]] = field(default_factory=dict)
 
     @property
@@ -68,19 +73,22 @@ class Search:
             self._unhindered = len(self.explained), self.reach()
         return self._unhindered[1]
 
-    def trial(self, **assumptions: Any) -> Reach:  # noqa: ANN401 - the fields of Assumed
-        """Return how far the workloads get in one order of events; after `TRIALS` of them, in the best one."""
+    def trial(self, **assumptions: Any) -> Reach:  # noqa: ANN401 - the fields of Assumptions
+        """Return how far the workloads get in the order of events that these `Assumptions` describe.
+
+        After `TRIALS` calls, return `unhindered`, in which the caller finds nothing wrong.
+        """
         self.trials += 1
         return self.reach(**assumptions) if self.trials <= TRIALS else self.unhindered
 
-    def dependents(self, at: int) -> set[int | ObjectRef]:
+    def dependents(self, index: int) -> set[int | ObjectRef]:
         """Return the latches and workloads that may have to wait for a workload, directly or not."""
-        if at not in self._dependents:
-            self._dependents[at] = self.unhindered.affected_by([at])
-        return self._dependents[at]
+        if index not in self._dependents:
+            self._dependents[index] = self.unhindered.affected_by([index])
+        return self._dependents[index]
 
-    def reach(self, **assumptions: Any) -> Reach:  # noqa: ANN401 - the fields of Assumed
-        """Return how far the workloads get, apart from what is explained already."""
+    def reach(self, **assumptions: Any) -> Reach:  # noqa: ANN401 - the fields of Assumptions
+        """Return how far the workloads get under these `Assumptions`, if no `explained` object makes them wait."""
         return Reach(
             self.pipeline, Assumptions(opened={*self.explained, *assumptions.pop("opened", ())}, **assumptions)
         )
@@ -90,8 +98,8 @@ def cycle_from(start: ObjectRef, graph: Mapping[ObjectRef, Sequence[ObjectRef]])
     """Return the finished search for the shortest cycle through an object or a workload."""
     search = CycleSearch(start, graph.get(start, ()), inf)
     while search.pending:
-        found = search.next()
-        search.add(found, graph.get(found, ()))
+        node = search.next()
+        search.add(node, graph.get(node, ()))
     return search
 
 
@@ -101,12 +109,16 @@ def without_dead_ends(graph: Mapping[ObjectRef, Sequence[ObjectRef]]) -> dict[Ob
     for source, targets in graph.items():
         for target in targets:
             backwards[target].append(source)
-    ends: set[ObjectRef] = set()
-    for each in (graph, backwards):
-        order = TopologicalSorter(each)
+    dead_ends: set[ObjectRef] = set()
+    for edges in (graph, backwards):
+        order = TopologicalSorter(edges)
         with suppress(CycleError):  # it still yields all that the cycles do not block
             order.prepare()
         while ready := order.get_ready():
-            ends.update(ready)
+            dead_ends.update(ready)
             order.done(*ready)
-    return {ref: [each for each in targets if each not in ends] for ref, targets in graph.items() if ref not in ends}
+    return {
+        ref: [edges for edges in targets if edges not in dead_ends]
+        for ref, targets in graph.items()
+        if ref not in dead_ends
+    }

@@ -1,4 +1,15 @@
-"""Checks `hold-until`. Its barrier needs a timeout and arrivals, and no part of a hold may wait for the held lock."""
+"""Answers whether each `hold-until` that names a barrier can end as it should.
+
+A *hold* is a lock that several workloads, its *members*, share until a barrier opens. That barrier needs a timeout and
+arrivals, and the searches look for both in the manifests. To find a deadlock, they compute how far the workloads get
+while the members have the lock (`Search.trial`), and count the barrier's arrivals again.
+
+For example, Job `migrate` holds `mutex/db` until `barrier/released`, where Job `verify` arrives. If `verify` acquires
+`mutex/db` without being a member, it queues behind the hold, which waits for `verify`.
+
+A *step* is one thing that a pod does with an object. A *run*, such as tonight's date, is the key of a keyed barrier.
+Workloads are identified by their index in `Pipeline.workloads`.
+"""
 
 from __future__ import annotations
 
@@ -33,13 +44,13 @@ __all__ = [
 
 
 def members_of_holds(pipeline: Pipeline) -> dict[ObjectRef, dict[int, tuple[int, PodStep]]]:
-    """Return for each barrier that ends a hold its workloads, each with its acquire and the number of that step."""
-    found: dict[ObjectRef, dict[int, tuple[int, PodStep]]] = defaultdict(dict)
-    for at, workload in enumerate(pipeline.workloads):
-        for number, step in enumerate(workload.steps):
+    """Map each barrier that ends a hold to its members, and each member to the index of its acquire and that step."""
+    members: dict[ObjectRef, dict[int, tuple[int, PodStep]]] = defaultdict(dict)
+    for index, workload in enumerate(pipeline.workloads):
+        for step_index, step in enumerate(workload.steps):
             if step.until:
-                found[step.until][at] = number, step
-    return found
+                members[step.until][index] = step_index, step
+    return members
 
 
 def endless_holds(search: Search) -> Iterator[Finding]:
@@ -50,7 +61,7 @@ def endless_holds(search: Search) -> Iterator[Finding]:
         flaw = spec.flaw_for_holds(barrier.key) if isinstance(spec, BarrierSpec) else ""
         if barrier.parent not in pipeline.objects:
             flaw = "is defined by no manifest"
-        for workload in (pipeline.workloads[at] for at in members if flaw):
+        for workload in (pipeline.workloads[index] for index in members if flaw):
             text = f"{workload.ref.id} holds until {barrier.parent.id}, which {flaw}"
             yield finding(workload.document, (Annotation.HOLD_UNTIL,), text)
 
@@ -59,24 +70,24 @@ def held_across_waits(search: Search) -> Iterator[Finding]:
     """Find holds whose barrier needs a workload that is no member, and that waits for what they hold."""
     pipeline = search.pipeline
     askers: dict[ObjectRef, set[int]] = defaultdict(set)
-    for at, workload in enumerate(pipeline.workloads):
+    for index, workload in enumerate(pipeline.workloads):
         for ref in (ref for step in workload.steps if step.verb == "acquire" for ref in step.objects):
-            askers[ref].add(at)
+            askers[ref].add(index)
     for named, members in members_of_holds(pipeline).items():
         free, spec = search.unhindered, pipeline.objects.get(named.parent)
         if not isinstance(spec, BarrierSpec):
             continue
         barrier, first = named if spec.keyed else named.parent, next(iter(members))
         held = {ref: permits for _, step in members.values() for ref, permits in step.objects.items()}
-        arriving = {at for at, _ in pipeline.sources.get(barrier, ())}
-        others = (at for ref in held for at in askers[ref] if at not in members)
-        is_needed = any(at in arriving or not arriving.isdisjoint(search.dependents(at)) for at in others)
+        arriving = {index for index, _ in pipeline.sources.get(barrier, ())}
+        others = (index for ref in held for index in askers[ref] if index not in members)
+        is_needed = any(index in arriving or not arriving.isdisjoint(search.dependents(index)) for index in others)
         if not is_needed or free.arrivals(barrier) < spec.needed:
             continue
         taken = search.trial(taken=(first, held), partners=members.keys())
         if taken.arrivals(barrier) < spec.needed:
             workload = pipeline.workloads[first]
-            stopped = [at for at, _ in pipeline.sources[barrier] if taken.done[at] < free.done[at]]
+            stopped = [index for index, _ in pipeline.sources[barrier] if taken.done[index] < free.done[index]]
             text = (
                 f"{workload.ref.id} holds {' and '.join(map(workload.name_of, held))} until {barrier.id}, where "
                 f"{pipeline.workloads[(stopped or [first])[0]].ref.id} cannot arrive meanwhile: give the same "
@@ -86,21 +97,25 @@ def held_across_waits(search: Search) -> Iterator[Finding]:
 
 
 def orders_in_holds(search: Search) -> Iterator[tuple[int, PodStep, dict[ObjectRef, int]]]:
-    """Yield each workload and step that adds objects to a hold, with those that an earlier member has acquired."""
+    """Yield the order in which the members of a hold take different locks.
+
+    Each item is a member that can acquire only after another member has, its acquire, and the permits of that other
+    member.
+    """
     for members in members_of_holds(search.pipeline).values():
-        if len({frozenset(step.objects) for _, step in members.values()}) == 1:
+        if len({frozenset(step.objects) for _, step in members.values()}) == 1:  # all take the same locks at once
             continue
-        for first, (number, step) in members.items():
-            without = search.trial(passing={first: (number, 0)})
-            for at, (later, own) in members.items():
-                if at != first and without.done[at] < later:
-                    yield at, own, dict(step.objects)
+        for first, (step_index, step) in members.items():
+            without_first = search.trial(passing={first: (step_index, 0)})
+            for index, (own_index, own_step) in members.items():
+                if index != first and without_first.done[index] < own_index:
+                    yield index, own_step, dict(step.objects)
 
 
 def without_arrivals(search: Search) -> Iterator[Finding]:
     """Find holds that only the timeout ends, because no workload arrives at their barrier."""
     pipeline = search.pipeline
-    for barrier, members in _sound_holds(pipeline):
+    for barrier, members in _valid_holds(pipeline):
         if pipeline.sources.get(barrier) or pipeline.names(barrier) or barrier in search.explained:
             continue
         workload = pipeline.workloads[next(iter(members))]
@@ -112,14 +127,17 @@ def without_arrivals(search: Search) -> Iterator[Finding]:
 
 
 def timeout_in_queue(search: Search) -> None:
-    """Warn if the timeout of a hold's barrier can begin before the grant. A wait or an arrival creates a key."""
+    """Warn if the timeout of a hold's barrier can begin before the lock is granted.
+
+    The timeout of a key begins with the first wait or arrival, which creates the key.
+    """
     pipeline = search.pipeline
     users: dict[ObjectRef, list[tuple[Workload, int]]] = defaultdict(list)
     for workload in pipeline.workloads:
-        for number, step in enumerate(workload.steps):
+        for step_index, step in enumerate(workload.steps):
             if step.verb in {"wait", "arrive"} and not step.condition:
-                users[step.ref].append((workload, number))
-    for barrier, members in _sound_holds(pipeline):
+                users[step.ref].append((workload, step_index))
+    for barrier, members in _valid_holds(pipeline):
         effect = "so time in the lock's queue shortens the hold"
         if not barrier.key:
             remedy = f"set keyed: true, and give the pods a {Annotation.RUN}"
@@ -127,17 +145,20 @@ def timeout_in_queue(search: Search) -> None:
             pipeline.warn(pipeline.documents[barrier], "timeout", [text])
             continue
         after_grant = search.unhindered.affected_by(members)
-        for workload, number in users[barrier]:
-            earlier = workload.steps[:number]
+        for workload, step_index in users[barrier]:
+            earlier = workload.steps[:step_index]
             if any(step.until == barrier or (step.verb == "wait" and step.ref in after_grant) for step in earlier):
                 continue
             remedy = "let it first wait for a step of the hold"
             text = f"{workload.ref.id} can start the timeout of {barrier.id} before the grant, {effect}: {remedy}"
-            pipeline.warn(workload.document, workload.steps[number].anchor, [text])
+            pipeline.warn(workload.document, workload.steps[step_index].anchor, [text])
 
 
 def behind_own_hold(search: Search) -> None:
-    """Warn of a command that asks for more permits than the hold of its pod leaves. It is another holder."""
+    """Warn of a call of koncli that asks for more permits than the hold of its pod leaves.
+
+    The call is another holder than the hold, and so queues behind it.
+    """
     pipeline = search.pipeline
     for workload in pipeline.workloads:
         held: Mapping[ObjectRef, int] = {}
@@ -153,7 +174,7 @@ def behind_own_hold(search: Search) -> None:
                 held = step.objects
 
 
-def _sound_holds(pipeline: Pipeline) -> Iterator[tuple[ObjectRef, Collection[int]]]:
+def _valid_holds(pipeline: Pipeline) -> Iterator[tuple[ObjectRef, Collection[int]]]:
     """Yield the barrier or key of each hold that `endless_holds` accepts, with the workloads of the hold."""
     for named, members in members_of_holds(pipeline).items():
         spec = pipeline.objects.get(named.parent)

@@ -1,4 +1,14 @@
-"""Waits that never end: for objects that do not exist, for too few arrivals, and in a circle."""
+"""Answers which waits never end: those for missing objects, for too few arrivals, and in a circle.
+
+A *latch* is an object that opens: a barrier, gate, wait group or Once. A *step* is one thing that a pod does with an
+object. A search adds the objects that it reports to `search.explained`, and later searches leave them out.
+
+- Missing objects: each name in a step or a gate is looked up in the manifests.
+- Too few arrivals: they are counted as if no pod ever had to wait. A barrier with `expected: 3`, where only a Job with
+  two completions arrives, cannot open even then.
+- Circles: `Reach` shows where each workload is stuck, which gives a graph of what waits for what. If Job `a` waits for
+  barrier `x`, where only `b` arrives, and `b` waits for `job/a`, that graph has the cycle a, x, b, a.
+"""
 
 from __future__ import annotations
 
@@ -45,8 +55,9 @@ VERBS: Final = {
     "delay": "pauses",
     "resume": "resumes",
 }
-_GUESSES = 20
-"""Unknown names for which a similar one is looked for. Each takes a comparison with all names."""
+"""The words for each verb of a step in a message. Steps with other verbs are not checked for missing objects."""
+_MAX_GUESSED_NAMES = 20
+"""The most unknown names for which a similar one is looked for. Each takes a comparison with all names."""
 
 
 def refused(search: Search) -> Iterator[Finding]:
@@ -69,8 +80,10 @@ def undefined(search: Search) -> Iterator[Finding]:
 
     def unknown(ref: ObjectRef, home: str, *, is_acquired: bool = False) -> str:
         if is_acquired and (hosts := [each for each in namespaces if ref.parent._replace(namespace=each) in known]):
-            return _elsewhere(ref, home, hosts)
-        return _unknown(ref, home, known if len(search.explained) <= _GUESSES else set(), generated)
+            return _describe_in_other_namespace(ref, home, hosts)
+        return _describe_undefined(
+            ref, home, known if len(search.explained) <= _MAX_GUESSED_NAMES else set(), generated
+        )
 
     for workload in pipeline.workloads:
         for step in workload.steps:
@@ -98,10 +111,12 @@ def generated_name(ref: ObjectRef) -> str:
 
 
 def _is_missing(pipeline: Pipeline, ref: ObjectRef, known: set[ObjectRef], namespaces: set[str]) -> bool:
+    """Return whether the manifests should define an object, but do not. They need not for a foreign namespace."""
     return ref.parent not in known and ref.namespace in namespaces and not pipeline.why_unjudged(ref)
 
 
-def _unknown(ref: ObjectRef, home: str, known: set[ObjectRef], generated: set[ObjectRef]) -> str:
+def _describe_undefined(ref: ObjectRef, home: str, known: set[ObjectRef], generated: set[ObjectRef]) -> str:
+    """Return the end of a finding about a missing object: its name as seen from namespace `home`, and a remedy."""
     if ref._replace(name=f"{ref.name}-") in generated:
         return f"{ref.relative_to(home)}, but {generated_name(ref)}"
     if advice := kind_advice(ref):
@@ -114,22 +129,23 @@ def _unknown(ref: ObjectRef, home: str, known: set[ObjectRef], generated: set[Ob
     return f"{ref.relative_to(home)}, which no manifest defines: {remedy}"
 
 
-def _elsewhere(ref: ObjectRef, home: str, hosts: list[str]) -> str:
+def _describe_in_other_namespace(ref: ObjectRef, home: str, hosts: list[str]) -> str:
+    """Return the end of a finding about a lock that only the namespaces `hosts` define."""
     remedy = f"name that with {Annotation.ACQUIRE_NAMESPACE}, or with -n"
     return f"{ref.relative_to(home)}, which no manifest defines there: it is in namespace {min(hosts)}: {remedy}"
 
 
 def awaited_objects(pipeline: Pipeline) -> set[ObjectRef]:
     """Return the objects that pods wait for, directly or through gates."""
-    found = {step.ref for each in pipeline.workloads for step in each.steps if step.verb == "wait"}
-    pending = list(found)
+    awaited = {step.ref for workload in pipeline.workloads for step in workload.steps if step.verb == "wait"}
+    pending = list(awaited)
     while pending:
         gate = pending.pop()
         spec = pipeline.objects.get(gate)
-        more = {*references(spec, gate.namespace)} - found if isinstance(spec, GateSpec) else set()
-        found |= more
-        pending += more
-    return found
+        new_refs = {*references(spec, gate.namespace)} - awaited if isinstance(spec, GateSpec) else set()
+        awaited |= new_refs
+        pending += new_refs
+    return awaited
 
 
 def too_few_arrivals(search: Search) -> Iterator[Finding]:
@@ -144,8 +160,8 @@ def too_few_arrivals(search: Search) -> Iterator[Finding]:
             continue
         search.explained.add(ref)
         who = {
-            pipeline.workloads[at].ref.relative_to(ref.namespace): best.pods(at, number)
-            for at, number in pipeline.sources[ref]
+            pipeline.workloads[index].ref.relative_to(ref.namespace): best.pods(index, step_index)
+            for index, step_index in pipeline.sources[ref]
         }
         names = named([f"{name} ({pods})" if pods > 1 else name for name, pods in who.items()])
         brought = f"{count} can arrive: {names}" if count else "none of these manifests arrives there"
@@ -174,15 +190,15 @@ def _unused_key(pipeline: Pipeline, ref: ObjectRef, *, certain: bool) -> Finding
 
 
 def unopened(search: Search) -> Iterator[Finding]:
-    """Find wait groups that get no member, and onces that are never run."""
+    """Find wait groups that get no member, and Once objects that are never run."""
     pipeline = search.pipeline
-    manual = {ref for ref in pipeline.objects if ref.kind in {Kind.ONCE, Kind.WAITGROUP}}
-    best = search.reach(opened={*pipeline.objects, *awaited_objects(pipeline)} - manual)
+    onces_and_groups = {ref for ref in pipeline.objects if ref.kind in {Kind.ONCE, Kind.WAITGROUP}}
+    without_waits = search.reach(opened={*pipeline.objects, *awaited_objects(pipeline)} - onces_and_groups)
     for workload in pipeline.workloads:
         for step in workload.steps:
             if step.condition and step.condition.wanted != "Done":
                 continue
-            if step.verb == "wait" and step.ref not in best.opened and step.ref not in search.explained:
+            if step.verb == "wait" and step.ref not in without_waits.opened and step.ref not in search.explained:
                 search.explained.add(step.ref)
                 what = "runs it" if step.ref.kind == Kind.ONCE else "adds a member to it"
                 text = f"{workload.ref.id} waits for {workload.name_of(step.ref)}, and none of these manifests {what}"
@@ -195,40 +211,42 @@ def cycles(search: Search) -> Iterator[Finding]:
     graph = missing_graph(search.pipeline, reach)
     graph = without_dead_ends(graph)
     reported: set[ObjectRef] = set()
-    for at, workload in enumerate(search.pipeline.workloads):
-        if reach.done[at] >= workload.ready or reported.issuperset(graph.get(workload.ref, ())):
+    for index, workload in enumerate(search.pipeline.workloads):
+        if reach.done[index] >= workload.ready or reported.issuperset(graph.get(workload.ref, ())):
             continue
         found = cycle_from(workload.ref, graph)
         if not found.cycle or reported & {*found.cycle}:
             continue
         reported |= {*found.cycle}
-        step = workload.steps[reach.done[at]]
+        step = workload.steps[reach.done[index]]
         text = f"{workload.ref.id} waits for " + ", which waits for ".join(map(workload.name_of, found.cycle[1:]))
         spec = search.pipeline.objects.get(step.ref)
         if len(found.cycle) == 3 and isinstance(spec, BarrierSpec):
             most = f"{reach.arrivals(step.ref)} can arrive before it opens: {workload.ref.id} waits for it itself"
             text = f"{workload.name_of(step.ref)} expects {counted(spec.needed, 'arrival')}, and {most}"
-            text += _capped(search.pipeline, workload, reach.done[at])
+            text += _namespace_limit_remedy(search.pipeline, workload, reach.done[index])
         yield finding(workload.document, (step.anchor,), text)
 
 
-def _capped(pipeline: Pipeline, workload: Workload, number: int) -> str:
-    """Return the end of a sentence if a `maxPerNamespace` keeps some pods of a gang from getting to a step."""
-    for step in workload.steps[:number]:
+def _namespace_limit_remedy(pipeline: Pipeline, workload: Workload, step_index: int) -> str:
+    """Return the end of a finding if a `maxPerNamespace` keeps some of the pods from getting to a step. Else ""."""
+    for step in workload.steps[:step_index]:
         for ref, permits in step.objects.items() if step.verb == "acquire" else ():
-            if (most := cap(pipeline, ref)) and share(pipeline, ref) < workload.at_once * permits:
-                return f" and holds {workload.name_of(ref)}, which has {most} for each namespace: raise maxPerNamespace"
+            if (limit := cap(pipeline, ref)) and share(pipeline, ref) < workload.at_once * permits:
+                return (
+                    f" and holds {workload.name_of(ref)}, which has {limit} for each namespace: raise maxPerNamespace"
+                )
     return ""
 
 
 def missing_graph(pipeline: Pipeline, reach: Reach) -> dict[ObjectRef, list[ObjectRef]]:
     """Map each workload that is stuck to what it waits for, and each closed latch to what it misses."""
     graph: dict[ObjectRef, list[ObjectRef]] = defaultdict(list)
-    for at, workload in enumerate(pipeline.workloads):
-        if reach.done[at] < workload.ready:
-            graph[workload.ref] += [ref for ref in workload.steps[reach.done[at]].objects if ref not in reach.opened]
-            for number, step in enumerate(workload.steps):
-                if step.verb in {"arrive", "open"} and reach.pods(at, number) < workload.pods:
+    for index, workload in enumerate(pipeline.workloads):
+        if reach.done[index] < workload.ready:
+            graph[workload.ref] += [ref for ref in workload.steps[reach.done[index]].objects if ref not in reach.opened]
+            for step_index, step in enumerate(workload.steps):
+                if step.verb in {"arrive", "open"} and reach.pods(index, step_index) < workload.pods:
                     graph[step.ref].append(workload.ref)
     for ref, spec in pipeline.objects.items():
         if isinstance(spec, GateSpec):
@@ -238,5 +256,5 @@ def missing_graph(pipeline: Pipeline, reach: Reach) -> dict[ObjectRef, list[Obje
                 if not reach.meets(condition, ref.namespace)
             ]
     for service in pipeline.services:
-        graph[service] += [pipeline.workloads[at].ref for at in pipeline.behind(service)]
+        graph[service] += [pipeline.workloads[index].ref for index in pipeline.behind(service)]
     return graph

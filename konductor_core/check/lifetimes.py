@@ -1,4 +1,13 @@
-"""Awaited Jobs that are gone when a pod needs them, or that are left over from the last release."""
+"""Answers whether an awaited Job is gone when a pod needs it, or is left over from the last release.
+
+For example, Deployment `web` has `wait-for: job/migrate`, and `migrate` is a `pre-install` hook with the delete policy
+`hook-succeeded`. Helm deletes the Job before it creates `web`, whose pods then wait for ever.
+
+The method compares the *phases* in which Helm or Argo CD creates the Job and its *waiter*, the workload that waits, in
+each operation such as `install`. It then looks at the *setting* that deletes the Job: `ttlSecondsAfterFinished`, or a
+hook's delete policy. A *run* is the value of the annotation `run`, such as the version. A pod with a run does not
+accept a Job of another run.
+"""
 
 from __future__ import annotations
 
@@ -23,17 +32,19 @@ if TYPE_CHECKING:
 
 __all__ = ["of_awaited_jobs"]
 
-_NO_TTL: Final = f"{TTL}: 0"
-_SAME_RUN: Final = f"give the pod templates of both the same {Annotation.RUN}, such as the version"
+_ZERO_TTL: Final = f"{TTL}: 0"
+_SAME_RUN_REMEDY: Final = f"give the pod templates of both the same {Annotation.RUN}, such as the version"
 
 
 def of_awaited_jobs(search: Search) -> Iterator[Finding]:
-    """Warn of Jobs that do not exist at the right time. In a whole release, find those that no pod can see."""
+    """Warn of Jobs that do not exist at the right time. In a whole release, one that is deleted first is a finding."""
     pipeline = search.pipeline
     deployers = deployers_of(document for _, document in pipeline.definitions)
     for wait in _job_waits(search):
         waiter = wait.waiter
-        missed = next((found for deployer in deployers for found in _deleted_first(pipeline, deployer, wait)), None)
+        missed = next(
+            (deletion for deployer in deployers for deletion in _deleted_first(pipeline, deployer, wait)), None
+        )
         if missed is None:
             for job in wait.jobs:
                 _warn_of_deletion(pipeline, waiter, job)
@@ -47,30 +58,35 @@ def of_awaited_jobs(search: Search) -> Iterator[Finding]:
 
 
 def _job_waits(search: Search) -> Iterator[JobWait]:
+    """Yield each wait for the end of Jobs that the manifests define, by selector or by name."""
     workloads = search.pipeline.workloads
     yield from search.pipeline.selections.waits
     for waiter in workloads:
         for ref, condition in waiter.conditions:
-            numbers = search.unhindered.numbers.get(ref)
-            if numbers and is_remembered(condition) and not isinstance(condition, JobSelector):
-                yield JobWait(waiter, ref, [workloads[at] for at in numbers])
+            indexes = search.unhindered.numbers.get(ref)
+            if indexes and is_remembered(condition) and not isinstance(condition, JobSelector):
+                yield JobWait(waiter, ref, [workloads[index] for index in indexes])
 
 
 def _deleted_first(pipeline: Pipeline, deployer: Deployer, wait: JobWait) -> Iterator[Finding]:
     """Find each operation in which too few of the Jobs are left when the tool applies their waiter."""
     waiter = wait.waiter
     for operation in deployer.operations:
-        own = deployer.phase(waiter.document, operation)
-        if own is None:
+        waiter_phase = deployer.phase(waiter.document, operation)
+        if waiter_phase is None:
             continue
         jobs = [job for job in wait.jobs if deployer.phase(job.document, operation)]
-        if own.hook and not jobs:  # a hook is a new workload, and has no memory of the installation's Jobs
+        if (
+            waiter_phase.hook and not jobs
+        ):  # a hook is a new workload, for which no deleted Job of the installation counts
             jobs = [job for job in wait.jobs if deployer.phase(job.document, deployer.operations[0])]
-        gone = [(job, why) for job in jobs if (why := _deleted_before(pipeline, deployer, operation, job, own))]
+        gone = [
+            (job, why) for job in jobs if (why := _deleted_before(pipeline, deployer, operation, job, waiter_phase))
+        ]
         if not gone or len(jobs) - len(gone) >= wait.needed:
             continue
         job, setting = gone[0]
-        is_certain = deployer is HELM or setting == _NO_TTL
+        is_certain = deployer is HELM or setting == _ZERO_TTL
         text = (
             f"{waiter.ref.id} waits for {waiter.name_of(job.ref)}, which {setting} deletes "
             f"{'before' if is_certain else 'just as'} {deployer.name} applies {waiter.ref.id} during {operation}: "
@@ -79,23 +95,27 @@ def _deleted_first(pipeline: Pipeline, deployer: Deployer, wait: JobWait) -> Ite
         yield finding(waiter.document, (Annotation.WAIT_FOR,), text, certain=is_certain)
 
 
-def _deleted_before(pipeline: Pipeline, deployer: Deployer, operation: str, job: Workload, waiter: ApplyPhase) -> str:
-    """Return the setting that has deleted a Job by the turn of its waiter, or nothing."""
+def _deleted_before(
+    pipeline: Pipeline, deployer: Deployer, operation: str, job: Workload, waiter_phase: ApplyPhase
+) -> str:
+    """Return the setting that has deleted a Job by the phase of its waiter, or ""."""
     setting, phase = _deleting_setting(job, deployer), deployer.phase(job.document, operation)
     if setting in {"", TTL}:
         return ""
     if phase is None:  # an earlier operation has run the Job
         return setting
-    if phase.rank >= waiter.rank or phase.repeats:
+    if phase.rank >= waiter_phase.rank or phase.repeats:
         return ""
     if deployer is HELM:
         # Helm waits only for Jobs that are hooks, and deletes them when all hooks of their phase have ended.
-        is_gone = bool(phase.hook) and (setting == _NO_TTL or phase.rank[0] < waiter.rank[0])
+        is_gone = bool(phase.hook) and (setting == _ZERO_TTL or phase.rank[0] < waiter_phase.rank[0])
     else:
         # Argo CD deletes hooks when the sync ends, and does not wait for the ordinary resources of its last wave.
         phases = filter(None, (deployer.phase(document, operation) for _, document in pipeline.definitions))
-        goes_on = any(other.rank > waiter.rank or (other.rank == waiter.rank and other.hook) for other in phases)
-        is_gone = setting == _NO_TTL or not goes_on
+        sync_goes_on = any(
+            other.rank > waiter_phase.rank or (other.rank == waiter_phase.rank and other.hook) for other in phases
+        )
+        is_gone = setting == _ZERO_TTL or not sync_goes_on
     return setting if is_gone else ""
 
 
@@ -103,21 +123,21 @@ def _deleting_setting(job: Workload, deployer: Deployer) -> str:
     """Return the setting that first deletes a Job after its success, or nothing."""
     ttl = job.document.spec.get(TTL)
     if ttl == 0:
-        return _NO_TTL
+        return _ZERO_TTL
     return deployer.delete_policy(job.document) or (TTL if ttl else "")
 
 
 def _warn_of_deletion(pipeline: Pipeline, waiter: Workload, job: Workload) -> None:
-    """Warn of a Job that is deleted, unless its outcome counts for all later pods of the waiter."""
+    """Warn of a Job that is deleted, unless its remembered success counts for all later pods of the waiter."""
     setting = _deleting_setting(job, ARGO_CD)  # which also follows the policy of Helm
     has_revisions, is_task = waiter.ref.kind in WITH_REVISIONS, waiter.ref.kind in {"Job", "Pod"}
-    if not setting or (is_task and not waiter.document.spec.get("suspend")):  # the pods of a task are waiting by then
+    if not setting or (is_task and not waiter.document.spec.get("suspend")):  # a Job's pods are already waiting by then
         return
     stranded, remedy = f"pods that {waiter.ref.id} creates after that wait for ever", f"leave out {setting}"
     if has_revisions or is_task:
         if waiter.run and job.run_pattern:  # `of_other_run` reports runs that differ
             return
-        remedy = f"{_SAME_RUN}, or {remedy}"
+        remedy = f"{_SAME_RUN_REMEDY}, or {remedy}"
     if has_revisions:
         stranded = "a changed pod template, or one that had no replicas then, waits for ever"
     text = f"{waiter.ref.id} waits for {waiter.name_of(job.ref)}, which {setting} deletes, so {stranded}: {remedy}"
@@ -127,8 +147,8 @@ def _warn_of_deletion(pipeline: Pipeline, waiter: Workload, job: Workload) -> No
 def _in_next_release(deployer: Deployer, wait: JobWait) -> Iterator[str]:
     """Yield a warning if the next release would start on the last release's hook, or would get no Job of its run."""
     waiter = wait.waiter
-    own = deployer.phase(waiter.document, deployer.update)
-    if own is None:
+    waiter_phase = deployer.phase(waiter.document, deployer.update)
+    if waiter_phase is None:
         return
     waits = f"{waiter.ref.id} waits for {waiter.name_of(wait.ref)}"
     is_repeated = any(deployer.phase(job.document, deployer.update) for job in wait.jobs)
@@ -141,14 +161,15 @@ def _in_next_release(deployer: Deployer, wait: JobWait) -> Iterator[str]:
                     f"the next run wait for ever: take it out of {Annotation.WAIT_FOR} before then"
                 )
         # A hook that comes first has been replaced by the time the new pods look at it.
-        elif phase and phase.hook and phase.rank > own.rank and _is_kept_under_its_name(deployer, wait, job):
+        elif phase and phase.hook and phase.rank > waiter_phase.rank and _is_kept_under_its_name(deployer, wait, job):
             yield (
                 f"{waits}, a {phase.hook} hook that {deployer.name} keeps, so new pods start on the last release's "
-                f"Job of that name: {_SAME_RUN}"
+                f"Job of that name: {_SAME_RUN_REMEDY}"
             )
 
 
 def _is_kept_under_its_name(deployer: Deployer, wait: JobWait, job: Workload) -> bool:
+    """Return whether the next release's pods find this Job: nothing deletes it, and they wait for a fixed name."""
     is_named_without_variable = wait.ref == job.ref and f"/{job.ref.name}" in wait.waiter.wait_pattern
     return is_named_without_variable and not _deleting_setting(job, deployer)
 
@@ -159,18 +180,18 @@ def _warn_of_reinstall(pipeline: Pipeline, wait: JobWait) -> None:
     A run does not help, because a reinstall of the same version has the same run.
     """
     waiter = wait.waiter
-    waiter_turn = HELM.phase(waiter.document, "install")
+    waiter_phase = HELM.phase(waiter.document, "install")
     # A hook that waits for a later hook hangs, and has a warning for that. A CronJob has no pod until its next time.
-    if waiter_turn is None or waiter_turn.hook or waiter.ref.kind == "CronJob":
+    if waiter_phase is None or waiter_phase.hook or waiter.ref.kind == "CronJob":
         return
     for job in wait.jobs:
-        job_turn = HELM.phase(job.document, "install")
-        if job_turn is None or job_turn.rank <= waiter_turn.rank:
+        job_phase = HELM.phase(job.document, "install")
+        if job_phase is None or job_phase.rank <= waiter_phase.rank:
             continue
         # A TTL above 0 does not help, because the reinstall may come before the TTL has passed.
         if _deleting_setting(job, HELM) in {"", TTL}:
             text = (
-                f"{waiter.ref.id} waits for {waiter.name_of(job.ref)}, a {job_turn.hook} hook that outlives helm "
+                f"{waiter.ref.id} waits for {waiter.name_of(job.ref)}, a {job_phase.hook} hook that outlives helm "
                 "uninstall, so a reinstall of this version starts on that old Job: take its hook annotation off, add "
                 "hook-succeeded to its helm.sh/hook-delete-policy, or delete the Job after each uninstall"
             )

@@ -1,4 +1,16 @@
-"""Permits that are never granted, or only in some orders of events; and waits that a deadline cuts short."""
+"""Answers which requests for a lock are never granted, or are not granted in some order of events.
+
+A *step* is one thing that a pod does with an object, such as an acquire. An *endless* workload, such as a Deployment,
+has pods that never end. Workloads are identified by their index in `Pipeline.workloads`. A search adds the objects that
+it reports to `search.explained`, and later searches leave them out. There are three methods:
+
+- Count permits. A StatefulSet with two replicas that keep `mutex/db` needs two permits, and the mutex has one.
+- Try one order of events with `Search.trial`. Job `a` holds `mutex/db` while it waits for a barrier, where Job `b`
+  arrives after it has had `mutex/db`. If `a` gets the mutex first, neither finishes.
+- Look for a cycle in the order of acquires. One pod takes `mutex/x` and then `mutex/y`, and another does the reverse.
+
+The module also finds waits that `activeDeadlineSeconds` cuts short.
+"""
 
 from __future__ import annotations
 
@@ -68,41 +80,44 @@ def never_resumed(search: Search) -> Iterator[Finding]:
 
 
 def _acquires(workload: Workload) -> Iterator[tuple[int, PodStep, ObjectRef, int]]:
-    """Yield each object that the pods acquire, with the step, its number and the permits."""
-    for number, step in enumerate(workload.steps):
+    """Yield the step's index, the step, the object and the permits for each object that the pods acquire."""
+    for step_index, step in enumerate(workload.steps):
         for ref, permits in step.objects.items() if step.verb == "acquire" else ():
-            yield number, step, ref, permits
+            yield step_index, step, ref, permits
 
 
 def held_forever(search: Search) -> Iterator[Finding]:
-    """Find permits that a workload without an end holds, and that others need."""
+    """Find permits that an endless workload holds, and that others need."""
     users: dict[ObjectRef, list[tuple[int, int, int]]] = defaultdict(list)
     workloads = search.pipeline.workloads
-    for at, workload in enumerate(workloads):
-        for number, step, ref, permits in _acquires(workload):
+    for index, workload in enumerate(workloads):
+        for step_index, step, ref, permits in _acquires(workload):
             if (
-                workload.keeps(ref, number)
+                workload.keeps(ref, step_index)
                 and step.is_unconditional
                 and not step.shared
                 and ref not in search.explained
             ):
-                users[ref].append((at, number, permits))
+                users[ref].append((index, step_index, permits))
     for ref, holders in users.items():
-        needed = {at: permits for at, number, permits in holders if number < workloads[at].ready}
-        if found := list(_too_many(search, ref, needed)):
+        needed = {index: permits for index, step_index, permits in holders if step_index < workloads[index].ready}
+        if found := list(_more_holders_than_permits(search, ref, needed)):
             search.explained.add(ref)
             yield from found
             continue
-        for at, permits in needed.items():
-            yield from _kept_from_new_pods(search, ref, workloads[at], permits)
-        for at, number, permits in holders:
-            yield from _kept_from_others(search, ref, at, number, permits)
+        for index, permits in needed.items():
+            yield from _kept_from_new_pods(search, ref, workloads[index], permits)
+        for index, step_index, permits in holders:
+            yield from _kept_from_others(search, ref, index, step_index, permits)
 
 
-def _too_many(search: Search, ref: ObjectRef, needed: Mapping[int, int]) -> Iterator[Finding]:
-    """Find workloads that need more permits to be up than there are, in all or for their namespace."""
+def _more_holders_than_permits(search: Search, ref: ObjectRef, needed: Mapping[int, int]) -> Iterator[Finding]:
+    """Find workloads that need more permits to be available than there are, in all or for their namespace.
+
+    `needed` has the permits that each pod of a workload takes.
+    """
     pipeline = search.pipeline
-    holders = [(pipeline.workloads[at], permits) for at, permits in needed.items()]
+    holders = [(pipeline.workloads[index], permits) for index, permits in needed.items()]
     limits = [(holders, capacity(pipeline, ref), "it cannot be granted to all of them")]
     if most := cap(pipeline, ref):
         why = f"it has {most} for each namespace: run fewer, or raise maxPerNamespace"
@@ -113,7 +128,7 @@ def _too_many(search: Search, ref: ObjectRef, needed: Mapping[int, int]) -> Iter
     for group, limit, why in limits:
         if sum(workload.needed * permits for workload, permits in group) > limit:
             first = group[0][0]
-            names = " and ".join(_pods(workload, first.name_of(workload.ref)) for workload, _ in group)
+            names = " and ".join(_describe_needed_pods(workload, first.name_of(workload.ref)) for workload, _ in group)
             text = f"{names} hold {first.name_of(ref)} as long as they run, and {why}"
             if ref.kind == Kind.LEASE:
                 text += f"; to elect a leader, {_exec_remedy(ref)}"
@@ -123,7 +138,7 @@ def _too_many(search: Search, ref: ObjectRef, needed: Mapping[int, int]) -> Iter
 
 
 def unfinished_rollouts(search: Search) -> None:
-    """Warn of `standby_replicas`."""
+    """Warn of Deployments that are available although some replicas wait for a lock for ever."""
     for workload, step, text in standby_replicas(search.pipeline):
         search.pipeline.warn(workload.document, step.anchor, [text])
 
@@ -134,7 +149,7 @@ def unlimited_starts(search: Search) -> None:
         for acquire in workload.requested.acquires if workload.requested.releases_when_ready else ():
             ref = acquire.ref(workload.ref.namespace).parent
             spec = search.pipeline.objects.get(ref)
-            if isinstance(spec, SemaphoreSpec) and spec.window_ms:  # a start leaves its window by itself
+            if isinstance(spec, SemaphoreSpec) and spec.window_ms:  # such a permit comes back after the window
                 continue
             if spec is not None and not getattr(spec, "max_hold_ms", None):
                 text = (
@@ -150,8 +165,13 @@ def standby_replicas(pipeline: Pipeline) -> Iterator[tuple[Workload, PodStep, st
     `held_forever` reports a Deployment that does not even become available.
     """
     for workload in pipeline.workloads:
-        for number, step, ref, permits in _acquires(workload):
-            if number >= workload.ready or not workload.keeps(ref, number) or not step.is_unconditional or step.shared:
+        for step_index, step, ref, permits in _acquires(workload):
+            if (
+                step_index >= workload.ready
+                or not workload.keeps(ref, step_index)
+                or not step.is_unconditional
+                or step.shared
+            ):
                 continue
             together = share(pipeline, ref) // permits
             if workload.ref.kind == "Deployment" and together and workload.needed <= together < workload.pods:
@@ -163,13 +183,16 @@ def standby_replicas(pipeline: Pipeline) -> Iterator[tuple[Workload, PodStep, st
 
 
 def _exec_remedy(ref: ObjectRef, permits: int = 1) -> str:
-    """Return how replicas can be ready while they wait."""
+    """Return the advice to use `koncli exec`, with which replicas can be ready while they wait."""
     amount = f"={permits}" if ref.kind == Kind.SEMAPHORE else ""
     return f"run the app under `koncli exec --{ref.kind.lower()} {ref.target}{amount}` instead"
 
 
 def _scope_remedy(ref: ObjectRef, *holders: Workload) -> str:
-    """Return the end of a finding about a lock of annotations that only a pod's start may need; else nothing."""
+    """Return the advice to release a lock once the pod has started, as the end of a finding.
+
+    Return "" unless a holder takes the lock by annotations, and has init containers or a readiness probe.
+    """
     for holder in holders:
         if all(lock.ref(holder.ref.namespace) != ref for lock in holder.requested.acquires):
             continue
@@ -182,7 +205,7 @@ def _scope_remedy(ref: ObjectRef, *holders: Workload) -> str:
     return ""
 
 
-def _pods(workload: Workload, name: str) -> str:
+def _describe_needed_pods(workload: Workload, name: str) -> str:
     return f"{workload.needed} pods of {name}" if workload.needed > 1 else name
 
 
@@ -197,9 +220,12 @@ def _kept_from_new_pods(search: Search, ref: ObjectRef, workload: Workload, perm
         yield finding(workload.document, workload.anchors_for(ref), text + _scope_remedy(ref, workload), certain=False)
 
 
-def _kept_from_others(search: Search, ref: ObjectRef, at: int, number: int, permits: int) -> Iterator[Finding]:
-    """Find the workloads that get no permit once a holder without an end has its own."""
-    holder, total = search.pipeline.workloads[at], capacity(search.pipeline, ref)
+def _kept_from_others(search: Search, ref: ObjectRef, index: int, step_index: int, permits: int) -> Iterator[Finding]:
+    """Find the workloads that get no permit once an endless holder has its own.
+
+    The holder is the workload at `index`, whose pods each take `permits` in the step at `step_index`.
+    """
+    holder, total = search.pipeline.workloads[index], capacity(search.pipeline, ref)
     own = share(search.pipeline, ref)
     taken = min(holder.pods, own // permits) * permits
 
@@ -209,12 +235,12 @@ def _kept_from_others(search: Search, ref: ObjectRef, at: int, number: int, perm
     late: list[Workload] = []
     for other, workload in enumerate(search.pipeline.workloads):
         room = own if workload.ref.namespace == holder.ref.namespace else total
-        for place, step, wanted, amount in _acquires(workload) if other != at else ():
+        for place, step, wanted, amount in _acquires(workload) if other != index else ():
             if wanted != ref or amount <= room - taken:
                 continue
-            if _stops_before(search, at, number, other, (place, workload.pods - 1)):
+            if _stops_before(search, index, step_index, other, (place, workload.pods - 1)):
                 continue  # the holder starts only when all of these pods have had their turn
-            if amount > room - permits and _stops_before(search, other, place, at, (number, 0)):
+            if amount > room - permits and _stops_before(search, other, place, index, (step_index, 0)):
                 text = f"{holds(workload)}, and {workload.ref.id} needs it after that has started"
                 yield finding(
                     workload.document,
@@ -230,34 +256,41 @@ def _kept_from_others(search: Search, ref: ObjectRef, at: int, number: int, perm
         yield finding(late[0].document, late[0].anchors_for(ref), text + _scope_remedy(ref, holder), certain=False)
 
 
-def _stops_before(search: Search, at: int, number: int, other: int, passing: tuple[int, int]) -> bool:
-    """Tell if a workload cannot get to a step while only so many pods of another get past one of theirs."""
-    depends = number and at in search.dependents(other)
-    return (search.trial(passing={other: passing}) if depends else search.unhindered).done[at] < number
+def _stops_before(search: Search, index: int, step_index: int, other: int, passing: tuple[int, int]) -> bool:
+    """Return whether a workload cannot get to a step while the workload `other` is held back.
+
+    `passing` is the index of a step of `other`, and the most pods that get past that step.
+    """
+    depends = step_index and index in search.dependents(other)
+    return (search.trial(passing={other: passing}) if depends else search.unhindered).done[index] < step_index
 
 
 def held_while_waiting(search: Search) -> Iterator[Finding]:
     """Find permits that pods hold while they wait for others that need them first."""
     free = search.unhindered
     askers: dict[ObjectRef, dict[int, set[int]]] = defaultdict(lambda: defaultdict(set))  # by the permits asked
-    for at, workload in enumerate(search.pipeline.workloads):
+    for index, workload in enumerate(search.pipeline.workloads):
         for _, _, ref, permits in _acquires(workload):
-            askers[ref][permits].add(at)
+            askers[ref][permits].add(index)
 
     @cache
     def behind(ref: ObjectRef, asked: int) -> set[int | ObjectRef]:
         return free.affected_by(askers[ref][asked])
 
-    def is_in_the_way(at: int, awaited: ObjectRef, ref: ObjectRef, permits: int) -> bool:
+    def is_in_the_way(index: int, awaited: ObjectRef, ref: ObjectRef, permits: int) -> bool:
         left = share(search.pipeline, ref) - permits
-        return any(n > left and who != {at} and awaited in behind(ref, n) for n, who in askers[ref].items())
+        return any(n > left and who != {index} and awaited in behind(ref, n) for n, who in askers[ref].items())
 
-    partners = {at: members.keys() for members in members_of_holds(search.pipeline).values() for at in members}
-    for at, workload in enumerate(search.pipeline.workloads):
-        for number, step, held in _holding(workload):
-            if step.verb != "wait" or not any(is_in_the_way(at, step.ref, *each) for each in held.items()):
+    partners = {index: members.keys() for members in members_of_holds(search.pipeline).values() for index in members}
+    for index, workload in enumerate(search.pipeline.workloads):
+        for step_index, step, held in _steps_while_holding(workload):
+            if step.verb != "wait" or not any(is_in_the_way(index, step.ref, *each) for each in held.items()):
                 continue
-            if free.done[at] > number >= search.trial(taken=(at, held), partners=partners.get(at, ())).done[at]:
+            if (
+                free.done[index]
+                > step_index
+                >= search.trial(taken=(index, held), partners=partners.get(index, ())).done[index]
+            ):
                 names = " and ".join(map(workload.name_of, held))
                 awaited = workload.name_of(step.ref)
                 text = f"{workload.ref.id} holds {names} while it waits for {awaited}, for which others need it"
@@ -269,11 +302,13 @@ def held_in_other_orders(search: Search) -> Iterator[Finding]:
     orders: dict[ObjectRef, list[ObjectRef]] = defaultdict(list)
     places: dict[ObjectRef, tuple[Workload, PodStep]] = {}
     workloads = search.pipeline.workloads
-    in_pods = ((at, step, held) for at, each in enumerate(workloads) for _, step, held in _holding(each))
-    for at, step, held in (*in_pods, *orders_in_holds(search)):
+    in_pods = (
+        (index, step, held) for index, each in enumerate(workloads) for _, step, held in _steps_while_holding(each)
+    )
+    for index, step, held in (*in_pods, *orders_in_holds(search)):
         for ref in held if step.verb == "acquire" else ():
             orders[ref] += [each for each in step.objects if each not in held]
-            places.setdefault(ref, (workloads[at], step))
+            places.setdefault(ref, (workloads[index], step))
     reported, orders = set(search.explained), without_dead_ends(orders)
     for ref, (workload, step) in places.items():
         found = cycle_from(ref, orders)
@@ -284,21 +319,21 @@ def held_in_other_orders(search: Search) -> Iterator[Finding]:
             yield finding(workload.document, (step.anchor,), text, certain=False)
 
 
-def _holding(workload: Workload) -> Iterator[tuple[int, PodStep, dict[ObjectRef, int]]]:
-    """Yield each step that may block while the pod holds permits, with its number and these permits."""
+def _steps_while_holding(workload: Workload) -> Iterator[tuple[int, PodStep, dict[ObjectRef, int]]]:
+    """Yield each step that may block while the pod holds permits: its index, the step, and the held permits."""
     held: dict[ObjectRef, int] = {}
-    for number, step in enumerate(workload.steps[: workload.ready]):
+    for step_index, step in enumerate(workload.steps[: workload.ready]):
         if step.verb == "release":
             held = {ref: permits for ref, permits in held.items() if ref not in step.objects}
         elif step.blocks and step.is_unconditional:
             if held:
-                yield number, step, held
+                yield step_index, step, held
             if step.verb == "acquire":
                 held = {**held, **step.objects}
 
 
 def cut_short(search: Search) -> Iterator[Finding]:
-    """Find timeouts that are longer than the deadline of the pod or its Job."""
+    """Find waits whose timeouts add up to more than the deadline of the pod or its Job."""
     for workload in search.pipeline.workloads:
         waits = [
             step

@@ -1,6 +1,14 @@
-"""Waits for what Helm or Argo CD creates only after the waiter, or never.
+"""Answers whether a workload waits for something that Helm or Argo CD creates only after that workload, or never.
 
-These are warnings, because the manifests do not say which tool applies them.
+For example, a `pre-install` hook has `wait-for: service/db`, and `db` is an ordinary resource of the chart. Helm
+creates `db` only when the hook has ended, so the installation hangs.
+
+The method takes each *operation* of the tool, such as `install`, and each *phase* in which the tool creates workloads.
+It lists what is still absent then, and computes how far the workloads get without that (`Search.trial`). A workload
+that gets less far than otherwise is stuck. A *waiter* is a workload that waits, and workloads are identified by their
+index in `Pipeline.workloads`.
+
+The results are warnings, because the manifests do not say which tool applies them.
 """
 
 from __future__ import annotations
@@ -26,27 +34,27 @@ __all__ = ["created_too_late"]
 
 
 def created_too_late(search: Search) -> None:
-    """Warn once of each workload that cannot start with what exists at its turn."""
-    told: set[int] = set()
+    """Warn once of each workload that cannot start with what exists in its phase."""
+    warned: set[int] = set()
     for deployer in deployers_of(document for _, document in search.pipeline.definitions):
         for operation in deployer.operations:
-            for at, warning in _stuck(search, deployer, operation):
-                if at not in told:
-                    told.add(at)
+            for index, warning in _stuck(search, deployer, operation):
+                if index not in warned:
+                    warned.add(index)
                     search.pipeline.warnings.append(warning)
 
 
 def _stuck(search: Search, deployer: Deployer, operation: str) -> Iterator[tuple[int, CheckWarning]]:
-    """Yield each workload that is stuck during an operation, and the warning."""
+    """Yield the index of each workload that is stuck during an operation, and the warning."""
     pipeline = search.pipeline
     phases = _phases(pipeline, deployer, operation)
-    for absent, waiters in _stages(pipeline, deployer, operation).items():
+    for absent, waiters in _waiters_by_absent(pipeline, deployer, operation).items():
         reach = search.trial(absent=absent)
-        stuck = [at for at in waiters if reach.done[at] < search.unhindered.done[at]]
+        stuck = [index for index in waiters if reach.done[index] < search.unhindered.done[index]]
         needs = missing_graph(pipeline, reach) if stuck else {}
-        for at in stuck:
-            waiter = pipeline.workloads[at]
-            step = waiter.steps[reach.done[at]]
+        for index in stuck:
+            waiter = pipeline.workloads[index]
+            step = waiter.steps[reach.done[index]]
             if found := _first_absent([*step.objects], needs, absent):
                 named, late = found
                 text = f"{waiter.ref.id} {VERBS[step.verb]} {waiter.name_of(named)}"
@@ -56,13 +64,13 @@ def _stuck(search: Search, deployer: Deployer, operation: str) -> Iterator[tuple
                 # The waiters of one phase have one remedy, whether they name the late resource or need it indirectly.
                 own = deployer.phase(waiter.document, operation)
                 yield (
-                    at,
+                    index,
                     CheckWarning(waiter.document, step.anchors_for(named)[0], text, cause=(late, own and own.hook)),
                 )
 
 
 def _phases(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[ObjectRef, ApplyPhase]:
-    """Return the first turn of all that an operation creates. Two hooks may have one name."""
+    """Return the first phase of each resource that an operation creates. Two hooks may have one name."""
     phases: dict[ObjectRef, ApplyPhase] = {}
     for ref, document in pipeline.definitions:
         if phase := deployer.phase(document, operation):
@@ -70,8 +78,8 @@ def _phases(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[Obje
     return phases
 
 
-def _stages(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[frozenset[ObjectRef], list[int]]:
-    """Return the workloads that wait in an operation, by what they have to do without."""
+def _waiters_by_absent(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[frozenset[ObjectRef], list[int]]:
+    """Group the workloads of an operation by the resources that are absent while the tool waits for them."""
     phases = _phases(pipeline, deployer, operation)
     earlier: dict[ObjectRef, ApplyPhase] = {}
     for before in deployer.operations[: deployer.operations.index(operation)]:
@@ -79,11 +87,11 @@ def _stages(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[froz
     defined = {step.ref for workload in pipeline.workloads for step in workload.steps if step.verb == "define"}
     never = {ref for ref, _ in pipeline.definitions} - phases.keys() - earlier.keys()
     groups: dict[tuple[ApplyPhase, bool], list[int]] = defaultdict(list)
-    for at, workload in enumerate(pipeline.workloads):
+    for index, workload in enumerate(pipeline.workloads):
         if (phase := deployer.phase(workload.document, operation)) and any(
             step.is_unconditional for step in workload.steps
         ):
-            groups[phase, deployer.phase(workload.document, deployer.operations[0]) is None].append(at)
+            groups[phase, deployer.phase(workload.document, deployer.operations[0]) is None].append(index)
     stages: dict[frozenset[ObjectRef], list[int]] = defaultdict(list)
     for (phase, relies_on_release), waiters in groups.items():
         later = {ref for ref, other in phases.items() if phase.blocks and other.rank > phase.rank}
@@ -109,34 +117,42 @@ def _deleted(pipeline: Pipeline, deployer: Deployer) -> set[ObjectRef]:
 def _first_absent(
     named: Sequence[ObjectRef], needs: Mapping[ObjectRef, Sequence[ObjectRef]], absent: frozenset[ObjectRef]
 ) -> tuple[ObjectRef, ObjectRef] | None:
-    """Return one of the objects of a step, and the nearest absent thing that this object needs."""
+    """Return one of the `named` objects, and the nearest absent resource that it needs, which may be itself.
+
+    This is a breadth-first search through `needs`, so the loop appends to the list that it reads.
+    """
     paths, seen = [(ref, ref) for ref in named], set(named)
     for start, ref in paths:
         if ref.parent in absent:
             return start, ref.parent
-        more = [each for each in needs.get(ref, ()) if each not in seen]
-        seen.update(more)
-        paths += ((start, each) for each in more)
+        unseen = [needed for needed in needs.get(ref, ()) if needed not in seen]
+        seen.update(unseen)
+        paths += ((start, needed) for needed in unseen)
     return None
 
 
-def _reason(deployer: Deployer, operation: str, waiter: Workload, late: ObjectRef, other: ApplyPhase | None) -> str:
-    """Return why `late`, whose turn is `other`, is absent at the waiter's turn; and the remedy."""
-    name, first, own = waiter.name_of(late), waiter.ref.id, deployer.phase(waiter.document, operation)
-    if own and own.follows_deletion and other is None:
+def _reason(
+    deployer: Deployer, operation: str, waiter: Workload, late: ObjectRef, late_phase: ApplyPhase | None
+) -> str:
+    """Return why the resource `late` is absent in the waiter's phase, and the remedy.
+
+    `late_phase` is None if the operation does not create that resource.
+    """
+    name, waiter_id, waiter_phase = waiter.name_of(late), waiter.ref.id, deployer.phase(waiter.document, operation)
+    if waiter_phase and waiter_phase.follows_deletion and late_phase is None:
         remedy = f"make that a pre-delete hook, or give {name} the annotation {': '.join(deployer.keeping)}"
-        return f"which {deployer.name} deletes before {first} starts: {remedy}"
-    if own is None or other is None:
+        return f"which {deployer.name} deletes before {waiter_id} starts: {remedy}"
+    if waiter_phase is None or late_phase is None:
         return f"a hook that {deployer.name} does not create during {operation}: take its hook annotation off"
-    after = f"only after {first} {'is ready' if waiter.endless else 'has ended'}"
-    if own.rank[0] == other.rank[0]:
-        return f"which {deployer.name} creates {after}: give {name} a lower {deployer.level} than {first}"
-    if not own.hook:
-        by, remedy = deployer.name, "take its hook annotation off"
+    after = f"only after {waiter_id} {'is ready' if waiter.endless else 'has ended'}"
+    if waiter_phase.rank[0] == late_phase.rank[0]:  # only their weights, waves or names set the order
+        return f"which {deployer.name} creates {after}: give {name} a lower {deployer.level} than {waiter_id}"
+    if not waiter_phase.hook:
+        creator, remedy = deployer.name, "take its hook annotation off"
         if deployer is HELM:
-            by, remedy = f"{by} with --wait", f"leave out --wait, or {remedy}"
-        return f"which is a {other.hook} hook, so {by} may create it {after}: {remedy}"
-    remedy = f"take the hook annotation off {first}"
+            creator, remedy = f"{creator} with --wait", f"leave out --wait, or {remedy}"
+        return f"which is a {late_phase.hook} hook, so {creator} may create it {after}: {remedy}"
+    remedy = f"take the hook annotation off {waiter_id}"
     if late.kind in {*Kind, "Job"}:  # a server that is a hook would no longer be upgraded or deleted
-        remedy += f", or make {name} a {own.hook} hook with a lower {deployer.level}"
-    return f"which {deployer.name} creates {after}, because that is a {own.hook} hook: {remedy}"
+        remedy += f", or make {name} a {waiter_phase.hook} hook with a lower {deployer.level}"
+    return f"which {deployer.name} creates {after}, because that is a {waiter_phase.hook} hook: {remedy}"

@@ -1,4 +1,9 @@
-"""Manifests as a pipeline: its workloads with the steps of their pods, and the objects that they use."""
+"""The manifests as the checks see them: workloads with the steps of their pods, and the objects that they use.
+
+A *step* is one thing that a pod does with a Konductor object, such as "arrive at barrier/ready". An *opaque* program is
+one whose steps are unknown, such as `python etl.py`, which may use the library. An *anchor* is a text by which the line
+of a message is found in a document.
+"""
 
 from __future__ import annotations
 
@@ -31,10 +36,11 @@ class Pipeline:
     """All workloads and objects of the manifests."""
 
     workloads: list[Workload] = field(default_factory=list)
+    """The checks identify a workload by its index in this list."""
     typos: list[tuple[Document, str, str]] = field(default_factory=list)
-    """Keys that a cluster accepts, although no person means them: the document, an anchor of the line, and the text."""
+    """Keys of objects that a cluster accepts, but that must be typos: the document, an anchor, and the message."""
     objects: dict[ObjectRef, Spec | None] = field(default_factory=dict)
-    """The objects; None for one with an unknown spec: a command creates it, or it is `unseen`."""
+    """Konductor's objects and their used keys. The spec is None if a command creates the object, or it is `unseen`."""
     unseen: set[ObjectRef] = field(default_factory=set)
     """The objects that pods acquire or arrive at in namespaces of which the manifests have no object or workload."""
     namespaces: dict[str, Document] = field(default_factory=dict)
@@ -47,25 +53,27 @@ class Pipeline:
     unjudged: dict[ObjectRef, str] = field(default_factory=dict)
     """Objects of `wait-for` that may exist although no manifest has their names, each with the reason."""
     selections: Selections = field(default_factory=lambda: Selections(()))
+    """What the label selectors of `wait-for` select."""
     has_unread_conditions: bool = False
     """True if a template with `wait-for` has a variable whose value only its pods have."""
     documents: dict[ObjectRef, Document] = field(default_factory=dict)
+    """The document of each of Konductor's objects. A key has the document of its keyed object."""
     sources: dict[ObjectRef, list[tuple[int, int]]] = field(default_factory=lambda: defaultdict(list))
-    """The steps that arrive at or open an object: the numbers of the workload and of the step."""
+    """For each object, the steps that arrive at it or open it, as the index of the workload and that of the step."""
     opaque: set[str] = field(default_factory=set)
-    """The names in the texts of programs that may use objects through the library, their arguments and variables."""
+    """The words in the commands and variables of opaque programs. It has "?" as soon as there is any such program."""
     warnings: list[CheckWarning] = field(default_factory=list)
-    """What may be a slip although it can work, each with its place."""
+    """What can work but may be a mistake, each with its place."""
     is_whole: bool = False
-    """True if the manifests are a whole release, so that no Job comes from elsewhere."""
+    """True if the manifests are a whole release (`--strict`), so that no Job comes from elsewhere."""
 
     def behind(self, service: ObjectRef) -> list[int]:
-        """Return the numbers of the workloads whose pods a Service selects; none for anything else."""
+        """Return the indexes of the workloads whose pods a Service selects. Return none for anything but a Service."""
         if service not in self.services:
             return []
         return [
-            at
-            for at, workload in enumerate(self.workloads)
+            index
+            for index, workload in enumerate(self.workloads)
             if workload.ref.namespace == service.namespace and self.services[service].selects(workload.labels)
         ]
 
@@ -73,7 +81,7 @@ class Pipeline:
         """Return why the manifests do not tell whether a condition on this object can be met, or nothing."""
         if ref.kind not in STATES:
             return "only a cluster has its status, and controller.gateKinds must list its kind"
-        if is_selector(ref.name):  # it is left only if its Jobs are not among the manifests
+        if is_selector(ref.name):  # a selector has been replaced by names if the manifests have all its Jobs
             return "Jobs from elsewhere may meet it"
         if ref in self.services:
             return "" if self.behind(ref) else "it selects no pod template of these manifests"
@@ -87,21 +95,21 @@ class Pipeline:
     @property
     def known(self) -> set[ObjectRef]:
         """The objects and workloads that the manifests define."""
-        return {*self.objects, *(each.ref for each in self.workloads)} - self.unseen
+        return {*self.objects, *(workload.ref for workload in self.workloads)} - self.unseen
 
     def names(self, ref: ObjectRef) -> bool:
-        """Return whether an opaque program is given the object's name."""
+        """Return whether an opaque program is given the object's name, and so may do anything with the object."""
         return ref.name in self.opaque
 
     def note_opaque(self, *texts: str) -> None:
-        """Note a program whose steps are unknown, and each word of its texts, also up to each of its dots."""
+        """Note an opaque program, and each word of its texts. `ready.done` is also noted as `ready`."""
         self.opaque.add("?")
         for word in re.findall(r"[-\w.]+", "\n".join(texts)):
             name = word[: NAME_MAX + 1]
-            self.opaque |= {name, *(name[:at] for at, each in enumerate(name) if each == ".")}
+            self.opaque |= {name, *(name[:position] for position, character in enumerate(name) if character == ".")}
 
     def warn(self, document: Document, anchor: str, texts: Iterable[str]) -> None:
-        """Note warnings at the line of a document that has the text `anchor`."""
+        """Note warnings at the line of a document that has the text `anchor`. A `Typo` goes to `typos` instead."""
         for text in texts:
             if isinstance(text, Typo):
                 self.typos.append((document, anchor, text))
@@ -109,5 +117,5 @@ class Pipeline:
                 self.warnings.append(CheckWarning(document, anchor, text))
 
     def note_typos(self, document: Document, warnings: Iterable[str]) -> None:
-        """Keep the typos among the webhook's warnings. Its review gives the other warnings."""
+        """Keep the typos among the webhook's warnings. koncli gets the other warnings from the webhook's review."""
         self.typos += [(document, document.anchor_in(text), text) for text in warnings if isinstance(text, Typo)]

@@ -1,4 +1,4 @@
-"""Warns of a `priority` that the `maxBypass` of a lock keeps from overtaking."""
+"""Warns of a pod's `priority` that has little effect, because the lock's `maxBypass` limits overtaking."""
 
 from __future__ import annotations
 

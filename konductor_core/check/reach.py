@@ -1,7 +1,16 @@
-"""The steps that each workload can reach, as a fixed point: steps are only ever added, in the best of all orders.
+"""Answers how far each workload can get: how many of its steps its pods can do, and which latches can open.
 
-Programs are assumed to succeed. A lock is free for each workload in turn, unless the caller says that it is `taken`.
-What cannot be reached even so can never be reached.
+A *step* is one thing that a pod does with an object, such as a wait, an acquire or an arrival. A *latch* is an object
+that opens: a barrier, gate, wait group or Once. Workloads are identified by their index in `Pipeline.workloads`.
+
+The method is a fixed point. Each workload does steps until one would block. Each latch opens if the steps so far allow
+it, and the workloads that wait for it go on. This repeats until nothing changes. Steps are only ever added, so the
+result is that of the best of all orders of events. Programs are assumed to succeed, and a lock is free for each
+workload in turn unless the caller says that it is `taken`. What cannot be reached even so can never be reached.
+
+For example, Job `extract` arrives at barrier `ready`, which expects one arrival, and Job `load` waits for it. First
+`extract` does its step, then `ready` opens, and then `load` does its step. If `extract` also waited for `ready`, both
+Jobs would stay at zero steps.
 """
 
 from __future__ import annotations
@@ -26,33 +35,36 @@ if TYPE_CHECKING:
 
 __all__ = ["Assumptions", "Reach", "cap", "capacity", "largest", "share"]
 
-_MANUAL: Final = frozenset({Kind.GATE, Kind.ONCE, Kind.WAITGROUP})
-"""Latches that something outside the manifests may open."""
-_ENDS_AND_STARTS: Final = {"Job": {FINISHED, "Failed", "Running"}, "Pod": {"Succeeded", "Failed", "Running"}}
-"""The states of Jobs and pods, besides the default."""
+_OPENED_BY_CALLS: Final = frozenset({Kind.GATE, Kind.ONCE, Kind.WAITGROUP})
+"""The kinds of latches that something outside the manifests may open."""
+_START_AND_END_STATES: Final = {"Job": {FINISHED, "Failed", "Running"}, "Pod": {"Succeeded", "Failed", "Running"}}
+"""The states that a condition can ask of a Job or pod, besides the defaults `Complete` and `Ready`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Assumptions:
-    """The assumptions of one computation.
-
-    `opened` objects never make a pod wait. At most `passing[workload, step]` pods of a workload get past that step.
-    Only the workload `taken[0]` and its `partners` have permits of `taken[1]`. With `certain`, only steps count that
-    are sure to happen. `absent` objects, Services and workloads have not been created.
-    """
+    """The assumptions of one computation. The defaults describe the best order of events."""
 
     opened: Collection[ObjectRef] = ()
+    """Objects that never make a pod wait."""
     passing: Mapping[int, tuple[int, int]] = field(default_factory=dict)
+    """For a workload, the index of a step and the most pods that get past it. `{3: (1, 0)}` stops workload 3 before its
+    second step."""
     taken: tuple[int, Mapping[ObjectRef, int]] | None = None
+    """A workload, and the permits of each lock that it holds. These permits are not free for other workloads."""
     partners: Collection[int] = ()
+    """Workloads that share the `taken` permits, because their `hold-until` names the same barrier."""
     certain: bool = False
+    """If true, only what is sure to happen counts, as in the worst order of events. Else all that may happen counts."""
     absent: Collection[ObjectRef] = ()
+    """Objects, Services and workloads that have not been created."""
 
 
 def capacity(pipeline: Pipeline, ref: ObjectRef) -> int:
-    """Return the permits that can be held at the same time, the most possible if the object's spec is unknown.
+    """Return how many permits can be held at the same time, or `COUNT_MAX` if there is no known limit.
 
-    Those of a semaphore with a window are not held.
+    There is none if a semaphore's spec is unknown, or if it has a window, whose permits nobody holds. An RWMutex has
+    `COUNT_MAX` permits, of which a reader takes one and a writer all.
     """
     spec = pipeline.objects.get(ref)
     if isinstance(spec, SemaphoreSpec):
@@ -81,27 +93,33 @@ def share(pipeline: Pipeline, ref: ObjectRef) -> int:
 
 
 class Reach:
-    """The number of steps that each workload can do, and the latches that can open."""
+    """The number of steps that each workload can do, and the latches that can open. The constructor computes both."""
 
     def __init__(self, pipeline: Pipeline, assumptions: Assumptions | None = None) -> None:
         self.pipeline = pipeline
         self.assumptions = assumptions or Assumptions()
         self.done = [0] * len(pipeline.workloads)
+        """For each workload, how many steps it can do. That is also the index of the step at which it is stuck."""
         self.opened = set(self.assumptions.opened)
         self.numbers: dict[ObjectRef, list[int]] = defaultdict(list)
-        """The workloads that the name of a workload or a Service stands for."""
-        self._watched = {ref for each in pipeline.workloads for ref, _ in each.conditions if ref.kind != Kind.GATE}
+        """The indexes of the workloads that the name of a workload or a Service stands for."""
+        self._awaited_without_opening = {
+            ref for each in pipeline.workloads for ref, _ in each.conditions if ref.kind != Kind.GATE
+        }
         """Objects that can meet a condition of `wait-for` without opening, such as Jobs."""
         self._affected: dict[int | ObjectRef, list[int | ObjectRef]] = defaultdict(list)
-        for at, workload in enumerate(pipeline.workloads):
-            self.numbers[workload.ref].append(at)
+        """For each workload or object, the latches and workloads to look at again when it makes progress."""
+        for index, workload in enumerate(pipeline.workloads):
+            self.numbers[workload.ref].append(index)
         for service in pipeline.services:
             self.numbers[service] = pipeline.behind(service)
-        self._absent = {at for at, workload in enumerate(pipeline.workloads) if workload.ref in self.assumptions.absent}
+        self._absent_workloads = {
+            index for index, workload in enumerate(pipeline.workloads) if workload.ref in self.assumptions.absent
+        }
         self._advance()
 
     def _advance(self) -> None:
-        """Let each workload go on whenever an object opens that it names, and look at the latches that this affects.
+        """Compute the fixed point: after each progress of a workload or latch, look again at all that it affects.
 
         Latches with few causes come first, so that one with a thousand is not counted again after each of them.
         """
@@ -110,9 +128,9 @@ class Reach:
         for latch, its_causes in causes.items():
             for cause in its_causes:
                 affected[cause].append(latch)
-        for at, workload in enumerate(self.pipeline.workloads):
+        for index, workload in enumerate(self.pipeline.workloads):
             for ref in {ref for step in workload.steps for ref in step.objects}:
-                affected[ref].append(at)
+                affected[ref].append(index)
         due: dict[int, dict[int | ObjectRef, None]] = defaultdict(dict)
         due[0] = dict.fromkeys(range(len(self.done)))
         for latch, its_causes in causes.items():
@@ -120,27 +138,27 @@ class Reach:
         while due:
             rank = min(due)
             for each in due.pop(rank):
-                for other in affected[each] if self._moves(each) else ():
+                for other in affected[each] if self._make_progress(each) else ():
                     due[0 if isinstance(other, int) else len(causes[other]) + 1][other] = None
 
     def affected_by(self, workloads: Iterable[int]) -> set[int | ObjectRef]:
         """Return the awaited latches that depend on these workloads, the workloads that name those, and so on."""
-        found: set[int | ObjectRef] = set()
+        affected: set[int | ObjectRef] = set()
         pending: list[int | ObjectRef] = [*workloads]
         while pending:
-            more = {*self._affected.get(pending.pop(), ())} - found
-            found |= more
-            pending += more
-        return found
+            new_nodes = {*self._affected.get(pending.pop(), ())} - affected
+            affected |= new_nodes
+            pending += new_nodes
+        return affected
 
-    def _moves(self, which: int | ObjectRef) -> bool:
+    def _make_progress(self, which: int | ObjectRef) -> bool:
         """Let a workload do its next steps, or open a latch, and return whether that has changed anything."""
         if not isinstance(which, int):
-            opens = which not in self.opened and self._opens(which)
+            opens = which not in self.opened and self._can_open(which)
             self.opened.update([which] if opens else ())
-            return opens or which in self._watched
+            return opens or which in self._awaited_without_opening
         steps, before = self.pipeline.workloads[which].steps, self.done[which]
-        while self.done[which] < len(steps) and self._passes(which, steps[self.done[which]]):
+        while self.done[which] < len(steps) and self._can_do(which, steps[self.done[which]]):
             self.done[which] += 1
         return self.done[which] > before
 
@@ -152,28 +170,29 @@ class Reach:
             for ref, spec in pipeline.objects.items()
             if isinstance(spec, GateSpec)
         }
-        waited = {step.ref for each in pipeline.workloads for step in each.steps if step.verb == "wait"}
+        waited = {step.ref for node in pipeline.workloads for step in node.steps if step.verb == "wait"}
         causes: dict[ObjectRef, set[int | ObjectRef]] = {}
         for latch in waited.union(*gates.values()):
-            named = gates.get(latch, [])
-            arriving = {at for each in (latch, *named) for at, _ in pipeline.sources.get(each, ())}
-            running = {at for each in (latch, *named) for at in self.numbers.get(each, ())}
-            causes[latch] = {*named, *arriving, *running}
+            in_conditions = gates.get(latch, [])
+            arriving = {index for node in (latch, *in_conditions) for index, _ in pipeline.sources.get(node, ())}
+            running = {index for node in (latch, *in_conditions) for index in self.numbers.get(node, ())}
+            causes[latch] = {*in_conditions, *arriving, *running}
         return causes
 
-    def is_up(self, at: int) -> bool:
+    def is_up(self, index: int) -> bool:
         """Return whether a workload can complete or, if it is endless, can have all the pods that it needs."""
-        workload = self.pipeline.workloads[at]
-        limit = self.assumptions.passing.get(at)
-        if at in self._absent:
+        workload = self.pipeline.workloads[index]
+        limit = self.assumptions.passing.get(index)
+        if index in self._absent_workloads:
             return False
-        if self.done[at] < workload.ready or (limit and limit[0] < workload.ready and limit[1] < workload.pods):
+        if self.done[index] < workload.ready or (limit and limit[0] < workload.ready and limit[1] < workload.pods):
             return False
-        return not workload.endless or self._together(at, workload.ready) >= workload.needed
+        return not workload.endless or self._pods_together(index, workload.ready) >= workload.needed
 
-    def _passes(self, at: int, step: PodStep) -> bool:
-        limit = self.assumptions.passing.get(at)
-        if limit == (self.done[at], 0) or at in self._absent:
+    def _can_do(self, index: int, step: PodStep) -> bool:
+        """Return whether a workload gets past `step`, which is its next one."""
+        limit = self.assumptions.passing.get(index)
+        if limit == (self.done[index], 0) or index in self._absent_workloads:
             return False
         if self.assumptions.certain and step.blocks and (not step.is_unconditional or step.shared):
             return False
@@ -183,11 +202,11 @@ class Reach:
             return step.ref in self.assumptions.opened or self._is_met(step.condition, step.ref)
         if step.verb == "wait":
             return step.ref in self.opened
-        if step.verb == "arrive" and not step.on:  # it would wait for the object, and then fail
+        if step.verb == "arrive" and not step.on:  # the pod waits for a missing object, and then fails
             return self._exists(step.ref) or step.ref in self.opened
         if step.verb == "acquire":
             return all(
-                ref in self.opened or (self._exists(ref) and permits <= self._free(at, ref))
+                ref in self.opened or (self._exists(ref) and permits <= self._free_permits(index, ref))
                 for ref, permits in step.objects.items()
             )
         return True
@@ -198,84 +217,87 @@ class Reach:
     def _is_absent(self, ref: ObjectRef) -> bool:
         return bool(self.assumptions.absent) and ref.parent in self.assumptions.absent
 
-    def _free(self, at: int, ref: ObjectRef) -> int:
-        own, taken, workloads = share(self.pipeline, ref), self.assumptions.taken, self.pipeline.workloads
-        if taken is None or taken[0] == at or at in self.assumptions.partners:
-            return own
-        is_neighbour = workloads[taken[0]].ref.namespace == workloads[at].ref.namespace
-        return min(own, (own if is_neighbour else capacity(self.pipeline, ref)) - taken[1].get(ref, 0))
+    def _free_permits(self, index: int, ref: ObjectRef) -> int:
+        """Return how many permits of a lock a workload can get, beside those that are assumed to be `taken`."""
+        namespace_share, taken, workloads = share(self.pipeline, ref), self.assumptions.taken, self.pipeline.workloads
+        if taken is None or taken[0] == index or index in self.assumptions.partners:
+            return namespace_share
+        is_neighbour = workloads[taken[0]].ref.namespace == workloads[index].ref.namespace
+        return min(
+            namespace_share, (namespace_share if is_neighbour else capacity(self.pipeline, ref)) - taken[1].get(ref, 0)
+        )
 
     # ------------------------------------------------------------------------------------- pods and their arrivals
 
-    def pods(self, at: int, number: int) -> int:
+    def pods(self, index: int, step_index: int) -> int:
         """Return how many pods of a workload can do one of its steps."""
-        workload = self.pipeline.workloads[at]
-        if self.done[at] <= number or at in self._absent:
+        workload = self.pipeline.workloads[index]
+        if self.done[index] <= step_index or index in self._absent_workloads:
             return 0
-        if not workload.endless and self.done[at] == len(workload.steps):
+        if not workload.endless and self.done[index] == len(workload.steps):
             found = workload.pods
-        elif workload.endless and self.done[at] >= workload.ready:
-            found = self._together(at, number)
+        elif workload.endless and self.done[index] >= workload.ready:
+            found = self._pods_together(index, step_index)
         else:
-            found = min(workload.at_once, self._together(at, number))
+            found = min(workload.at_once, self._pods_together(index, step_index))
             if (
                 workload.renewed
-                and workload.steps[self.done[at]].timeout_ms is not None
+                and workload.steps[self.done[index]].timeout_ms is not None
                 and not self.assumptions.certain
             ):
                 found = COUNT_MAX  # pods that time out are replaced, and the new ones arrive, too
         if self.assumptions.certain and workload.pods == COUNT_MAX:
             found = min(found, 1)  # their number is unknown
-        limit = self.assumptions.passing.get(at)
-        return min(found, limit[1]) if limit and number >= limit[0] else found
+        limit = self.assumptions.passing.get(index)
+        return min(found, limit[1]) if limit and step_index >= limit[0] else found
 
-    def _together(self, at: int, number: int) -> int:
-        """Return how many pods can have done a step at the same time, with what they acquired before it.
+    def _pods_together(self, index: int, step_index: int) -> int:
+        """Return how many pods can have done a step at the same time, given the locks that they acquire up to it.
 
         A lock sets no limit if the pods get as far as its release, because they then take turns.
         """
-        workload = self.pipeline.workloads[at]
-        found, reached = workload.pods, min(self.done[at], workload.ready)
-        for place, step in enumerate(workload.steps[: number + 1]):
+        workload = self.pipeline.workloads[index]
+        count, reached = workload.pods, min(self.done[index], workload.ready)
+        for acquire_index, step in enumerate(workload.steps[: step_index + 1]):
             if step.verb != "acquire" or not step.is_unconditional or step.shared:
                 continue
             for ref, permits in step.objects.items():
-                if not workload.releases(ref, place, reached, surely=self.assumptions.certain):
-                    found = min(found, share(self.pipeline, ref) // max(permits, 1))
-        return found
+                if not workload.releases(ref, acquire_index, reached, surely=self.assumptions.certain):
+                    count = min(count, share(self.pipeline, ref) // max(permits, 1))
+        return count
 
     def arrivals(self, barrier: ObjectRef) -> int:
         """Return how many distinct arrivals a barrier can get."""
         own: dict[int, int] = {}
         named: set[str] = set()
-        for at, number in self.pipeline.sources.get(barrier, ()):
-            step = self.pipeline.workloads[at].steps[number]
+        for index, step_index in self.pipeline.sources.get(barrier, ()):
+            step = self.pipeline.workloads[index].steps[step_index]
             if self.assumptions.certain and not step.is_unconditional:
                 continue
-            count = self.pods(at, number)
-            if not count and step.on == "completion" and self._can_fail(at) and not self.assumptions.certain:
+            count = self.pods(index, step_index)
+            if not count and step.on == "completion" and self._can_fail(index) and not self.assumptions.certain:
                 count = COUNT_MAX
             if count and step.arrival == "*":
                 count = 0 if self.assumptions.certain else COUNT_MAX
             if count and step.arrival not in {"", "*"}:
                 named.add(step.arrival)
             else:
-                own[at] = max(own.get(at, 0), count)
+                own[index] = max(own.get(index, 0), count)
         return sum(own.values()) + len(named)
 
-    def _can_fail(self, at: int) -> bool:
+    def _can_fail(self, index: int) -> bool:
         """Return whether a deadline, or the timeout of the step at which a workload stands, can end its pods."""
-        workload = self.pipeline.workloads[at]
+        workload = self.pipeline.workloads[index]
         if not workload.pods:  # as with `completions: 0`
             return False
         if workload.deadline_ms is not None:
             return True
-        steps_left = workload.steps[self.done[at] :]
+        steps_left = workload.steps[self.done[index] :]
         return bool(steps_left) and steps_left[0].timeout_ms is not None
 
     # ----------------------------------------------------------------------------------------------------- latches
 
-    def _opens(self, ref: ObjectRef) -> bool:
+    def _can_open(self, ref: ObjectRef) -> bool:
         if not self._exists(ref):
             return False
         spec = self.pipeline.objects[ref]
@@ -285,18 +307,18 @@ class Reach:
             return self.arrivals(ref) >= spec.needed and not (self.assumptions.certain and spec.cyclic)
         if isinstance(spec, GateSpec) and spec.conditions:
             return all(self.meets(condition, ref.namespace) for condition in spec.conditions)
-        if ref.kind not in _MANUAL:
+        if ref.kind not in _OPENED_BY_CALLS:
             return True
         if self.assumptions.certain:
             return ref.kind == Kind.ONCE and any(
-                self.done[at] > number and self.pipeline.workloads[at].steps[number].is_unconditional
-                for at, number in self.pipeline.sources.get(ref, ())
+                self.done[index] > step_index and self.pipeline.workloads[index].steps[step_index].is_unconditional
+                for index, step_index in self.pipeline.sources.get(ref, ())
             )
         if ref.kind == Kind.GATE or self.pipeline.opaque:
             return True
         return any(
-            self.done[at] > number and self.pipeline.workloads[at].steps[number].verb == "open"
-            for at, number in self.pipeline.sources.get(ref, ())
+            self.done[index] > step_index and self.pipeline.workloads[index].steps[step_index].verb == "open"
+            for index, step_index in self.pipeline.sources.get(ref, ())
         )
 
     def meets(self, condition: Condition, namespace: str) -> bool:
@@ -306,38 +328,41 @@ class Reach:
     def _is_met(self, condition: Condition, ref: ObjectRef) -> bool:
         if self._is_absent(ref):
             return False
-        if condition.wanted in _ENDS_AND_STARTS.get(condition.type, ()) and not self.pipeline.why_unjudged(ref):
-            return any(self._comes_to(at, condition.wanted) for at in self.numbers.get(ref, ()))
+        if condition.wanted in _START_AND_END_STATES.get(condition.type, ()) and not self.pipeline.why_unjudged(ref):
+            return any(self._can_reach_state(index, condition.wanted) for index in self.numbers.get(ref, ()))
         if self.pipeline.why_unjudged(ref) or condition.wanted != STATES[condition.type][0]:
             return not self.assumptions.certain
         if ref.kind == Kind.BARRIER and condition.value is not None:
             return ref in self.pipeline.objects and self.arrivals(ref) >= condition.value
-        if ref.kind in {Kind.BARRIER, *_MANUAL}:
+        if ref.kind in {Kind.BARRIER, *_OPENED_BY_CALLS}:
             return ref in self.opened
         if ref.kind in set(Kind):
             return ref in self.pipeline.objects and not self.assumptions.certain
-        return self._has_pods(condition, ref)
+        return self._has_ready_pods(condition, ref)
 
-    def _comes_to(self, at: int, state: str) -> bool:
-        """Tell if a Job or pod can start or end. Behind its `wait-for`, only a deadline ends it."""
-        workload = self.pipeline.workloads[at]
+    def _can_reach_state(self, index: int, state: str) -> bool:
+        """Return whether a Job or pod can start or end. While it is behind its `wait-for`, only a deadline ends it."""
+        workload = self.pipeline.workloads[index]
         if self.assumptions.certain:
-            return state == FINISHED and self.is_up(at)
+            return state == FINISHED and self.is_up(index)
         if state in {FINISHED, "Failed"} and workload.deadline_ms is not None:
             return True
-        return self.done[at] >= len(workload.conditions)
+        return self.done[index] >= len(workload.conditions)
 
-    def _has_pods(self, condition: Condition, ref: ObjectRef) -> bool:
-        found = self.numbers.get(ref, ())
+    def _has_ready_pods(self, condition: Condition, ref: ObjectRef) -> bool:
+        """Return whether a workload or Service can have as many ready or succeeded pods as a condition asks for."""
+        indexes = self.numbers.get(ref, ())
         if ref.kind == "Service":
-            return sum(map(self._endpoints, found)) >= (condition.value or 1)
+            return sum(map(self._ready_endpoints, indexes)) >= (condition.value or 1)
         if condition.value is not None:
-            return any(self.pods(at, self.pipeline.workloads[at].ready - 1) >= condition.value for at in found)
-        return any(map(self.is_up, found))
+            return any(
+                self.pods(index, self.pipeline.workloads[index].ready - 1) >= condition.value for index in indexes
+            )
+        return any(map(self.is_up, indexes))
 
-    def _endpoints(self, at: int) -> int:
-        """Return how many pods of a workload can be ready. Those of a Job are so only for a time."""
-        workload = self.pipeline.workloads[at]
+    def _ready_endpoints(self, index: int) -> int:
+        """Return how many pods of a workload can be ready. A Job's pods are ready only for a time, so never surely."""
+        workload = self.pipeline.workloads[index]
         if workload.endless:
-            return self.pods(at, workload.ready - 1)
-        return 0 if self.assumptions.certain or at in self._absent else workload.at_once
+            return self.pods(index, workload.ready - 1)
+        return 0 if self.assumptions.certain or index in self._absent_workloads else workload.at_once

@@ -1,4 +1,9 @@
-"""Reads documents into a pipeline. Those that the webhook would refuse count as far as they can be read."""
+"""Reads the documents of manifests into a `Pipeline`: workloads with the steps of their pods, and objects.
+
+A *step* is one thing that a pod does with an object, such as a wait. Documents that the webhook would refuse count as
+far as they can be read. A program whose steps are unknown is noted as *opaque*. A *run*, such as tonight's date, is the
+default *key* of a keyed barrier, gate, wait group or Once.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +44,7 @@ _ANY_TIME: Final = datetime(2026, 1, 1, tzinfo=UTC)
 def hosts_of(documents: Sequence[Document]) -> set[str]:
     """Return the namespaces that documents share, or in which the annotations of their pods acquire."""
     templates = (template.body for document in documents for template in templates_in(document.body))
-    acquiring = {str(annotations_of(each).get(Annotation.ACQUIRE_NAMESPACE, "")).strip() for each in templates}
+    acquiring = {str(annotations_of(body).get(Annotation.ACQUIRE_NAMESPACE, "")).strip() for body in templates}
     return (acquiring | {document.declares for document in documents if document.shared_with is not None}) - {""}
 
 
@@ -72,10 +77,10 @@ def read_pipeline(documents: Iterable[Document], home: str | None = None) -> Pip
     ]
     pipeline.selections = Selections(pipeline.workloads)
     pipeline.workloads = [*map(pipeline.selections.with_named_jobs, pipeline.workloads)]
-    for at, workload in enumerate(pipeline.workloads):
-        for number, step in enumerate(workload.steps):
+    for index, workload in enumerate(pipeline.workloads):
+        for step_index, step in enumerate(workload.steps):
             if step.verb in {"arrive", "open"}:
-                pipeline.sources[step.ref].append((at, number))
+                pipeline.sources[step.ref].append((index, step_index))
             elif step.verb == "define":
                 pipeline.objects.setdefault(step.ref, None)
     seen = {ref.namespace for ref in pipeline.known}
@@ -87,6 +92,7 @@ def read_pipeline(documents: Iterable[Document], home: str | None = None) -> Pip
 
 
 def _note_unjudged(pipeline: Pipeline) -> None:
+    """Note the objects of `wait-for` that may exist in a cluster, although no manifest defines them."""
     known = pipeline.known | pipeline.services.keys()
     namespaces = {ref.namespace for ref in known}
     for ref in {ref for workload in pipeline.workloads for ref, _ in workload.conditions} - known:
@@ -97,21 +103,22 @@ def _note_unjudged(pipeline: Pipeline) -> None:
 
 
 def _with_key(pipeline: Pipeline, step: PodStep) -> PodStep:
-    """Return a step with its run as key of keyed objects. Each key counts as an object like its parent."""
+    """Return a step with its run as the key of keyed objects, and add each key to the pipeline as an object."""
     objects = {}
     for ref, permits in step.objects.items():
-        spec, own = pipeline.objects.get(ref.parent), ref
+        spec, keyed_ref = pipeline.objects.get(ref.parent), ref
         if spec is not None and spec.keyed and not ref.key and Kind(ref.kind).opens:
-            own = ref._replace(key=step.run)
+            keyed_ref = ref._replace(key=step.run)
         if ref.parent in pipeline.objects:
-            pipeline.objects.setdefault(own, spec and spec.of_key(own.key))
+            pipeline.objects.setdefault(keyed_ref, spec and spec.of_key(keyed_ref.key))
         if ref.parent in pipeline.documents:
-            pipeline.documents.setdefault(own, pipeline.documents[ref.parent])
-        objects[own] = permits
+            pipeline.documents.setdefault(keyed_ref, pipeline.documents[ref.parent])
+        objects[keyed_ref] = permits
     return replace(step, objects=objects)
 
 
 def _add(pipeline: Pipeline, document: Document, namespace: str) -> None:
+    """Add the object, the Service or the workloads that a document defines."""
     body = document.body
     if str(body.get("apiVersion", "")).partition("/")[0] == GROUP:
         try:
@@ -131,37 +138,39 @@ def _add(pipeline: Pipeline, document: Document, namespace: str) -> None:
         pipeline.services[ref] = KubeObject(
             {"spec": {"selector": mapping_in(document.spec, "selector"), "type": document.spec.get("type")}}
         )
-    elif "." in group and not group.endswith(".k8s.io"):
+    elif "." in group and not group.endswith(".k8s.io"):  # a custom resource
         pipeline.operated.add(namespace)
     for template in templates_in(body):
         pipeline.workloads.append(_workload(pipeline, ref, replace(document, template=template.path), template))
 
 
-def _workload(pipeline: Pipeline, ref: ObjectRef, document: Document, found: PodTemplate) -> Workload:
-    template, maker = found.body, found.maker
+def _workload(pipeline: Pipeline, ref: ObjectRef, document: Document, pod_template: PodTemplate) -> Workload:
+    template, maker = pod_template.body, pod_template.maker
     spec = mapping_in(template, "spec")
-    requested = _parse_annotations(pipeline, ref, document, found)
+    requested = _parse_annotations(pipeline, ref, document, pod_template)
     plan = Plan.of(requested, items_in(spec, "initContainers"))
     endless = ref.kind in REPLICATED or spec.get("restartPolicy", "Always") == "Always"
-    first, end = planned(plan, ref.namespace, lambda init: _commands(pipeline, [init], ref.namespace, are_init=True))
-    apps = _commands(pipeline, items_in(spec, "containers"), ref.namespace)
+    before_app, at_end = planned(
+        plan, ref.namespace, lambda init: _commands(pipeline, [init], ref.namespace, are_init=True)
+    )
+    in_app = _commands(pipeline, items_in(spec, "containers"), ref.namespace)
     if len(items_in(spec, "containers")) > 1:  # they run side by side: no wait keeps another from arriving
-        apps.sort(key=lambda step: step.blocks)
+        in_app.sort(key=lambda step: step.blocks)
     if requested.releases_when_ready:
         # An app that waits for others may become ready only after that wait.
-        first.append(release(requested, ref.namespace, is_unconditional=not any(step.blocks for step in apps)))
-    if requested.api:
+        before_app.append(release(requested, ref.namespace, is_unconditional=not any(step.blocks for step in in_app)))
+    if requested.api:  # the app can use any object through the sidecar's API
         pipeline.note_opaque()
-    steps = tuple(replace(step, run=requested.run) for step in (*first, *apps, *end))
+    steps = tuple(replace(step, run=requested.run) for step in (*before_app, *in_app, *at_end))
     pipeline.warn(document, PROGRAM, [step.reason for step in steps if step.verb == "warned"])
     deadlines = [whole_in(each, "activeDeadlineSeconds", 0) for each in (maker, spec)]
     if requested.wait_mode == "schedule":
-        del deadlines[1]  # it counts from when the pod is scheduled
+        del deadlines[1]  # the pod's own deadline counts only from when the pod is scheduled
     return Workload(
         ref=ref,
         document=document,
         steps=steps,
-        ready=len(first) if endless else len(steps),
+        ready=len(before_app) if endless else len(steps),
         endless=endless,
         host=requested.acquire_namespace,
         run=requested.run,
@@ -172,7 +181,7 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, document: Document, found: Pod
         run_pattern=str(annotations_of(template).get(Annotation.RUN, "")),
         wait_pattern=str(annotations_of(template).get(Annotation.WAIT_FOR, "")),
         deadline_ms=min((each * SECOND for each in deadlines if each), default=None),
-        **pod_counts(ref.kind, found),
+        **pod_counts(ref.kind, pod_template),
     )
 
 
@@ -194,7 +203,7 @@ def _parse_annotations(
         pipeline.note_opaque(*map(str, annotations.values()))
         if wait_for:
             pipeline.has_unread_conditions = True
-        # The webhook's review names a value that the pods lack too.
+        # If the pods lack the value too, the webhook's review reports that.
         if wait_for and not missing_values(labels, annotations, ref.kind, template.maker):
             text = f"cannot judge what {ref.id} waits for: only its pods have the values of its variables"
             pipeline.warn(document, Annotation.WAIT_FOR, [text])
@@ -217,14 +226,15 @@ def _commands(
             steps += [step for step in steps_of(words, namespace, is_unconditional=False) if step.verb != "release"]
         else:
             steps += steps_of(words, namespace)
+        # Without a `command`, the image's entrypoint runs, which is unknown here.
         if text := unseen(words if list_in(container, "command") else []):
-            values = [str(each.get("value", "")) for each in items_in(container, "env")]
+            values = [str(variable.get("value", "")) for variable in items_in(container, "env")]
             pipeline.note_opaque(text, *values)
     return steps
 
 
 def _may_create(owner: ObjectRef, job: ObjectRef) -> bool:
-    """Tell if a name is one that a CronJob or a JobSet gives to its Jobs: `nightly-29953290`, `train-workers-0`."""
+    """Return whether a CronJob or a JobSet gives such a name to its Jobs: `nightly-29953290`, `train-workers-0`."""
     if owner.kind not in {"CronJob", "JobSet"} or (job.kind, job.namespace) != ("Job", owner.namespace):
         return False
     return job.name.startswith(f"{owner.name}-") and job.name[-1].isdigit()

@@ -1,4 +1,13 @@
-"""Pipelines that finish, but not as they should: objects that open too early, or that runs do not share as meant."""
+"""Answers whether a pipeline that finishes also keeps its order, in each of its runs.
+
+A *run* is one execution of a pipeline, such as tonight's. Its name is the default *key* of a keyed barrier, so that
+each run has a barrier of its own. The searches compare each object's spec with the workloads that wait and arrive
+there. They warn of objects that open too early, or that runs do not share as meant.
+
+For CronJobs, they also compute the runs of some scheduled times. For example, `extract` starts at 23:00 and `load` at
+01:00, and both have the date as their run. Tuesday's `load` then waits in Tuesday's run, but the `extract` before it
+has arrived in Monday's.
+"""
 
 from __future__ import annotations
 
@@ -27,32 +36,37 @@ if TYPE_CHECKING:
 __all__ = ["different_runs", "opens_early", "unkeyed", "without_key"]
 
 _FIRST_DAY: Final = datetime(2026, 1, 1, tzinfo=UTC)
-_STARTS: Final = 14
-"""Starts of a CronJob that are compared with those of another."""
-_LOOK_BACK: Final = 100
-"""Earlier starts of the other one among which the same run is looked for."""
+"""The comparison of schedules begins on a fixed day, so that the warnings do not depend on the clock."""
+_COMPARED_STARTS: Final = 14
+"""How many starts of the waiting CronJob are compared with those of the arriving one."""
+_MAX_EARLIER_STARTS: Final = 100
+"""How many earlier starts of the arriving CronJob are searched for the same run."""
 
 
-def _awaited(search: Search) -> dict[ObjectRef, list[Workload]]:
-    found: dict[ObjectRef, list[Workload]] = {}
+def _waiters_by_object(search: Search) -> dict[ObjectRef, list[Workload]]:
+    waiters: dict[ObjectRef, list[Workload]] = {}
     for workload in search.pipeline.workloads:
         for ref in {step.ref for step in workload.steps if step.verb == "wait"}:
-            found.setdefault(ref, []).append(workload)
-    return found
+            waiters.setdefault(ref, []).append(workload)
+    return waiters
 
 
 def _arriving(search: Search, ref: ObjectRef) -> list[Workload]:
-    return [search.pipeline.workloads[at] for at in dict.fromkeys(at for at, _ in search.pipeline.sources.get(ref, ()))]
+    """Return the workloads that arrive at an object or open it, each once."""
+    return [
+        search.pipeline.workloads[index]
+        for index in dict.fromkeys(index for index, _ in search.pipeline.sources.get(ref, ()))
+    ]
 
 
 def unkeyed(search: Search) -> None:
     """Warn of a barrier without keys that several runs use: it stays open after the first."""
     pipeline = search.pipeline
-    for ref, waiters in _awaited(search).items():
+    for ref, waiters in _waiters_by_object(search).items():
         spec = pipeline.objects.get(ref)
         if not isinstance(spec, BarrierSpec | WaitGroupSpec) or spec.keyed or getattr(spec, "cyclic", False):
             continue
-        repeated = [each for each in _arriving(search, ref) if each.ref.kind == "CronJob" or each.run]
+        repeated = [workload for workload in _arriving(search, ref) if workload.ref.kind == "CronJob" or workload.run]
         if repeated and (isinstance(spec, BarrierSpec) or repeated[0].run):
             remedy = "set keyed: true" + ("" if repeated[0].run else f", and give the pods a {Annotation.RUN}")
             text = (
@@ -83,7 +97,7 @@ def opens_early(search: Search) -> None:
     for ref, spec in pipeline.objects.items():
         if not isinstance(spec, BarrierSpec) or spec.cyclic or ref not in pipeline.documents:
             continue
-        steps = [pipeline.workloads[at].steps[number] for at, number in pipeline.sources.get(ref, ())]
+        steps = [pipeline.workloads[index].steps[step_index] for index, step_index in pipeline.sources.get(ref, ())]
         if spec.expected < (count := reach.arrivals(ref)) < COUNT_MAX and all(step.is_unconditional for step in steps):
             names = named([each.ref.id for each in _arriving(search, ref)])
             text = (
@@ -95,32 +109,37 @@ def opens_early(search: Search) -> None:
 
 def different_runs(search: Search) -> None:
     """Warn of CronJobs whose schedules put the one that waits in another run than the one that arrives."""
-    for ref, waiters in _awaited(search).items():
-        arriving = _distinct(_arriving(search, ref)) if ref.key else []
-        for waiter in _distinct(waiters):
-            others = [each for each in arriving if each.run == waiter.run == ref.key]
-            for other in (*others, *_distinct(search.pipeline.selections.cron_jobs.get((waiter.ref, ref), []))):
+    for ref, waiters in _waiters_by_object(search).items():
+        arriving = _distinct_cron_jobs(_arriving(search, ref)) if ref.key else []
+        for waiter in _distinct_cron_jobs(waiters):
+            others = [cron_job for cron_job in arriving if cron_job.run == waiter.run == ref.key]
+            for other in (
+                *others,
+                *_distinct_cron_jobs(search.pipeline.selections.cron_jobs.get((waiter.ref, ref), [])),
+            ):
                 with suppress(InvalidInput, ValueError, LookupError, OverflowError):  # a cluster refuses the schedule
                     texts = islice(_mismatches(waiter, other, ref.parent), 1)
                     search.pipeline.warn(waiter.document, "schedule", texts)
 
 
-def _terms(workload: Workload) -> tuple[str, str, str]:
+def _timing(workload: Workload) -> tuple[str, str, str]:
     """Return the schedule, its time zone and the annotation of the run."""
     spec = workload.document.body.get("spec")
     spec = spec if isinstance(spec, Mapping) else {}
     return str(spec.get("schedule", "")), str(spec.get("timeZone") or ""), workload.run_pattern
 
 
-def _distinct(workloads: list[Workload]) -> list[Workload]:
-    """Return one CronJob of each kind of schedule and run."""
-    scheduled = (each for each in workloads if each.ref.kind == "CronJob" and "$(scheduled" in each.run_pattern)
-    return [*{_terms(each): each for each in scheduled}.values()]
+def _distinct_cron_jobs(workloads: list[Workload]) -> list[Workload]:
+    """Return the CronJobs whose run depends on their scheduled time, only one of those with the same `_timing`."""
+    scheduled = (
+        workload for workload in workloads if workload.ref.kind == "CronJob" and "$(scheduled" in workload.run_pattern
+    )
+    return [*{_timing(workload): workload for workload in scheduled}.values()]
 
 
-def _runs(workload: Workload, moment: datetime, *, step: int) -> Iterator[tuple[datetime, str]]:
-    """Yield the starts up to a moment, or after it, with their runs."""
-    text, zone, pattern = _terms(workload)
+def _starts_with_runs(workload: Workload, moment: datetime, *, step: int) -> Iterator[tuple[datetime, str]]:
+    """Yield a CronJob's starts with their runs: those after `moment` if `step` is 1, those up to it if it is -1."""
+    text, zone, pattern = _timing(workload)
     schedule = Schedule.parse(text, zone)
     for start in schedule.starts(moment, step=step):
         local = start.astimezone(schedule.zone)
@@ -128,15 +147,18 @@ def _runs(workload: Workload, moment: datetime, *, step: int) -> Iterator[tuple[
 
 
 def _mismatches(waiter: Workload, other: Workload, ref: ObjectRef) -> Iterator[str]:
-    """Describe each start of the waiter whose run is neither an earlier one of the other, nor a near later one."""
-    if _terms(waiter) == _terms(other):
+    """Describe each start of the waiter for whose run the `other` CronJob does not start in time.
+
+    In time is any earlier start, or the next one if that is no further away than the last one.
+    """
+    if _timing(waiter) == _timing(other):
         return
-    for start, run in islice(_runs(waiter, _FIRST_DAY, step=1), _STARTS):
-        earlier = islice(_runs(other, start, step=-1), _LOOK_BACK)
+    for start, run in islice(_starts_with_runs(waiter, _FIRST_DAY, step=1), _COMPARED_STARTS):
+        earlier = islice(_starts_with_runs(other, start, step=-1), _MAX_EARLIER_STARTS)
         last, last_run = next(earlier, (start, run))
-        coming, coming_run = next(_runs(other, start, step=1), (start, run))
+        coming, coming_run = next(_starts_with_runs(other, start, step=1), (start, run))
         is_next = coming_run == run and coming - start <= start - last
-        if run != last_run and not is_next and all(run != each for _, each in earlier):
+        if run != last_run and not is_next and all(run != earlier_run for _, earlier_run in earlier):
             yield (
                 f"{waiter.ref.id} of {start:%a %H:%M} waits for {ref.id} in run {run}, but {other.ref.id} of "
                 f"{last:%a %H:%M} arrives in run {last_run}: give them the same days, or shift the time in "

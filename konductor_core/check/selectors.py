@@ -1,4 +1,9 @@
-"""Replaces each selector of `wait-for` with the Jobs that it names in the manifests."""
+"""Replaces each label selector of `wait-for` with the Jobs that it selects in the manifests.
+
+For example, `job[stage=extract]` becomes a wait for `job/extract-eu` and one for `job/extract-us`, so that the other
+checks need only know names. A *waiter* is the workload with the `wait-for`. If it has a *run*, such as tonight's date,
+it selects only Jobs of that run.
+"""
 
 from __future__ import annotations
 
@@ -23,30 +28,34 @@ __all__ = ["JobWait", "Selections"]
 
 
 class JobWait(NamedTuple):
-    """A wait for the end of the `jobs` that a name or a selector stands for, of which `needed` must exist."""
+    """A wait for the end of one or more Jobs."""
 
     waiter: Workload
     ref: ObjectRef
+    """The name or the selector."""
     jobs: list[Workload]
+    """The Jobs of the manifests that `ref` stands for."""
     needed: int = 1
+    """How many of the Jobs must exist."""
 
 
 class Selections:
-    """Collects, for each waiter and selector, the `gaps` in the manifests, and the `cron_jobs` that make its Jobs.
-
-    `without_run` has each waiter with a run, and a Job that it does not wait for only because that Job has none.
-    `uncounted` has each waiter, its selector of several Jobs that lacks their number, and one of those Jobs.
-    `waits` are the selectors with their Jobs. `unmet` are those with a gap that no workload of the manifests can fill.
-    """
+    """Replaces selectors with names, and meanwhile collects what the checks of selectors report."""
 
     def __init__(self, workloads: Sequence[Workload]) -> None:
         self._workloads = workloads
         self.gaps: dict[tuple[ObjectRef, ObjectRef], str] = {}
+        """For a waiter and a selector that selects too few Jobs, a sentence that says what is missing."""
         self.cron_jobs: dict[tuple[ObjectRef, ObjectRef], list[Workload]] = {}
+        """For a waiter and a selector, the CronJobs whose Jobs it selects."""
         self.without_run: list[tuple[Workload, Workload]] = []
+        """Each waiter with a run, and a Job that it does not wait for only because that Job has no run."""
         self.uncounted: list[tuple[Workload, ObjectRef, Workload]] = []
+        """Each waiter, a selector that selects more Jobs than its count asks for, and one of those Jobs."""
         self.waits: list[JobWait] = []
+        """Each selector with its Jobs."""
         self.unmet: list[tuple[Workload, ObjectRef]] = []
+        """Each waiter and selector with a gap that no workload of the manifests can fill."""
 
     def with_named_jobs(self, waiter: Workload) -> Workload:
         """Return a workload that waits for each selected Job by name. A selector stays if other Jobs may meet it."""
@@ -56,12 +65,15 @@ class Selections:
         return replace(waiter, steps=tuple(steps), ready=waiter.ready + len(steps) - len(waiter.steps))
 
     def _resolved(self, waiter: Workload, step: PodStep, selector: JobSelector) -> list[PodStep]:
-        labelled = [each for each in self._workloads if each is not waiter and _has_labels(each, step.ref)]
-        selected = [each for each in labelled if _may_be_of_run(each, waiter)]
+        """Return a wait for each selected Job, followed by `step` itself if the selector needs other Jobs, too."""
+        labelled = [
+            workload for workload in self._workloads if workload is not waiter and _has_labels(workload, step.ref)
+        ]
+        selected = [workload for workload in labelled if _may_be_of_run(workload, waiter)]
         needed = selector.value or 1
         if len(selected) > needed and selector.wanted != FINISHED:
-            self.uncounted += [(waiter, step.ref, each) for each in selected]
-        jobs = [each for each in selected if each.ref.kind == "Job"]
+            self.uncounted += [(waiter, step.ref, workload) for workload in selected]
+        jobs = [workload for workload in selected if workload.ref.kind == "Job"]
         self.waits.append(JobWait(waiter, step.ref, jobs, needed))
         steps = [
             replace(step, objects={job.ref: 0}, condition=replace(selector, name=job.ref.name, value=None))
@@ -72,14 +84,14 @@ class Selections:
             if not self._may_have_enough(waiter, step.ref, needed):
                 self.unmet.append((waiter, step.ref))
             return [*steps, step]
-        self.without_run += [(waiter, each) for each in labelled if waiter.run and not each.run]
+        self.without_run += [(waiter, workload) for workload in labelled if waiter.run and not workload.run]
         if len(jobs) < len(selected):
-            self.cron_jobs[waiter.ref, step.ref] = [each for each in selected if each.ref.kind == "CronJob"]
+            self.cron_jobs[waiter.ref, step.ref] = [workload for workload in selected if workload.ref.kind == "CronJob"]
             return [*steps, step]
         return steps
 
     def _may_have_enough(self, waiter: Workload, selector: ObjectRef, needed: int) -> bool:
-        """Tell if a cluster may have enough Jobs for a selector, although the manifests do not show them."""
+        """Return whether a cluster may have enough Jobs for a selector, although the manifests do not show them."""
         neighbours = [workload for workload in self._workloads if workload.ref.namespace == selector.namespace]
         if not neighbours or any(workload.ref.kind in JOB_MAKERS for workload in neighbours):
             return True
@@ -97,9 +109,9 @@ class Selections:
 
 
 def _gap(waiter: Workload, selector: ObjectRef, labelled: Sequence[Workload], count: int) -> str:
-    """Say how many Jobs a selector has, and why a Job with its labels is not among them."""
-    found = f"only {counted(count, 'Job')}" if count else "no Job"
-    text = f"these manifests have {found} with these labels"
+    """Return how many Jobs a selector has, and why a Job with its labels is not among them."""
+    amount = f"only {counted(count, 'Job')}" if count else "no Job"
+    text = f"these manifests have {amount} with these labels"
     if waiter.run:
         text += f" and the run {waiter.run_pattern}"
     for job in labelled:
@@ -117,5 +129,6 @@ def _has_labels(workload: Workload, selector: ObjectRef) -> bool:
 
 
 def _may_be_of_run(workload: Workload, waiter: Workload) -> bool:
+    """Return whether a Job may be of the waiter's run. A run with the scheduled time is known only in a cluster."""
     depends_on_time = bool(workload.run) and "$(scheduled" in waiter.run_pattern + workload.run_pattern
     return is_of_run(workload.run, waiter.run, is_selected=True) or depends_on_time

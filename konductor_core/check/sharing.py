@@ -1,4 +1,9 @@
-"""Uses of other namespaces that a cluster refuses: without an invitation, and by a request that spans two."""
+"""Answers whether a cluster would refuse a workload's use of another namespace.
+
+A *host* namespace invites others to use its locks by listing them in its annotation `shared-with`. The searches compare
+that list with the namespaces of the workloads. For example, a Job in `team-a` has `acquire-namespace: shared`, but
+`shared` lists only `team-b`. A cluster also refuses one request for the locks of two namespaces.
+"""
 
 from __future__ import annotations
 

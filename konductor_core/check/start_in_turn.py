@@ -1,8 +1,13 @@
-"""Finds pods that start in turn, and can keep a lock from an app that they need. Does no I/O.
+"""Answers whether pods that start in turn can keep a lock from an app that they need. Does no I/O.
 
-`web` has `early-release: ready` and `wait-for: service/api`, and both apps take one mutex. When both restart, the new
-pod of `web` passes `wait-for` because the old `api` still serves, and takes the mutex. The new `api` queues behind it.
-If `web` becomes ready only while `api` serves, both stay down.
+Pods *start in turn* if each holds a lock until it is ready. `web` has `early-release: ready` and
+`wait-for: service/api`, and both apps take one mutex. When both restart, the new pod of `web` passes `wait-for` because
+the old `api` still serves, and takes the mutex. The new `api` queues behind it. If `web` becomes ready only while `api`
+serves, both stay down.
+
+The method follows `wait-for` from each such workload to the apps that it needs, and notes the locks that they share. It
+then adds up the permits that the waiting workloads can ask for, and tests whether enough are left for one pod of the
+app. A workload's *number* is its index in `Pipeline.workloads`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The steps of a pod: what its containers do with objects, in their order."""
+"""The *steps* of a pod: what its annotations and commands do with Konductor's objects, in their order.
+
+A pod with `wait-for: job/migrate` and `acquire-mutex: db` has two: it waits for the Job, and then acquires the mutex.
+This module makes the steps of annotations, and `commands` those of calls of koncli.
+"""
 
 from __future__ import annotations
 
@@ -29,13 +33,14 @@ Verb = Literal[
 
 @dataclass(frozen=True, slots=True)
 class PodStep:
-    """One step with one object, or an acquire of several at once.
-
-    `open` stands for each step that helps a wait group, a once or a gate to open. A `delay` is a pause with an end.
-    A call of koncli that is `refused` or `warned` about has no object.
-    """
+    """One step with one object, or an acquire of several objects at once."""
 
     verb: Verb
+    """What the pod does.
+
+    `open` stands for each step that helps a wait group, a Once or a gate to open. `define` creates the object. A
+    `delay` is a pause with an end. A call of koncli that is `refused` or `warned` about has no object.
+    """
     objects: Mapping[ObjectRef, int]
     """The objects, with the permits of an acquire."""
     anchor: str
@@ -44,17 +49,17 @@ class PodStep:
     """False if the step may be left out, because a shell decides."""
     timeout_ms: int | None = None
     arrival: str = ""
-    """An arrival ID of its own; empty for that of the pod, `*` for one that is not known here."""
+    """The ID under which an arrival counts. Empty for the pod's default, `*` for one that only the pod knows."""
     on: str = ""
     """The end of the pod at which the controller arrives for it, `success` or `completion`; else empty."""
     run: str = ""
-    """The run of the pod, the key of keyed objects that open."""
+    """The pod's run, such as tonight's date. It is the default key of keyed barriers and other objects that open."""
     shared: bool = False
     """True for an acquire under a holder's name that several pods share, so that they hold one lease."""
     until: ObjectRef | None = None
     """The barrier until which the pods of a run hold what they acquire, with the run in place of a key."""
     is_hold: bool = False
-    """True for the acquire of a hold, until a barrier or until its Job has ended."""
+    """True for an acquire with `hold-until`, whose lock outlasts the pod: until a barrier opens or its Job ends."""
     condition: Condition | None = None
     """What a wait of `wait-for` asks of its object, which may be of any kind. Such a wait only reads the object."""
     reason: str = ""
@@ -66,7 +71,7 @@ class PodStep:
         return next(iter(self.objects))
 
     def anchors_for(self, ref: ObjectRef) -> tuple[str, str]:
-        """Return the texts with which the manifest names one of the objects. Each kind has an annotation of its own."""
+        """Return the texts by which to find the line that names an object. Each kind has its own annotation."""
         return ACQUIRES[Kind(ref.kind)] if self.anchor in ACQUIRES.values() else self.anchor, ref.name
 
     @property
@@ -78,14 +83,18 @@ class PodStep:
 def planned(
     plan: Plan, namespace: str, steps_of: Callable[[Json], list[PodStep]]
 ) -> tuple[list[PodStep], list[PodStep]]:
-    """Return a plan's steps before the app, and at the pod's end. `steps_of` reads an init container of the pod."""
+    """Return the steps that a pod does before its app starts, and those at its end.
+
+    `steps_of` returns the steps of one of the pod's own init containers.
+    """
     requested, steps = plan.requested, []
     for condition in plan.scheduling_gate.conditions:
         objects, timeout_ms = {reference_of(condition, namespace): 0}, requested.conditions_timeout_ms
         steps.append(PodStep("wait", objects, Annotation.WAIT_FOR, timeout_ms=timeout_ms, condition=condition))
-    # A parked request may lose its permits to others, so only the acquire of the init container is sure.
-    bound = [LeaseStep.ACQUIRE] if plan.custody is Custody.BOUND else []
-    for step in (*plan.scheduling_gate.waits, *bound, *plan.init):
+    # The controller's request for a pod behind its scheduling gate is a step only if it is bound to the pod. A parked
+    # request may lose its permits to others, so then only the acquire of the init container is sure.
+    controller_acquire = [LeaseStep.ACQUIRE] if plan.custody is Custody.BOUND else []
+    for step in (*plan.scheduling_gate.waits, *controller_acquire, *plan.init):
         if isinstance(step, AwaitedLatch):
             steps.append(PodStep("wait", {step.ref(namespace): 0}, WAITS[step.kind], timeout_ms=step.timeout_ms))
         elif isinstance(step, Arrive):
@@ -113,7 +122,7 @@ def _arrival(arrive: Arrive, requested: ParsedAnnotations, namespace: str) -> Po
 def _acquire(requested: ParsedAnnotations, namespace: str) -> PodStep:
     return PodStep(
         "acquire",
-        {each.ref(namespace): each.permits for each in requested.acquires},
+        {acquire.ref(namespace): acquire.permits for acquire in requested.acquires},
         ACQUIRES[requested.acquires[0].kind],
         timeout_ms=requested.acquire_timeout_ms,
         shared=bool(requested.hold_until)

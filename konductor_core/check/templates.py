@@ -21,12 +21,15 @@ _COUNTED: Final = frozenset({*REPLICATED, "Job", "CronJob", "JobSet", "Pod"})
 
 
 class PodTemplate(NamedTuple):
-    """The template at a `path` of its document. The `maker` is the spec around it, of which there are `copies`."""
+    """A pod template in a document."""
 
     body: Json
     path: Path
+    """The keys and indexes that lead to the template."""
     maker: Json
+    """The spec that contains the template, such as that of a Job. Empty for a Pod."""
     copies: int = 1
+    """How many times the `maker` exists, as for the replicated Jobs of a JobSet."""
 
 
 def templates_in(document: Json) -> Iterator[PodTemplate]:
@@ -38,14 +41,14 @@ def templates_in(document: Json) -> Iterator[PodTemplate]:
     while pending:
         value, path, copies = pending.pop()
         if isinstance(value, list):
-            pending += reversed([(each, (*path, index), copies) for index, each in enumerate(value)])
+            pending += reversed([(child, (*path, index), copies) for index, child in enumerate(value)])
         elif isinstance(value, Mapping):
             template = mapping_in(value, "template")
             if items_in(mapping_in(template, "spec"), "containers"):
                 yield PodTemplate(template, (*path, "template"), value, copies)
                 continue
-            more = whole_in(value, "replicas", 1) if template else 1  # of a JobSet's Jobs
-            pending += reversed([(each, (*path, key), copies * more) for key, each in value.items()])
+            replicas = whole_in(value, "replicas", 1) if template else 1  # of a JobSet's Jobs
+            pending += reversed([(child, (*path, key), copies * replicas) for key, child in value.items()])
 
 
 def job_labels(kind: str, body: Json, template: Json) -> Json | None:
@@ -64,25 +67,25 @@ def pod_counts(kind: str, template: PodTemplate) -> dict[str, Any]:
         return {"pods": COUNT_MAX, "at_once": COUNT_MAX}
     if kind in REPLICATED:
         replicas = whole_in(maker, "replicas", 1)
-        ordered = kind == "StatefulSet" and maker.get("podManagementPolicy") != "Parallel"
+        is_ordered = kind == "StatefulSet" and maker.get("podManagementPolicy") != "Parallel"
         strategy = mapping_in(maker, "strategy")
-        away = _unavailable(strategy, replicas) if kind == "Deployment" else 0
+        unavailable = _unavailable(strategy, replicas) if kind == "Deployment" else 0
         return {
             "pods": replicas,
-            "at_once": 1 if ordered else replicas,
-            "needed": replicas - away,
-            "overlapping": kind == "Deployment" and strategy.get("type") != "Recreate" and away < replicas,
+            "at_once": 1 if is_ordered else replicas,
+            "needed": replicas - unavailable,
+            "overlapping": kind == "Deployment" and strategy.get("type") != "Recreate" and unavailable < replicas,
         }
     parallelism = max(1, whole_in(maker, "parallelism", 1))
     completions = whole_in(maker, "completions", parallelism)
-    again = completions > 1 and maker.get("completionMode") != "Indexed" and spec.get("restartPolicy") == "Never"
-    return {"pods": copies * completions, "at_once": copies * min(parallelism, completions), "renewed": again}
+    is_renewed = completions > 1 and maker.get("completionMode") != "Indexed" and spec.get("restartPolicy") == "Never"
+    return {"pods": copies * completions, "at_once": copies * min(parallelism, completions), "renewed": is_renewed}
 
 
 def _unavailable(strategy: Json, replicas: int) -> int:
     """Return the number of a Deployment's pods that may be unavailable, by default a quarter, rounded down.
 
-    Without additional pods during an update, it is one at least.
+    With `maxSurge: 0`, it is at least one.
     """
     if strategy.get("type") == "Recreate":
         return 0

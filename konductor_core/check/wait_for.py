@@ -1,4 +1,10 @@
-"""Checks the rules that `wait-for` has beyond those of a gate's conditions."""
+"""Answers whether a `wait-for` breaks one of the rules that it has beyond those of a gate's conditions.
+
+These rules concern replicas, label selectors, deleted Jobs and runs. A *run* names one execution of a pipeline, and a
+pod with a run does not accept a Job of another run. Each search compares a *waiter*, the workload with `wait-for`, with
+the manifests of what it waits for. For example, a Deployment of run `v2` waits for ever for a `job/migrate` of run
+`v1`.
+"""
 
 from __future__ import annotations
 
@@ -33,9 +39,10 @@ __all__ = [
 ]
 
 TTL: Final = "ttlSecondsAfterFinished"
-_HISTORY: Final = "successfulJobsHistoryLimit"
+_HISTORY_LIMIT: Final = "successfulJobsHistoryLimit"
 _DAY_S: Final = 86_400
 WITH_REVISIONS: Final = frozenset({*REPLICATED, "ReplicaSet", "Rollout"})
+"""The kinds that keep versions of their pod template. `wait-for` remembers finished Jobs for each version."""
 
 
 def scaled_to_zero(search: Search) -> Iterator[Finding]:
@@ -116,7 +123,7 @@ def short_histories(search: Search) -> None:
         for cron_job in cron_jobs:
             spec = cron_job.document.spec
             ttl = KubeObject(mapping(spec, "jobTemplate")).spec.get(TTL)
-            is_short = {TTL: isinstance(ttl, int) and ttl < _DAY_S, _HISTORY: spec.get(_HISTORY) == 0}
+            is_short = {TTL: isinstance(ttl, int) and ttl < _DAY_S, _HISTORY_LIMIT: spec.get(_HISTORY_LIMIT) == 0}
             for setting in filter(is_short.get, is_short):
                 text = (
                     f"{waiter.id} waits for {selector.relative_to(waiter.namespace)}, but {setting} may delete the Job "
@@ -130,8 +137,8 @@ def _awaited(search: Search) -> Iterator[tuple[Workload, ObjectRef, list[Workloa
     workloads = search.pipeline.workloads
     for waiter in workloads:
         for ref, condition in waiter.conditions:
-            if not isinstance(condition, StatusField) and (numbers := search.unhindered.numbers.get(ref)):
-                yield waiter, ref, [workloads[at] for at in numbers]
+            if not isinstance(condition, StatusField) and (indexes := search.unhindered.numbers.get(ref)):
+                yield waiter, ref, [workloads[index] for index in indexes]
 
 
 def _awaited_jobs(search: Search) -> Iterator[tuple[Workload, Workload]]:

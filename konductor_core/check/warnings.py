@@ -17,17 +17,16 @@ __all__ = ["CheckWarning", "once_per_cause"]
 
 
 class CheckWarning(NamedTuple):
-    """A warning at the line of a document that has the text `anchor`.
-
-    Its `subject` is the workload that it concerns, by default that document. Warnings have the same `cause` by default
-    if they differ only in their subject.
-    """
+    """A warning about something that can work, but may be a mistake."""
 
     document: Document
     anchor: str
+    """A text in the document, by which the warning's line is found."""
     text: str
     subject: str = ""
+    """The workload that the warning concerns. By default the document."""
     cause: tuple[Hashable, ...] = ()
+    """Equal for warnings that are printed as one. By default, they are those that differ only in their subject."""
 
 
 def once_per_cause(warnings: Iterable[CheckWarning]) -> list[str]:

@@ -1,4 +1,7 @@
-"""A workload of the manifests: the steps of its pods, and their numbers."""
+"""A workload of the manifests, such as a Job or a Deployment: what its pods do, and how many pods it has.
+
+A *step* is one thing that a pod does with a Konductor object, such as "acquire mutex/db".
+"""
 
 from __future__ import annotations
 
@@ -19,37 +22,44 @@ __all__ = ["Workload"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Workload:
-    """The pods of one template.
-
-    `at_once` of them run together. An `endless` workload never ends; it is up when `needed` pods have done the first
-    `ready` steps. With `renewed`, the pod that replaces a failed one arrives again. An update of an `overlapping` one
-    ends the last `needed` old pods only when new ones are ready. `host` is its `acquire-namespace`. Its own namespace
-    is a guess unless it is `placed`. `run_pattern` is its annotation `run` as written, and `run` one value of that.
-    """
+    """The pods of one pod template. A document with several templates, such as a JobSet, has several workloads."""
 
     ref: ObjectRef
     document: Document
     steps: tuple[PodStep, ...]
     ready: int
+    """How many of the steps a pod must do: those before its app starts if the workload is `endless`, else all."""
     pods: int = 1
+    """The replicas or completions. `COUNT_MAX` if that number is unknown, as for a DaemonSet."""
     at_once: int = 1
+    """How many pods can start at the same time: a Job's parallelism, or 1 for an ordered StatefulSet."""
     needed: int = 1
+    """How many pods must be ready for an `endless` workload to be available."""
     overlapping: bool = False
+    """True if an update ends the last `needed` old pods only when new ones are ready, as a rolling update does."""
     endless: bool = False
+    """True if the pods never end, as those of a Deployment."""
     renewed: bool = False
+    """True if a pod that replaces a failed one counts as a further arrival at a barrier."""
     deadline_ms: int | None = None
+    """The shortest `activeDeadlineSeconds` of the Job and its pods that can end a wait."""
     host: str = ""
+    """Its annotation `acquire-namespace`: the namespace whose locks it uses."""
     placed: bool = True
+    """False if its namespace is a guess, because neither the manifests nor the caller name one."""
     run: str = ""
+    """One value of `run_pattern`, with the variables replaced. A *run* names one execution of a pipeline."""
     run_pattern: str = ""
+    """Its annotation `run` as written, such as `$(scheduled:%Y-%m-%d)`."""
     wait_pattern: str = ""
     """Its annotation `wait-for` as written."""
     labels: Json = field(default_factory=dict)
-    """Those of its pods."""
+    """The labels of its pods."""
     job_labels: Json | None = None
-    """Those of a Job, or of the Jobs of a CronJob."""
+    """The labels of a Job, or of the Jobs of a CronJob. None for other kinds."""
     pod_spec: Json = field(default_factory=dict)
     requested: ParsedAnnotations = field(default_factory=ParsedAnnotations)
+    """What the annotations of its pods ask of Konductor."""
 
     @property
     def has_init_work(self) -> bool:
@@ -57,15 +67,18 @@ class Workload:
         return not all(map(is_sidecar, items_in(self.pod_spec, "initContainers")))
 
     def releases(self, ref: ObjectRef, after: int, before: int, *, surely: bool = False) -> bool:
-        """Tell if the pods release an object between two steps. Unless `surely`, a call in a shell script counts."""
+        """Return whether the pods release an object between the steps with the indexes `after` and `before`.
+
+        With `surely`, a release that may be skipped, such as a call in a shell script, does not count.
+        """
         steps = self.steps[after + 1 : before]
         return any(
             step.verb == "release" and ref in step.objects and (step.is_unconditional or not surely) for step in steps
         )
 
-    def keeps(self, ref: ObjectRef, number: int) -> bool:
-        """Tell if pods without an end still have what they acquire in a step while their app runs."""
-        return self.endless and not self.releases(ref, number, self.ready)
+    def keeps(self, ref: ObjectRef, step_index: int) -> bool:
+        """Return whether endless pods, while their app runs, still hold an object that they acquire in this step."""
+        return self.endless and not self.releases(ref, step_index, self.ready)
 
     @property
     def hosts(self) -> set[str]:
@@ -79,9 +92,9 @@ class Workload:
         return [(step.ref, step.condition) for step in self.steps if step.condition]
 
     def anchors_for(self, ref: ObjectRef) -> tuple[str, ...]:
-        """Return the texts with which the manifest first names an object."""
+        """Return the texts by which to find the line of the manifest that first names an object."""
         return next((step.anchors_for(ref) for step in self.steps if ref in step.objects), (ref.name,))
 
     def name_of(self, ref: ObjectRef) -> str:
-        """Return the name of an object or a workload in a finding about this one."""
+        """Return the name of an object or workload for a message. It has a namespace only if that is another one."""
         return ref.relative_to(self.ref.namespace)
