@@ -122,19 +122,20 @@ class CheckReport:
 def check(pipeline: Pipeline) -> CheckReport:
     """Check workloads that start at the same time. Programs are assumed to succeed."""
     search = Search(pipeline)
-    findings: Iterable[Finding] = [finding for find in _FINDING_SEARCHES for finding in find(search)]
-    findings = tuple(sorted(set(findings)))
+    findings: set[Finding] = set()
+    for find in _FINDING_SEARCHES:
+        findings.update(find(search))
     for add_warnings in _WARNING_SEARCHES:
         add_warnings(search)
     warnings = once_per_cause(pipeline.warnings)
-    if (untried_orders := search.trials - TRIALS) > 0:
+    untried_orders = search.trials - TRIALS
+    if untried_orders > 0:
         warnings.append(
             f"warning: the limit of {TRIALS} orders of events was reached, so {untried_orders} more were not tried, "
             "and deadlocks over locks may be missing: correct what was found, or check fewer workloads together"
         )
-    return CheckReport(
-        findings, fine=not findings and untried_orders <= 0 and _surely_finishes(search), warnings=tuple(warnings)
-    )
+    is_fine = not findings and untried_orders <= 0 and _surely_finishes(search)
+    return CheckReport(tuple(sorted(findings)), fine=is_fine, warnings=tuple(warnings))
 
 
 def check_alone(body: Mapping[str, Any], known: Iterable[Mapping[str, Any]] = ()) -> list[str]:
@@ -144,26 +145,31 @@ def check_alone(body: Mapping[str, Any], known: Iterable[Mapping[str, Any]] = ()
     other object is assumed to exist, with any spec.
     """
     pipeline = read_pipeline([Document(manifest, "", 1) for manifest in (body, *known)])
-    named = dict.fromkeys(ref for manifest in pipeline.workloads for step in manifest.steps for ref in step.objects)
-    pipeline.objects = named | pipeline.objects
+    steps = (step for workload in pipeline.workloads for step in workload.steps)
+    with_unknown_specs = dict.fromkeys(ref for step in steps for ref in step.objects)
+    pipeline.objects = with_unknown_specs | pipeline.objects
     warnings = [text for *_, text in (*conflicts.competing_replicas(pipeline), *locks.standby_replicas(pipeline))]
-    return [*(manifest.text for manifest in locks.held_forever(Search(pipeline))), *warnings]
+    return [*(finding.text for finding in locks.held_forever(Search(pipeline))), *warnings]
 
 
 def _surely_finishes(search: Search) -> bool:
     """Return whether every workload finishes in any order of events, unless a long timeout passes."""
-    pipeline = search.pipeline
+    pipeline, workloads = search.pipeline, search.pipeline.workloads
+    steps = [step for workload in workloads for step in workload.steps]
+    # Nothing is sure that depends on values, objects or namespaces which the manifests do not show.
     if pipeline.has_unread_conditions:
         return False
-    if pipeline.unseen or any(each.hosts and not each.placed for each in pipeline.workloads):
+    if pipeline.unseen or any(workload.hosts and not workload.placed for workload in workloads):
         return False
+    # `Reach` knows nothing of work that `onConflict` skips or stops, of paused locks, or of waits that time out.
     if any(getattr(spec, "on_conflict", "Queue") != "Queue" for spec in pipeline.objects.values()):
         return False
-    if any(step.verb == "pause" for each in pipeline.workloads for step in each.steps):
+    if any(step.verb == "pause" for step in steps):
         return False
-    timeouts = [step.timeout_ms for each in pipeline.workloads for step in each.steps if step.blocks]
-    timeouts += [each.deadline_ms for each in pipeline.workloads]
-    timeouts += [getattr(spec, "timeout_ms", None) for spec in pipeline.objects.values()]
-    if any(each is not None and each < _SHORT_TIMEOUT_MS for each in timeouts):
+    timeouts_ms = [step.timeout_ms for step in steps if step.blocks]
+    timeouts_ms += [workload.deadline_ms for workload in workloads]
+    timeouts_ms += [getattr(spec, "timeout_ms", None) for spec in pipeline.objects.values()]
+    if any(timeout_ms is not None and timeout_ms < _SHORT_TIMEOUT_MS for timeout_ms in timeouts_ms):
         return False
-    return all(map(search.reach(certain=True).is_up, range(len(pipeline.workloads))))
+    worst_order = search.reach(certain=True)
+    return all(worst_order.is_up(index) for index in range(len(workloads)))

@@ -95,7 +95,7 @@ def _script(words: Sequence[str]) -> str | None:
     if _program_name(words[0]) not in SHELLS:
         return None
     for option, following in zip(words[1:], [*words[2:], ""], strict=False):
-        if option.startswith("-") and not option.startswith("--") and option.endswith("c"):
+        if option.startswith("-") and not option.startswith("--") and option.endswith("c"):  # also `-ec`
             return following
     return None
 
@@ -206,7 +206,8 @@ def _warned_steps(
     for text in objects:
         kind, _, entry = text.partition("/")
         with suppress(InvalidInput):
-            if "$" not in text and (warning := warning_of(Kind.parse(kind), entry)):
+            warning = "" if "$" in text else warning_of(Kind.parse(kind), entry)
+            if warning:
                 yield PodStep("warned", {}, "", is_unconditional, reason=warning)
 
 
@@ -283,10 +284,5 @@ def _steps_of_verb(
         amount = int(permits) if permits.isascii() and permits.isdigit() else 1
         if ref.kind == Kind.RWMUTEX:
             amount = MODE_PERMITS["read" if verb == "rlock" else "write"]
-        yield PodStep(
-            "acquire",
-            {ref: amount},
-            name,
-            is_unconditional,
-            arguments.timeout_ms(_default_acquire_timeout_ms(arguments) if verb == "acquire" else None),
-        )
+        default_timeout_ms = _default_acquire_timeout_ms(arguments) if verb == "acquire" else None
+        yield PodStep("acquire", {ref: amount}, name, is_unconditional, arguments.timeout_ms(default_timeout_ms))

@@ -61,7 +61,9 @@ def keys_of_unkeyed(search: Search) -> Iterator[Finding]:
     pipeline = search.pipeline
     for workload in pipeline.workloads:
         for step in workload.steps:
-            for ref in step.objects if step.verb in VERBS and not step.condition else ():
+            if step.verb not in VERBS or step.condition:  # `impossible` checks conditions
+                continue
+            for ref in step.objects:
                 if why := _key_flaw(pipeline, ref):
                     search.explained.add(ref)
                     text = f"{workload.ref.id} {VERBS[step.verb]} {workload.name_of(ref)}, but {why}"
@@ -127,7 +129,9 @@ def contradictory(search: Search) -> None:
 def _conditions(pipeline: Pipeline) -> Iterator[_PlacedCondition]:
     """Yield the conditions of all gates and of all `wait-for`. The keys of a gate would only repeat the gate's."""
     for gate, spec in pipeline.objects.items():
-        for condition in spec.conditions if isinstance(spec, GateSpec) and not gate.key else ():
+        if not isinstance(spec, GateSpec) or gate.key:
+            continue
+        for condition in spec.conditions:
             ref = reference_of(condition, gate.namespace)
             document = pipeline.documents[gate]
             yield _PlacedCondition(gate, document, ("name", ref.name), ref, condition, bool(document.namespace))
@@ -150,11 +154,12 @@ def _why_impossible(pipeline: Pipeline, wanted: _PlacedCondition, numbers: Mappi
     workloads = [pipeline.workloads[index] for index in numbers.get(ref, ()) if ref.kind != "Service"]
     if not workloads:
         return ""
-    if all(each.document.is_generated for each in workloads):
+    if all(workload.document.is_generated for workload in workloads):
         return generated_name(ref)
-    if ref.kind == "Job" and (most := max(each.pods for each in workloads)) < (condition.value or 0):
-        return f"that has {counted(most, 'completion')}, not {condition.value}: lower the number, or leave it out"
-    if (ref.kind, condition.wanted) == ("Pod", "Succeeded") and all(each.endless for each in workloads):
+    most_pods = max(workload.pods for workload in workloads)
+    if ref.kind == "Job" and most_pods < (condition.value or 0):
+        return f"that has {counted(most_pods, 'completion')}, not {condition.value}: lower the number, or leave it out"
+    if (ref.kind, condition.wanted) == ("Pod", "Succeeded") and all(workload.endless for workload in workloads):
         return "a pod with restartPolicy Always never succeeds: use Never or OnFailure"
     return ""
 
@@ -194,16 +199,13 @@ def _outside_help_needed(pipeline: Pipeline, wanted: _PlacedCondition, used: set
     """Return what a person or a program outside the manifests must do for a condition; or nothing."""
     ref, state = wanted.ref, wanted.condition.wanted
     home, host = wanted.waiter.namespace, pipeline.namespaces.get(ref.namespace)
-    if (
-        host
-        and ref.namespace != home
-        and wanted.is_placed
-        and not may_look(str(host.annotations.get(GATES_FROM)), home)
-    ):
+    is_surely_foreign = ref.namespace != home and wanted.is_placed
+    if host and is_surely_foreign and not may_look(str(host.annotations.get(GATES_FROM)), home):
         return f"namespace {ref.namespace} does not allow that: add {home} to its annotation {GATES_FROM}"
     spec = pipeline.objects.get(ref)
     if isinstance(spec, SemaphoreSpec) and not spec.permits and state != "Paused":
         return "that has no permits: give it some"
+    # `latches` checks barriers and gates. A program with unknown steps may use any object.
     if spec is None or isinstance(spec, BarrierSpec | GateSpec) or pipeline.opaque:
         return ""
     if state in _STATES_OF_USE and ref.parent not in used:

@@ -56,7 +56,8 @@ def skipped_arrivals(search: Search) -> None:
     for latch, sources in pipeline.sources.items():
         if latch.kind not in {Kind.BARRIER, Kind.WAITGROUP}:
             continue
-        skippable, other_pods = [], {}
+        skippable = []
+        other_pods = {}
         for index, step_index in sources:
             workload = pipeline.workloads[index]
             if lock := _first_lock(pipeline, workload.steps[:step_index], "Skip"):

@@ -110,8 +110,9 @@ def _helm_phase(document: Document, operation: str) -> ApplyPhase | None:
         return None
     if not hook:
         return ApplyPhase((_ORDINARY, 0, "", 0), hook, blocks=kind != "CronJob")
-    place = _HELM_KINDS.index(kind) if kind in _HELM_KINDS else len(_HELM_KINDS)
-    rank = phase_ranks[hook], _number(document, _HELM_WEIGHT), document.id.partition("/")[2], place
+    kind_rank = _HELM_KINDS.index(kind) if kind in _HELM_KINDS else len(_HELM_KINDS)
+    name = document.id.partition("/")[2]
+    rank = phase_ranks[hook], _number(document, _HELM_WEIGHT), name, kind_rank
     return ApplyPhase(rank, hook, blocks=kind in {"Job", "Pod"}, repeats=len(hooks) > 1)
 
 
@@ -120,9 +121,11 @@ def _argo_phase(document: Document, operation: str) -> ApplyPhase | None:
 
     It also runs the hooks of Helm.
     """
-    hooks = (
-        document.listed(_ARGO_HOOK) or {_AS_ARGO_HOOK.get(hook, hook) for hook in document.listed(_HELM_HOOK)} or {""}
-    )
+    hooks = document.listed(_ARGO_HOOK)
+    if not hooks:
+        hooks = {_AS_ARGO_HOOK.get(hook, hook) for hook in document.listed(_HELM_HOOK)}
+    if not hooks:
+        hooks = {""}  # an ordinary resource
     phase_ranks = _ARGO_PHASES[operation]
     hooks &= phase_ranks.keys()
     hook = min(hooks, key=phase_ranks.__getitem__, default=None)

@@ -116,7 +116,8 @@ class Document:
 
         Else return the first line with all these anchors, else with the last one, else where the document begins.
         """
-        if anchors and (offset := _annotation_offsets(self.lines, self.template).get(anchors[0])) is not None:
+        offset = _annotation_offsets(self.lines, self.template).get(anchors[0]) if anchors else None
+        if offset is not None:
             return self.line + offset
         patterns = [re.compile(rf"(?<![-\w.]){re.escape(anchor)}(?![-\w])") for anchor in anchors]
         for wanted in (patterns, patterns[-1:]):

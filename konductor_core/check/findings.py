@@ -89,9 +89,8 @@ class Search:
 
     def reach(self, **assumptions: Any) -> Reach:  # noqa: ANN401 - the fields of Assumptions
         """Return how far the workloads get under these `Assumptions`, if no `explained` object makes them wait."""
-        return Reach(
-            self.pipeline, Assumptions(opened={*self.explained, *assumptions.pop("opened", ())}, **assumptions)
-        )
+        opened = {*self.explained, *assumptions.pop("opened", ())}
+        return Reach(self.pipeline, Assumptions(opened=opened, **assumptions))
 
 
 def cycle_from(start: ObjectRef, graph: Mapping[ObjectRef, Sequence[ObjectRef]]) -> CycleSearch:
@@ -110,6 +109,7 @@ def without_dead_ends(graph: Mapping[ObjectRef, Sequence[ObjectRef]]) -> dict[Ob
         for target in targets:
             backwards[target].append(source)
     dead_ends: set[ObjectRef] = set()
+    # A topological sort yields the nodes that lead to no cycle, and backwards those to which no cycle leads.
     for edges in (graph, backwards):
         order = TopologicalSorter(edges)
         with suppress(CycleError):  # it still yields all that the cycles do not block
@@ -118,7 +118,7 @@ def without_dead_ends(graph: Mapping[ObjectRef, Sequence[ObjectRef]]) -> dict[Ob
             dead_ends.update(ready)
             order.done(*ready)
     return {
-        ref: [edges for edges in targets if edges not in dead_ends]
+        ref: [target for target in targets if target not in dead_ends]
         for ref, targets in graph.items()
         if ref not in dead_ends
     }

@@ -61,7 +61,10 @@ def endless_holds(search: Search) -> Iterator[Finding]:
         flaw = spec.flaw_for_holds(barrier.key) if isinstance(spec, BarrierSpec) else ""
         if barrier.parent not in pipeline.objects:
             flaw = "is defined by no manifest"
-        for workload in (pipeline.workloads[index] for index in members if flaw):
+        if not flaw:
+            continue
+        for index in members:
+            workload = pipeline.workloads[index]
             text = f"{workload.ref.id} holds until {barrier.parent.id}, which {flaw}"
             yield finding(workload.document, (Annotation.HOLD_UNTIL,), text)
 
@@ -69,29 +72,38 @@ def endless_holds(search: Search) -> Iterator[Finding]:
 def held_across_waits(search: Search) -> Iterator[Finding]:
     """Find holds whose barrier needs a workload that is no member, and that waits for what they hold."""
     pipeline = search.pipeline
-    askers: dict[ObjectRef, set[int]] = defaultdict(set)
+    acquirers: dict[ObjectRef, set[int]] = defaultdict(set)
     for index, workload in enumerate(pipeline.workloads):
-        for ref in (ref for step in workload.steps if step.verb == "acquire" for ref in step.objects):
-            askers[ref].add(index)
-    for named, members in members_of_holds(pipeline).items():
-        free, spec = search.unhindered, pipeline.objects.get(named.parent)
+        for step in workload.steps:
+            for ref in step.acquired:
+                acquirers[ref].add(index)
+    for hold_end, members in members_of_holds(pipeline).items():
+        best_order = search.unhindered
+        spec = pipeline.objects.get(hold_end.parent)
         if not isinstance(spec, BarrierSpec):
             continue
-        barrier, first = named if spec.keyed else named.parent, next(iter(members))
+        barrier = hold_end if spec.keyed else hold_end.parent
+        first_member = next(iter(members))
         held = {ref: permits for _, step in members.values() for ref, permits in step.objects.items()}
+
+        # Spend a trial only if the barrier can open at all, and an arrival depends on another user of the locks.
         arriving = {index for index, _ in pipeline.sources.get(barrier, ())}
-        others = (index for ref in held for index in askers[ref] if index not in members)
-        is_needed = any(index in arriving or not arriving.isdisjoint(search.dependents(index)) for index in others)
-        if not is_needed or free.arrivals(barrier) < spec.needed:
+        outsiders = (index for ref in held for index in acquirers[ref] if index not in members)
+        needs_outsider = any(
+            index in arriving or not arriving.isdisjoint(search.dependents(index)) for index in outsiders
+        )
+        if not needs_outsider or best_order.arrivals(barrier) < spec.needed:
             continue
-        taken = search.trial(taken=(first, held), partners=members.keys())
-        if taken.arrivals(barrier) < spec.needed:
-            workload = pipeline.workloads[first]
-            stopped = [index for index, _ in pipeline.sources[barrier] if taken.done[index] < free.done[index]]
+
+        while_held = search.trial(taken=(first_member, held), partners=members.keys())
+        if while_held.arrivals(barrier) < spec.needed:
+            workload = pipeline.workloads[first_member]
+            stuck = (index for index, _ in pipeline.sources[barrier] if while_held.done[index] < best_order.done[index])
+            stuck_workload = pipeline.workloads[next(stuck, first_member)]
+            lock_names = " and ".join(workload.name_of(ref) for ref in held)
             text = (
-                f"{workload.ref.id} holds {' and '.join(map(workload.name_of, held))} until {barrier.id}, where "
-                f"{pipeline.workloads[(stopped or [first])[0]].ref.id} cannot arrive meanwhile: give the same "
-                f"{Annotation.HOLD_UNTIL} to all that need it before"
+                f"{workload.ref.id} holds {lock_names} until {barrier.id}, where {stuck_workload.ref.id} cannot arrive "
+                f"meanwhile: give the same {Annotation.HOLD_UNTIL} to all that need it before"
             )
             yield finding(workload.document, (Annotation.HOLD_UNTIL,), text, certain=False)
 
@@ -116,7 +128,9 @@ def without_arrivals(search: Search) -> Iterator[Finding]:
     """Find holds that only the timeout ends, because no workload arrives at their barrier."""
     pipeline = search.pipeline
     for barrier, members in _valid_holds(pipeline):
-        if pipeline.sources.get(barrier) or pipeline.names(barrier) or barrier in search.explained:
+        # A program with unknown steps may arrive there if it is given the barrier's name.
+        may_get_arrivals = pipeline.sources.get(barrier) or pipeline.names(barrier)
+        if may_get_arrivals or barrier in search.explained:
             continue
         workload = pipeline.workloads[next(iter(members))]
         text = (
@@ -147,7 +161,10 @@ def timeout_in_queue(search: Search) -> None:
         after_grant = search.unhindered.affected_by(members)
         for workload, step_index in users[barrier]:
             earlier = workload.steps[:step_index]
-            if any(step.until == barrier or (step.verb == "wait" and step.ref in after_grant) for step in earlier):
+            follows_grant = any(
+                step.until == barrier or (step.verb == "wait" and step.ref in after_grant) for step in earlier
+            )
+            if follows_grant:
                 continue
             remedy = "let it first wait for a step of the hold"
             text = f"{workload.ref.id} can start the timeout of {barrier.id} before the grant, {effect}: {remedy}"
@@ -163,7 +180,7 @@ def behind_own_hold(search: Search) -> None:
     for workload in pipeline.workloads:
         held: Mapping[ObjectRef, int] = {}
         for step in workload.steps:
-            for ref, permits in step.objects.items() if step.verb == "acquire" else ():
+            for ref, permits in step.acquired.items():
                 if ref in held and held[ref] + permits > share(pipeline, ref):
                     text = (
                         f"a command of {workload.ref.id} asks for {workload.name_of(ref)}, which its own hold has: "
@@ -176,7 +193,8 @@ def behind_own_hold(search: Search) -> None:
 
 def _valid_holds(pipeline: Pipeline) -> Iterator[tuple[ObjectRef, Collection[int]]]:
     """Yield the barrier or key of each hold that `endless_holds` accepts, with the workloads of the hold."""
-    for named, members in members_of_holds(pipeline).items():
-        spec = pipeline.objects.get(named.parent)
-        if isinstance(spec, BarrierSpec) and not spec.flaw_for_holds(named.key):
-            yield named if spec.keyed else named.parent, members.keys()
+    for hold_end, members in members_of_holds(pipeline).items():
+        spec = pipeline.objects.get(hold_end.parent)
+        if isinstance(spec, BarrierSpec) and not spec.flaw_for_holds(hold_end.key):
+            barrier = hold_end if spec.keyed else hold_end.parent
+            yield barrier, members.keys()

@@ -31,8 +31,9 @@ if TYPE_CHECKING:
     from konductor_core.check.findings import Finding, Search
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.check.reach import Reach
+    from konductor_core.check.steps import PodStep
     from konductor_core.check.workloads import Workload
-from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.identity import ObjectRef
 
 __all__ = [
     "VERBS",
@@ -73,35 +74,49 @@ def refused(search: Search) -> Iterator[Finding]:
 def undefined(search: Search) -> Iterator[Finding]:
     """Find names of objects that no manifest defines."""
     pipeline = search.pipeline
-    known, spanning = pipeline.known, set(search.explained)
-    namespaces, awaited = {ref.namespace for ref in known}, awaited_objects(pipeline)
+    known = pipeline.known
+    reported_earlier = set(search.explained)
+    namespaces = {ref.namespace for ref in known}
+    awaited = awaited_objects(pipeline)
     known |= pipeline.services.keys()
-    generated = {each.ref for each in pipeline.workloads if each.document.is_generated}
+    generated = {workload.ref for workload in pipeline.workloads if workload.document.is_generated}
 
-    def unknown(ref: ObjectRef, home: str, *, is_acquired: bool = False) -> str:
-        if is_acquired and (hosts := [each for each in namespaces if ref.parent._replace(namespace=each) in known]):
-            return _describe_in_other_namespace(ref, home, hosts)
-        return _describe_undefined(
-            ref, home, known if len(search.explained) <= _MAX_GUESSED_NAMES else set(), generated
-        )
+    def describe(ref: ObjectRef, home: str, *, is_acquired: bool = False) -> str:
+        if is_acquired:
+            hosts = [namespace for namespace in namespaces if ref.parent._replace(namespace=namespace) in known]
+            if hosts:
+                return _describe_in_other_namespace(ref, home, hosts)
+        guessable = known if len(search.explained) <= _MAX_GUESSED_NAMES else set()
+        return _describe_undefined(ref, home, guessable, generated)
 
+    # The names in the steps of pods.
     for workload in pipeline.workloads:
-        for step in workload.steps:
-            for ref in step.objects if step.verb in VERBS else ():
-                if _is_missing(pipeline, ref, known, namespaces) and ref not in spanning:
-                    search.explained.add(ref)
-                    what = unknown(ref, workload.ref.namespace, is_acquired=step.verb == "acquire")
-                    text = f"{workload.ref.id} {VERBS[step.verb]} {what}"
-                    yield finding(
-                        workload.document, step.anchors_for(ref), text, certain=step.is_unconditional and not step.on
-                    )
-    for gate, spec in pipeline.objects.items():
-        for ref in references(spec, gate.namespace) if isinstance(spec, GateSpec) else ():
-            # A Job's pods get random names.
+        for step, ref in _used_objects(workload):
+            if _is_missing(pipeline, ref, known, namespaces) and ref not in reported_earlier:
+                search.explained.add(ref)
+                description = describe(ref, workload.ref.namespace, is_acquired=step.verb == "acquire")
+                text = f"{workload.ref.id} {VERBS[step.verb]} {description}"
+                # A script may skip its call, and an arrival at the pod's end does not hold the pod up.
+                stops_pod = step.is_unconditional and not step.on
+                yield finding(workload.document, step.anchors_for(ref), text, certain=stops_pod)
+
+    # The names in the conditions of gates.
+    gates = {ref: spec for ref, spec in pipeline.objects.items() if isinstance(spec, GateSpec)}
+    for gate, spec in gates.items():
+        for ref in references(spec, gate.namespace):
+            # A pod may exist without a manifest of its name, because a Job's pods get random names.
             if _is_missing(pipeline, ref, known, namespaces) and ref.kind != "Pod":
                 search.explained |= {ref, gate}
-                text = f"{gate.id} waits for {unknown(ref, gate.namespace)}"
+                text = f"{gate.id} waits for {describe(ref, gate.namespace)}"
                 yield finding(pipeline.documents[gate], ("name", ref.name), text, certain=gate in awaited)
+
+
+def _used_objects(workload: Workload) -> Iterator[tuple[PodStep, ObjectRef]]:
+    """Yield each step that needs existing objects, with each of those objects."""
+    for step in workload.steps:
+        if step.verb in VERBS:
+            for ref in step.objects:
+                yield step, ref
 
 
 def generated_name(ref: ObjectRef) -> str:
@@ -121,8 +136,8 @@ def _describe_undefined(ref: ObjectRef, home: str, known: set[ObjectRef], genera
         return f"{ref.relative_to(home)}, but {generated_name(ref)}"
     if advice := kind_advice(ref):
         return f"{ref.relative_to(home)}, which no manifest defines: {advice}"
-    is_own = ref.kind in set(Kind)  # a gate may also name workloads
-    guess = similar_object(ref, [other for other in known if (other.kind in set(Kind)) == is_own])
+    is_konductor_kind = ref.kind in set(Kind)  # a gate may also name workloads
+    guess = similar_object(ref, [other for other in known if (other.kind in set(Kind)) == is_konductor_kind])
     remedy = f"did you mean {guess.relative_to(home)}?" if guess else "add its manifest"
     if ref.kind == "Job" and guess and guess.kind == "CronJob":
         remedy = f"the Jobs of {guess.relative_to(home)} have other names, so select them as in job[LABEL=VALUE]"
@@ -150,24 +165,29 @@ def awaited_objects(pipeline: Pipeline) -> set[ObjectRef]:
 
 def too_few_arrivals(search: Search) -> Iterator[Finding]:
     """Find barriers that expect more arrivals than all workloads together can bring."""
-    pipeline, awaited = search.pipeline, awaited_objects(search.pipeline)
-    best = search.reach(opened={*pipeline.objects, *awaited})
+    pipeline = search.pipeline
+    awaited = awaited_objects(pipeline)
+    without_waits = search.reach(opened={*pipeline.objects, *awaited})
     for ref, spec in pipeline.objects.items():
+        # A program with unknown steps that is given the barrier's name may arrive any number of times.
         if not isinstance(spec, BarrierSpec) or ref in search.explained or pipeline.names(ref):
             continue
-        count = best.arrivals(ref)
-        if count >= spec.needed or not (count or ref in awaited):
+        count = without_waits.arrivals(ref)
+        is_unused = not count and ref not in awaited
+        if count >= spec.needed or is_unused:
             continue
         search.explained.add(ref)
-        who = {
-            pipeline.workloads[index].ref.relative_to(ref.namespace): best.pods(index, step_index)
+        pods_by_name = {
+            pipeline.workloads[index].ref.relative_to(ref.namespace): without_waits.pods(index, step_index)
             for index, step_index in pipeline.sources[ref]
         }
-        names = named([f"{name} ({pods})" if pods > 1 else name for name, pods in who.items()])
+        names = named([f"{name} ({pods})" if pods > 1 else name for name, pods in pods_by_name.items()])
         brought = f"{count} can arrive: {names}" if count else "none of these manifests arrives there"
-        certain = ref in awaited and bool(count or not pipeline.opaque)
-        if ref.key and not count and (found := _unused_key(pipeline, ref, certain=certain)):
-            yield found
+        may_get_unseen_arrivals = not count and bool(pipeline.opaque)
+        certain = ref in awaited and not may_get_unseen_arrivals
+        wrong_key = _unused_key(pipeline, ref, certain=certain) if ref.key and not count else None
+        if wrong_key:
+            yield wrong_key
             continue
         yield finding(
             pipeline.documents[ref],
@@ -179,12 +199,14 @@ def too_few_arrivals(search: Search) -> Iterator[Finding]:
 
 def _unused_key(pipeline: Pipeline, ref: ObjectRef, *, certain: bool) -> Finding | None:
     """Return a finding at the first wait for a key, if all arrivals are at other keys: the barrier is not at fault."""
-    others = sorted(each.id for each, sources in pipeline.sources.items() if sources and each.parent == ref.parent)
-    for workload in pipeline.workloads if others and ref.id not in others else ():
+    used_keys = sorted(key.id for key, sources in pipeline.sources.items() if sources and key.parent == ref.parent)
+    if not used_keys or ref.id in used_keys:
+        return None
+    for workload in pipeline.workloads:
         for step in workload.steps:
             if step.verb == "wait" and step.ref == ref:
                 text = f"{workload.ref.id} waits for {workload.name_of(ref)}, and none of these manifests arrives there"
-                text += f": they arrive at {named(others)}"
+                text += f": they arrive at {named(used_keys)}"
                 return finding(workload.document, step.anchors_for(ref), text, certain=certain)
     return None
 
@@ -208,22 +230,22 @@ def unopened(search: Search) -> Iterator[Finding]:
 def cycles(search: Search) -> Iterator[Finding]:
     """Find workloads that wait for each other or for themselves."""
     reach = search.reach()
-    graph = missing_graph(search.pipeline, reach)
-    graph = without_dead_ends(graph)
+    graph = without_dead_ends(missing_graph(search.pipeline, reach))
     reported: set[ObjectRef] = set()
     for index, workload in enumerate(search.pipeline.workloads):
-        if reach.done[index] >= workload.ready or reported.issuperset(graph.get(workload.ref, ())):
+        is_stuck = reach.done[index] < workload.ready
+        if not is_stuck or reported.issuperset(graph.get(workload.ref, ())):
             continue
-        found = cycle_from(workload.ref, graph)
-        if not found.cycle or reported & {*found.cycle}:
+        cycle = cycle_from(workload.ref, graph).cycle  # it begins and ends with the workload
+        if not cycle or reported & {*cycle}:
             continue
-        reported |= {*found.cycle}
+        reported |= {*cycle}
         step = workload.steps[reach.done[index]]
-        text = f"{workload.ref.id} waits for " + ", which waits for ".join(map(workload.name_of, found.cycle[1:]))
+        text = f"{workload.ref.id} waits for " + ", which waits for ".join(map(workload.name_of, cycle[1:]))
         spec = search.pipeline.objects.get(step.ref)
-        if len(found.cycle) == 3 and isinstance(spec, BarrierSpec):
-            most = f"{reach.arrivals(step.ref)} can arrive before it opens: {workload.ref.id} waits for it itself"
-            text = f"{workload.name_of(step.ref)} expects {counted(spec.needed, 'arrival')}, and {most}"
+        if len(cycle) == 3 and isinstance(spec, BarrierSpec):  # the workload, a barrier, and the workload again
+            possible = f"{reach.arrivals(step.ref)} can arrive before it opens: {workload.ref.id} waits for it itself"
+            text = f"{workload.name_of(step.ref)} expects {counted(spec.needed, 'arrival')}, and {possible}"
             text += _namespace_limit_remedy(search.pipeline, workload, reach.done[index])
         yield finding(workload.document, (step.anchor,), text)
 
@@ -231,11 +253,11 @@ def cycles(search: Search) -> Iterator[Finding]:
 def _namespace_limit_remedy(pipeline: Pipeline, workload: Workload, step_index: int) -> str:
     """Return the end of a finding if a `maxPerNamespace` keeps some of the pods from getting to a step. Else ""."""
     for step in workload.steps[:step_index]:
-        for ref, permits in step.objects.items() if step.verb == "acquire" else ():
-            if (limit := cap(pipeline, ref)) and share(pipeline, ref) < workload.at_once * permits:
-                return (
-                    f" and holds {workload.name_of(ref)}, which has {limit} for each namespace: raise maxPerNamespace"
-                )
+        for ref, permits in step.acquired.items():
+            limit = cap(pipeline, ref)
+            if limit and share(pipeline, ref) < workload.at_once * permits:
+                lock = workload.name_of(ref)
+                return f" and holds {lock}, which has {limit} for each namespace: raise maxPerNamespace"
     return ""
 
 

@@ -42,9 +42,8 @@ def of_awaited_jobs(search: Search) -> Iterator[Finding]:
     deployers = deployers_of(document for _, document in pipeline.definitions)
     for wait in _job_waits(search):
         waiter = wait.waiter
-        missed = next(
-            (deletion for deployer in deployers for deletion in _deleted_first(pipeline, deployer, wait)), None
-        )
+        deletions = (deletion for deployer in deployers for deletion in _deleted_first(pipeline, deployer, wait))
+        missed = next(deletions, None)
         if missed is None:
             for job in wait.jobs:
                 _warn_of_deletion(pipeline, waiter, job)
@@ -76,20 +75,19 @@ def _deleted_first(pipeline: Pipeline, deployer: Deployer, wait: JobWait) -> Ite
         if waiter_phase is None:
             continue
         jobs = [job for job in wait.jobs if deployer.phase(job.document, operation)]
-        if (
-            waiter_phase.hook and not jobs
-        ):  # a hook is a new workload, for which no deleted Job of the installation counts
+        if waiter_phase.hook and not jobs:
+            # A hook is a new workload, for which no deleted Job of the installation is remembered.
             jobs = [job for job in wait.jobs if deployer.phase(job.document, deployer.operations[0])]
-        gone = [
-            (job, why) for job in jobs if (why := _deleted_before(pipeline, deployer, operation, job, waiter_phase))
-        ]
+        settings = [(job, _deleted_before(pipeline, deployer, operation, job, waiter_phase)) for job in jobs]
+        gone = [(job, setting) for job, setting in settings if setting]
         if not gone or len(jobs) - len(gone) >= wait.needed:
             continue
         job, setting = gone[0]
         is_certain = deployer is HELM or setting == _ZERO_TTL
+        when = "before" if is_certain else "just as"
         text = (
             f"{waiter.ref.id} waits for {waiter.name_of(job.ref)}, which {setting} deletes "
-            f"{'before' if is_certain else 'just as'} {deployer.name} applies {waiter.ref.id} during {operation}: "
+            f"{when} {deployer.name} applies {waiter.ref.id} during {operation}: "
             "do not wait for that Job, which has succeeded by then, or keep the Job"
         )
         yield finding(waiter.document, (Annotation.WAIT_FOR,), text, certain=is_certain)
@@ -99,8 +97,9 @@ def _deleted_before(
     pipeline: Pipeline, deployer: Deployer, operation: str, job: Workload, waiter_phase: ApplyPhase
 ) -> str:
     """Return the setting that has deleted a Job by the phase of its waiter, or ""."""
-    setting, phase = _deleting_setting(job, deployer), deployer.phase(job.document, operation)
-    if setting in {"", TTL}:
+    setting = _deleting_setting(job, deployer)
+    phase = deployer.phase(job.document, operation)
+    if setting in {"", TTL}:  # nothing deletes the Job, or only a TTL above 0, which may not have passed
         return ""
     if phase is None:  # an earlier operation has run the Job
         return setting
@@ -111,7 +110,8 @@ def _deleted_before(
         is_gone = bool(phase.hook) and (setting == _ZERO_TTL or phase.rank[0] < waiter_phase.rank[0])
     else:
         # Argo CD deletes hooks when the sync ends, and does not wait for the ordinary resources of its last wave.
-        phases = filter(None, (deployer.phase(document, operation) for _, document in pipeline.definitions))
+        all_phases = (deployer.phase(document, operation) for _, document in pipeline.definitions)
+        phases = (other for other in all_phases if other)
         sync_goes_on = any(
             other.rank > waiter_phase.rank or (other.rank == waiter_phase.rank and other.hook) for other in phases
         )
@@ -124,16 +124,21 @@ def _deleting_setting(job: Workload, deployer: Deployer) -> str:
     ttl = job.document.spec.get(TTL)
     if ttl == 0:
         return _ZERO_TTL
-    return deployer.delete_policy(job.document) or (TTL if ttl else "")
+    if policy := deployer.delete_policy(job.document):
+        return policy
+    return TTL if ttl else ""
 
 
 def _warn_of_deletion(pipeline: Pipeline, waiter: Workload, job: Workload) -> None:
     """Warn of a Job that is deleted, unless its remembered success counts for all later pods of the waiter."""
     setting = _deleting_setting(job, ARGO_CD)  # which also follows the policy of Helm
-    has_revisions, is_task = waiter.ref.kind in WITH_REVISIONS, waiter.ref.kind in {"Job", "Pod"}
-    if not setting or (is_task and not waiter.document.spec.get("suspend")):  # a Job's pods are already waiting by then
+    has_revisions = waiter.ref.kind in WITH_REVISIONS
+    is_task = waiter.ref.kind in {"Job", "Pod"}
+    is_waiting_by_then = is_task and not waiter.document.spec.get("suspend")
+    if not setting or is_waiting_by_then:
         return
-    stranded, remedy = f"pods that {waiter.ref.id} creates after that wait for ever", f"leave out {setting}"
+    stranded = f"pods that {waiter.ref.id} creates after that wait for ever"
+    remedy = f"leave out {setting}"
     if has_revisions or is_task:
         if waiter.run and job.run_pattern:  # `of_other_run` reports runs that differ
             return

@@ -70,11 +70,13 @@ def never_resumed(search: Search) -> Iterator[Finding]:
     """Find pauses without an end of objects that pods acquire, if no pod resumes them."""
     workloads = search.pipeline.workloads
     steps = [(workload, step) for workload in workloads for step in workload.steps if step.verb in {"pause", "resume"}]
+    if not steps:
+        return
     resumed = {step.ref for _, step in steps if step.verb == "resume"}
-    acquired = (ref for workload in (workloads if steps else ()) for _, _, ref, _ in _acquires(workload))
-    needed = {each for ref in acquired for each in (ref, ref.parent)} - resumed
+    acquired = {ref for workload in workloads for _, _, ref, _ in _acquires(workload)}
+    acquired |= {ref.parent for ref in acquired}  # a pause of a keyed object stops all its keys
     for workload, step in steps:
-        if step.ref in needed:
+        if step.ref in acquired and step.ref not in resumed:
             text = f"{workload.ref.id} pauses {workload.name_of(step.ref)}, and no pod resumes it: add --for"
             yield finding(workload.document, ("pause",), text, certain=False)
 
@@ -82,33 +84,34 @@ def never_resumed(search: Search) -> Iterator[Finding]:
 def _acquires(workload: Workload) -> Iterator[tuple[int, PodStep, ObjectRef, int]]:
     """Yield the step's index, the step, the object and the permits for each object that the pods acquire."""
     for step_index, step in enumerate(workload.steps):
-        for ref, permits in step.objects.items() if step.verb == "acquire" else ():
+        for ref, permits in step.acquired.items():
             yield step_index, step, ref, permits
 
 
 def held_forever(search: Search) -> Iterator[Finding]:
     """Find permits that an endless workload holds, and that others need."""
-    users: dict[ObjectRef, list[tuple[int, int, int]]] = defaultdict(list)
+    # For each lock, the index of each endless holder, that of its acquire, and the permits of each of its pods.
+    holders_by_lock: dict[ObjectRef, list[tuple[int, int, int]]] = defaultdict(list)
     workloads = search.pipeline.workloads
     for index, workload in enumerate(workloads):
         for step_index, step, ref, permits in _acquires(workload):
-            if (
-                workload.keeps(ref, step_index)
-                and step.is_unconditional
-                and not step.shared
-                and ref not in search.explained
-            ):
-                users[ref].append((index, step_index, permits))
-    for ref, holders in users.items():
+            if _each_pod_keeps(workload, step_index, step, ref) and ref not in search.explained:
+                holders_by_lock[ref].append((index, step_index, permits))
+    for ref, holders in holders_by_lock.items():
         needed = {index: permits for index, step_index, permits in holders if step_index < workloads[index].ready}
-        if found := list(_more_holders_than_permits(search, ref, needed)):
+        if findings := list(_more_holders_than_permits(search, ref, needed)):
             search.explained.add(ref)
-            yield from found
+            yield from findings
             continue
         for index, permits in needed.items():
             yield from _kept_from_new_pods(search, ref, workloads[index], permits)
         for index, step_index, permits in holders:
             yield from _kept_from_others(search, ref, index, step_index, permits)
+
+
+def _each_pod_keeps(workload: Workload, step_index: int, step: PodStep, ref: ObjectRef) -> bool:
+    """Return whether each pod surely takes permits of its own in a step, and keeps them while its app runs."""
+    return workload.keeps(ref, step_index) and step.is_unconditional and not step.shared
 
 
 def _more_holders_than_permits(search: Search, ref: ObjectRef, needed: Mapping[int, int]) -> Iterator[Finding]:
@@ -118,23 +121,22 @@ def _more_holders_than_permits(search: Search, ref: ObjectRef, needed: Mapping[i
     """
     pipeline = search.pipeline
     holders = [(pipeline.workloads[index], permits) for index, permits in needed.items()]
+    # Each limit has the holders that count against it, its permits, and the end of the finding.
     limits = [(holders, capacity(pipeline, ref), "it cannot be granted to all of them")]
-    if most := cap(pipeline, ref):
-        why = f"it has {most} for each namespace: run fewer, or raise maxPerNamespace"
-        limits += [
-            ([each for each in holders if each[0].ref.namespace == namespace], share(pipeline, ref), why)
-            for namespace in {workload.ref.namespace for workload, _ in holders}
-        ]
+    if max_per_namespace := cap(pipeline, ref):
+        why = f"it has {max_per_namespace} for each namespace: run fewer, or raise maxPerNamespace"
+        for namespace in {workload.ref.namespace for workload, _ in holders}:
+            group = [(workload, permits) for workload, permits in holders if workload.ref.namespace == namespace]
+            limits.append((group, share(pipeline, ref), why))
     for group, limit, why in limits:
         if sum(workload.needed * permits for workload, permits in group) > limit:
-            first = group[0][0]
-            names = " and ".join(_describe_needed_pods(workload, first.name_of(workload.ref)) for workload, _ in group)
+            workloads = [workload for workload, _ in group]
+            first = workloads[0]
+            names = " and ".join(_describe_needed_pods(workload, first.name_of(workload.ref)) for workload in workloads)
             text = f"{names} hold {first.name_of(ref)} as long as they run, and {why}"
             if ref.kind == Kind.LEASE:
                 text += f"; to elect a leader, {_exec_remedy(ref)}"
-            yield finding(
-                first.document, first.anchors_for(ref), text + _scope_remedy(ref, *(workload for workload, _ in group))
-            )
+            yield finding(first.document, first.anchors_for(ref), text + _scope_remedy(ref, *workloads))
 
 
 def unfinished_rollouts(search: Search) -> None:
@@ -146,7 +148,9 @@ def unfinished_rollouts(search: Search) -> None:
 def unlimited_starts(search: Search) -> None:
     """Warn of a lock that a pod which never becomes ready would keep for ever."""
     for workload in search.pipeline.workloads:
-        for acquire in workload.requested.acquires if workload.requested.releases_when_ready else ():
+        if not workload.requested.releases_when_ready:
+            continue
+        for acquire in workload.requested.acquires:
             ref = acquire.ref(workload.ref.namespace).parent
             spec = search.pipeline.objects.get(ref)
             if isinstance(spec, SemaphoreSpec) and spec.window_ms:  # such a permit comes back after the window
@@ -160,18 +164,14 @@ def unlimited_starts(search: Search) -> None:
 
 
 def standby_replicas(pipeline: Pipeline) -> Iterator[tuple[Workload, PodStep, str]]:
-    """Find a Deployment that is available although some replicas wait for ever. Yield its step and a warning.
+    """Find each Deployment that is available although some replicas wait for ever. Yield it, its step and a warning.
 
     `held_forever` reports a Deployment that does not even become available.
     """
     for workload in pipeline.workloads:
         for step_index, step, ref, permits in _acquires(workload):
-            if (
-                step_index >= workload.ready
-                or not workload.keeps(ref, step_index)
-                or not step.is_unconditional
-                or step.shared
-            ):
+            is_before_app = step_index < workload.ready
+            if not is_before_app or not _each_pod_keeps(workload, step_index, step, ref):
                 continue
             together = share(pipeline, ref) // permits
             if workload.ref.kind == "Deployment" and together and workload.needed <= together < workload.pods:
@@ -225,35 +225,37 @@ def _kept_from_others(search: Search, ref: ObjectRef, index: int, step_index: in
 
     The holder is the workload at `index`, whose pods each take `permits` in the step at `step_index`.
     """
-    holder, total = search.pipeline.workloads[index], capacity(search.pipeline, ref)
-    own = share(search.pipeline, ref)
-    taken = min(holder.pods, own // permits) * permits
+    holder = search.pipeline.workloads[index]
+    total = capacity(search.pipeline, ref)
+    namespace_share = share(search.pipeline, ref)
+    taken = min(holder.pods, namespace_share // permits) * permits
 
-    def holds(seen_by: Workload) -> str:
+    def describe_holder(seen_by: Workload) -> str:
         return f"{seen_by.name_of(holder.ref)} holds {seen_by.name_of(ref)} as long as it runs"
 
-    late: list[Workload] = []
+    racing: list[Workload] = []  # these get their permits only if they ask before the holder's pods
     for other, workload in enumerate(search.pipeline.workloads):
-        room = own if workload.ref.namespace == holder.ref.namespace else total
-        for place, step, wanted, amount in _acquires(workload) if other != index else ():
-            if wanted != ref or amount <= room - taken:
+        if other == index:
+            continue
+        limit = namespace_share if workload.ref.namespace == holder.ref.namespace else total
+        for other_step_index, step, lock, asked in _acquires(workload):
+            if lock != ref or asked <= limit - taken:
                 continue
-            if _stops_before(search, index, step_index, other, (place, workload.pods - 1)):
+            if _stops_before(search, index, step_index, other, (other_step_index, workload.pods - 1)):
                 continue  # the holder starts only when all of these pods have had their turn
-            if amount > room - permits and _stops_before(search, other, place, index, (step_index, 0)):
-                text = f"{holds(workload)}, and {workload.ref.id} needs it after that has started"
-                yield finding(
-                    workload.document,
-                    workload.anchors_for(ref),
-                    text + _scope_remedy(ref, holder),
-                    certain=step.is_unconditional,
-                )
+            # If one pod of the holder leaves too little, and this workload can ask only after that pod, it never wins.
+            if asked > limit - permits and _stops_before(search, other, other_step_index, index, (step_index, 0)):
+                text = f"{describe_holder(workload)}, and {workload.ref.id} needs it after that has started"
+                text += _scope_remedy(ref, holder)
+                yield finding(workload.document, workload.anchors_for(ref), text, certain=step.is_unconditional)
             else:
-                late.append(workload)
-    if late:
-        ids = list(dict.fromkeys(late[0].name_of(each.ref) for each in late))
-        text = f"{holds(late[0])}, and {named(ids)} {'needs' if len(ids) == 1 else 'need'} it, too"
-        yield finding(late[0].document, late[0].anchors_for(ref), text + _scope_remedy(ref, holder), certain=False)
+                racing.append(workload)
+    if racing:
+        first = racing[0]
+        names = list(dict.fromkeys(first.name_of(workload.ref) for workload in racing))
+        verb = "needs" if len(names) == 1 else "need"
+        text = f"{describe_holder(first)}, and {named(names)} {verb} it, too"
+        yield finding(first.document, first.anchors_for(ref), text + _scope_remedy(ref, holder), certain=False)
 
 
 def _stops_before(search: Search, index: int, step_index: int, other: int, passing: tuple[int, int]) -> bool:
@@ -261,36 +263,44 @@ def _stops_before(search: Search, index: int, step_index: int, other: int, passi
 
     `passing` is the index of a step of `other`, and the most pods that get past that step.
     """
-    depends = step_index and index in search.dependents(other)
-    return (search.trial(passing={other: passing}) if depends else search.unhindered).done[index] < step_index
+    # Trials are limited, so none is spent on a first step, or on a workload that does not depend on the other.
+    may_depend = step_index > 0 and index in search.dependents(other)
+    reach = search.trial(passing={other: passing}) if may_depend else search.unhindered
+    return reach.done[index] < step_index
 
 
 def held_while_waiting(search: Search) -> Iterator[Finding]:
     """Find permits that pods hold while they wait for others that need them first."""
-    free = search.unhindered
-    askers: dict[ObjectRef, dict[int, set[int]]] = defaultdict(lambda: defaultdict(set))  # by the permits asked
+    best_order = search.unhindered
+    # For each lock and each number of permits, the workloads that ask for that many.
+    acquirers: dict[ObjectRef, dict[int, set[int]]] = defaultdict(lambda: defaultdict(set))
     for index, workload in enumerate(search.pipeline.workloads):
         for _, _, ref, permits in _acquires(workload):
-            askers[ref][permits].add(index)
+            acquirers[ref][permits].add(index)
 
     @cache
-    def behind(ref: ObjectRef, asked: int) -> set[int | ObjectRef]:
-        return free.affected_by(askers[ref][asked])
+    def dependents_of_acquirers(lock: ObjectRef, asked: int) -> set[int | ObjectRef]:
+        return best_order.affected_by(acquirers[lock][asked])
 
-    def is_in_the_way(index: int, awaited: ObjectRef, ref: ObjectRef, permits: int) -> bool:
-        left = share(search.pipeline, ref) - permits
-        return any(n > left and who != {index} and awaited in behind(ref, n) for n, who in askers[ref].items())
+    def is_in_the_way(index: int, awaited: ObjectRef, lock: ObjectRef, held_permits: int) -> bool:
+        """Return whether the held permits may stop another workload on which the awaited object depends."""
+        permits_left = share(search.pipeline, lock) - held_permits
+        return any(
+            asked > permits_left and indexes != {index} and awaited in dependents_of_acquirers(lock, asked)
+            for asked, indexes in acquirers[lock].items()
+        )
 
+    # Workloads with the same barrier in `hold-until` share their permits, and do not keep them from each other.
     partners = {index: members.keys() for members in members_of_holds(search.pipeline).values() for index in members}
     for index, workload in enumerate(search.pipeline.workloads):
         for step_index, step, held in _steps_while_holding(workload):
-            if step.verb != "wait" or not any(is_in_the_way(index, step.ref, *each) for each in held.items()):
+            in_the_way = (is_in_the_way(index, step.ref, lock, permits) for lock, permits in held.items())
+            if step.verb != "wait" or not any(in_the_way):
                 continue
-            if (
-                free.done[index]
-                > step_index
-                >= search.trial(taken=(index, held), partners=partners.get(index, ())).done[index]
-            ):
+            if best_order.done[index] <= step_index:  # it is stuck in any order, for another reason
+                continue
+            while_held = search.trial(taken=(index, held), partners=partners.get(index, ()))
+            if while_held.done[index] <= step_index:
                 names = " and ".join(map(workload.name_of, held))
                 awaited = workload.name_of(step.ref)
                 text = f"{workload.ref.id} holds {names} while it waits for {awaited}, for which others need it"
@@ -299,22 +309,30 @@ def held_while_waiting(search: Search) -> Iterator[Finding]:
 
 def held_in_other_orders(search: Search) -> Iterator[Finding]:
     """Find locks that workloads acquire one after the other, in different orders."""
-    orders: dict[ObjectRef, list[ObjectRef]] = defaultdict(list)
-    places: dict[ObjectRef, tuple[Workload, PodStep]] = {}
+    # Build a graph from each lock to those that are acquired while it is held.
+    acquired_after: dict[ObjectRef, list[ObjectRef]] = defaultdict(list)
+    first_places: dict[ObjectRef, tuple[Workload, PodStep]] = {}
     workloads = search.pipeline.workloads
-    in_pods = (
-        (index, step, held) for index, each in enumerate(workloads) for _, step, held in _steps_while_holding(each)
+    orders_in_pods = (
+        (index, step, held)
+        for index, workload in enumerate(workloads)
+        for _, step, held in _steps_while_holding(workload)
     )
-    for index, step, held in (*in_pods, *orders_in_holds(search)):
-        for ref in held if step.verb == "acquire" else ():
-            orders[ref] += [each for each in step.objects if each not in held]
-            places.setdefault(ref, (workloads[index], step))
-    reported, orders = set(search.explained), without_dead_ends(orders)
-    for ref, (workload, step) in places.items():
-        found = cycle_from(ref, orders)
-        if found.cycle and not reported & {*found.cycle}:
-            reported |= {*found.cycle}
-            names = ", then ".join(map(workload.name_of, found.cycle[:-1]))
+    for index, step, held in (*orders_in_pods, *orders_in_holds(search)):
+        if step.verb != "acquire":
+            continue
+        for ref in held:
+            acquired_after[ref] += [lock for lock in step.objects if lock not in held]
+            first_places.setdefault(ref, (workloads[index], step))
+
+    # Report each cycle once.
+    graph = without_dead_ends(acquired_after)
+    reported = set(search.explained)
+    for ref, (workload, step) in first_places.items():
+        cycle = cycle_from(ref, graph).cycle  # it begins and ends with `ref`
+        if cycle and not reported & {*cycle}:
+            reported |= {*cycle}
+            names = ", then ".join(map(workload.name_of, cycle[:-1]))
             text = f"{workload.ref.id} acquires {names}, and another workload does so in another order"
             yield finding(workload.document, (step.anchor,), text, certain=False)
 

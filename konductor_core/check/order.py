@@ -55,18 +55,18 @@ def _stuck(search: Search, deployer: Deployer, operation: str) -> Iterator[tuple
         for index in stuck:
             waiter = pipeline.workloads[index]
             step = waiter.steps[reach.done[index]]
-            if found := _first_absent([*step.objects], needs, absent):
-                named, late = found
-                text = f"{waiter.ref.id} {VERBS[step.verb]} {waiter.name_of(named)}"
-                if late != named.parent:
-                    text += f", which needs {waiter.name_of(late)}"
-                text += f", {_reason(deployer, operation, waiter, late, phases.get(late))}"
-                # The waiters of one phase have one remedy, whether they name the late resource or need it indirectly.
-                own = deployer.phase(waiter.document, operation)
-                yield (
-                    index,
-                    CheckWarning(waiter.document, step.anchors_for(named)[0], text, cause=(late, own and own.hook)),
-                )
+            named_and_late = _first_absent([*step.objects], needs, absent)
+            if not named_and_late:
+                continue
+            named, late = named_and_late
+            text = f"{waiter.ref.id} {VERBS[step.verb]} {waiter.name_of(named)}"
+            if late != named.parent:
+                text += f", which needs {waiter.name_of(late)}"
+            text += f", {_reason(deployer, operation, waiter, late, phases.get(late))}"
+            # The waiters of one phase have one remedy, whether they name the late resource or need it indirectly.
+            waiter_phase = deployer.phase(waiter.document, operation)
+            cause = late, waiter_phase.hook if waiter_phase else None
+            yield index, CheckWarning(waiter.document, step.anchors_for(named)[0], text, cause=cause)
 
 
 def _phases(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[ObjectRef, ApplyPhase]:
@@ -81,37 +81,41 @@ def _phases(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[Obje
 def _waiters_by_absent(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[frozenset[ObjectRef], list[int]]:
     """Group the workloads of an operation by the resources that are absent while the tool waits for them."""
     phases = _phases(pipeline, deployer, operation)
-    earlier: dict[ObjectRef, ApplyPhase] = {}
-    for before in deployer.operations[: deployer.operations.index(operation)]:
-        earlier |= _phases(pipeline, deployer, before)
-    defined = {step.ref for workload in pipeline.workloads for step in workload.steps if step.verb == "define"}
-    never = {ref for ref, _ in pipeline.definitions} - phases.keys() - earlier.keys()
+    earlier_phases: dict[ObjectRef, ApplyPhase] = {}
+    for earlier_operation in deployer.operations[: deployer.operations.index(operation)]:
+        earlier_phases |= _phases(pipeline, deployer, earlier_operation)
+    steps = (step for workload in pipeline.workloads for step in workload.steps)
+    created_by_commands = {step.ref for step in steps if step.verb == "define"}
+    never_created = {ref for ref, _ in pipeline.definitions} - phases.keys() - earlier_phases.keys()
+
+    # Group the workloads by their phase, and by whether they run only once a release has been installed.
     groups: dict[tuple[ApplyPhase, bool], list[int]] = defaultdict(list)
     for index, workload in enumerate(pipeline.workloads):
-        if (phase := deployer.phase(workload.document, operation)) and any(
-            step.is_unconditional for step in workload.steps
-        ):
-            groups[phase, deployer.phase(workload.document, deployer.operations[0]) is None].append(index)
-    stages: dict[frozenset[ObjectRef], list[int]] = defaultdict(list)
+        phase = deployer.phase(workload.document, operation)
+        if phase and any(step.is_unconditional for step in workload.steps):
+            relies_on_release = deployer.phase(workload.document, deployer.operations[0]) is None
+            groups[phase, relies_on_release].append(index)
+
+    waiters_by_absent: dict[frozenset[ObjectRef], list[int]] = defaultdict(list)
     for (phase, relies_on_release), waiters in groups.items():
         later = {ref for ref, other in phases.items() if phase.blocks and other.rank > phase.rank}
         # An earlier release has left its resources. Its hooks count only for a hook that no installation runs.
-        later -= {ref for ref, other in earlier.items() if relies_on_release or not other.hook}
+        later -= {ref for ref, other in earlier_phases.items() if relies_on_release or not other.hook}
         deleted = _deleted(pipeline, deployer) - phases.keys() if phase.follows_deletion else set()
-        if absent := (never | later | deleted) - defined:
-            stages[frozenset(absent)] += waiters
-    return stages
+        if absent := (never_created | later | deleted) - created_by_commands:
+            waiters_by_absent[frozenset(absent)] += waiters
+    return waiters_by_absent
 
 
 def _deleted(pipeline: Pipeline, deployer: Deployer) -> set[ObjectRef]:
     """Return the ordinary resources that a tool deletes with its release."""
-    annotation, value = deployer.keeping
-    phases = (
-        (ref, document, deployer.phase(document, deployer.operations[0])) for ref, document in pipeline.definitions
-    )
-    return {
-        ref for ref, document, phase in phases if phase and not phase.hook and value not in document.listed(annotation)
-    }
+    keep_annotation, keep_value = deployer.keeping
+    deleted = set()
+    for ref, document in pipeline.definitions:
+        install_phase = deployer.phase(document, deployer.operations[0])
+        if install_phase and not install_phase.hook and keep_value not in document.listed(keep_annotation):
+            deleted.add(ref)
+    return deleted
 
 
 def _first_absent(
@@ -138,13 +142,15 @@ def _reason(
 
     `late_phase` is None if the operation does not create that resource.
     """
-    name, waiter_id, waiter_phase = waiter.name_of(late), waiter.ref.id, deployer.phase(waiter.document, operation)
+    name, waiter_id = waiter.name_of(late), waiter.ref.id
+    waiter_phase = deployer.phase(waiter.document, operation)
     if waiter_phase and waiter_phase.follows_deletion and late_phase is None:
         remedy = f"make that a pre-delete hook, or give {name} the annotation {': '.join(deployer.keeping)}"
         return f"which {deployer.name} deletes before {waiter_id} starts: {remedy}"
     if waiter_phase is None or late_phase is None:
         return f"a hook that {deployer.name} does not create during {operation}: take its hook annotation off"
-    after = f"only after {waiter_id} {'is ready' if waiter.endless else 'has ended'}"
+    awaited_state = "is ready" if waiter.endless else "has ended"
+    after = f"only after {waiter_id} {awaited_state}"
     if waiter_phase.rank[0] == late_phase.rank[0]:  # only their weights, waves or names set the order
         return f"which {deployer.name} creates {after}: give {name} a lower {deployer.level} than {waiter_id}"
     if not waiter_phase.hook:

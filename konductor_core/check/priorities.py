@@ -19,7 +19,6 @@ def with_default_max_bypass(search: Search) -> None:
     for workload in pipeline.workloads:
         for acquire in workload.requested.acquires:
             lock = acquire.ref(workload.ref.namespace).parent
-            if text := priority_warning(
-                workload.requested.priority, workload.name_of(lock), pipeline.objects.get(lock)
-            ):
+            text = priority_warning(workload.requested.priority, workload.name_of(lock), pipeline.objects.get(lock))
+            if text:
                 pipeline.warn(workload.document, Annotation.PRIORITY, [f"{workload.ref.id}: {text}"])

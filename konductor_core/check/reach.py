@@ -27,7 +27,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import COUNT_MAX
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
+    from collections.abc import Collection, Iterable, Iterator, Mapping
 
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.check.steps import PodStep
@@ -104,7 +104,7 @@ class Reach:
         self.numbers: dict[ObjectRef, list[int]] = defaultdict(list)
         """The indexes of the workloads that the name of a workload or a Service stands for."""
         self._awaited_without_opening = {
-            ref for each in pipeline.workloads for ref, _ in each.conditions if ref.kind != Kind.GATE
+            ref for workload in pipeline.workloads for ref, _ in workload.conditions if ref.kind != Kind.GATE
         }
         """Objects that can meet a condition of `wait-for` without opening, such as Jobs."""
         self._affected: dict[int | ObjectRef, list[int | ObjectRef]] = defaultdict(list)
@@ -123,6 +123,7 @@ class Reach:
 
         Latches with few causes come first, so that one with a thousand is not counted again after each of them.
         """
+        # Build the graph. Its nodes are the indexes of workloads, and objects.
         causes = self._causes()
         affected = self._affected
         for latch, its_causes in causes.items():
@@ -131,15 +132,19 @@ class Reach:
         for index, workload in enumerate(self.pipeline.workloads):
             for ref in {ref for step in workload.steps for ref in step.objects}:
                 affected[ref].append(index)
+
+        # The nodes to look at, as an ordered set for each rank. Workloads have rank 0, and so come before all latches.
         due: dict[int, dict[int | ObjectRef, None]] = defaultdict(dict)
         due[0] = dict.fromkeys(range(len(self.done)))
         for latch, its_causes in causes.items():
             due[len(its_causes) + 1][latch] = None
         while due:
-            rank = min(due)
-            for each in due.pop(rank):
-                for other in affected[each] if self._make_progress(each) else ():
-                    due[0 if isinstance(other, int) else len(causes[other]) + 1][other] = None
+            for node in due.pop(min(due)):
+                if not self._make_progress(node):
+                    continue
+                for dependent in affected[node]:
+                    rank = 0 if isinstance(dependent, int) else len(causes[dependent]) + 1
+                    due[rank][dependent] = None
 
     def affected_by(self, workloads: Iterable[int]) -> set[int | ObjectRef]:
         """Return the awaited latches that depend on these workloads, the workloads that name those, and so on."""
@@ -151,52 +156,56 @@ class Reach:
             pending += new_nodes
         return affected
 
-    def _make_progress(self, which: int | ObjectRef) -> bool:
-        """Let a workload do its next steps, or open a latch, and return whether that has changed anything."""
-        if not isinstance(which, int):
-            opens = which not in self.opened and self._can_open(which)
-            self.opened.update([which] if opens else ())
-            return opens or which in self._awaited_without_opening
-        steps, before = self.pipeline.workloads[which].steps, self.done[which]
-        while self.done[which] < len(steps) and self._can_do(which, steps[self.done[which]]):
-            self.done[which] += 1
-        return self.done[which] > before
+    def _make_progress(self, node: int | ObjectRef) -> bool:
+        """Let a workload do its next steps, or open a latch. Return whether that may help what waits for it."""
+        if not isinstance(node, int):
+            opens_now = node not in self.opened and self._can_open(node)
+            if opens_now:
+                self.opened.add(node)
+            return opens_now or node in self._awaited_without_opening
+        steps = self.pipeline.workloads[node].steps
+        done_before = self.done[node]
+        while self.done[node] < len(steps) and self._can_do(node, steps[self.done[node]]):
+            self.done[node] += 1
+        return self.done[node] > done_before
 
     def _causes(self) -> dict[ObjectRef, set[int | ObjectRef]]:
-        """Map each object that is waited for to the workloads and objects on which it depends whether it opens."""
+        """Map each awaited object to its *causes*: the workloads and objects that decide whether it opens."""
         pipeline = self.pipeline
-        gates = {
+        refs_by_gate = {
             ref: [reference_of(condition, ref.namespace) for condition in spec.conditions]
             for ref, spec in pipeline.objects.items()
             if isinstance(spec, GateSpec)
         }
-        waited = {step.ref for node in pipeline.workloads for step in node.steps if step.verb == "wait"}
+        awaited = {step.ref for workload in pipeline.workloads for step in workload.steps if step.verb == "wait"}
         causes: dict[ObjectRef, set[int | ObjectRef]] = {}
-        for latch in waited.union(*gates.values()):
-            in_conditions = gates.get(latch, [])
-            arriving = {index for node in (latch, *in_conditions) for index, _ in pipeline.sources.get(node, ())}
-            running = {index for node in (latch, *in_conditions) for index in self.numbers.get(node, ())}
-            causes[latch] = {*in_conditions, *arriving, *running}
+        for latch in awaited.union(*refs_by_gate.values()):
+            in_conditions = refs_by_gate.get(latch, [])
+            arriving = {index for ref in (latch, *in_conditions) for index, _ in pipeline.sources.get(ref, ())}
+            named_workloads = {index for ref in (latch, *in_conditions) for index in self.numbers.get(ref, ())}
+            causes[latch] = {*in_conditions, *arriving, *named_workloads}
         return causes
 
     def is_up(self, index: int) -> bool:
-        """Return whether a workload can complete or, if it is endless, can have all the pods that it needs."""
+        """Return whether a workload can complete or, if its pods never end, can have all the pods that it needs."""
         workload = self.pipeline.workloads[index]
-        limit = self.assumptions.passing.get(index)
-        if index in self._absent_workloads:
+        if index in self._absent_workloads or self.done[index] < workload.ready:
             return False
-        if self.done[index] < workload.ready or (limit and limit[0] < workload.ready and limit[1] < workload.pods):
-            return False
+        if limit := self.assumptions.passing.get(index):
+            limited_step, most_pods = limit
+            if limited_step < workload.ready and most_pods < workload.pods:
+                return False
         return not workload.endless or self._pods_together(index, workload.ready) >= workload.needed
 
     def _can_do(self, index: int, step: PodStep) -> bool:
         """Return whether a workload gets past `step`, which is its next one."""
-        limit = self.assumptions.passing.get(index)
-        if limit == (self.done[index], 0) or index in self._absent_workloads:
+        is_stopped_here = self.assumptions.passing.get(index) == (self.done[index], 0)
+        if is_stopped_here or index in self._absent_workloads:
             return False
+        # Nothing is sure about a wait or an acquire that a script may make, or about a lease that pods share.
         if self.assumptions.certain and step.blocks and (not step.is_unconditional or step.shared):
             return False
-        if not step.is_unconditional:
+        if not step.is_unconditional:  # the script may skip it
             return True
         if step.condition:
             return step.ref in self.assumptions.opened or self._is_met(step.condition, step.ref)
@@ -219,37 +228,39 @@ class Reach:
 
     def _free_permits(self, index: int, ref: ObjectRef) -> int:
         """Return how many permits of a lock a workload can get, beside those that are assumed to be `taken`."""
-        namespace_share, taken, workloads = share(self.pipeline, ref), self.assumptions.taken, self.pipeline.workloads
-        if taken is None or taken[0] == index or index in self.assumptions.partners:
+        namespace_share = share(self.pipeline, ref)
+        if self.assumptions.taken is None:
             return namespace_share
-        is_neighbour = workloads[taken[0]].ref.namespace == workloads[index].ref.namespace
-        return min(
-            namespace_share, (namespace_share if is_neighbour else capacity(self.pipeline, ref)) - taken[1].get(ref, 0)
-        )
+        holder_index, held_permits = self.assumptions.taken
+        if holder_index == index or index in self.assumptions.partners:
+            return namespace_share
+        workloads = self.pipeline.workloads
+        is_same_namespace = workloads[holder_index].ref.namespace == workloads[index].ref.namespace
+        common_limit = namespace_share if is_same_namespace else capacity(self.pipeline, ref)
+        return min(namespace_share, common_limit - held_permits.get(ref, 0))
 
     # ------------------------------------------------------------------------------------- pods and their arrivals
 
     def pods(self, index: int, step_index: int) -> int:
-        """Return how many pods of a workload can do one of its steps."""
-        workload = self.pipeline.workloads[index]
-        if self.done[index] <= step_index or index in self._absent_workloads:
+        """Return how many pods of a workload can do one of its steps. `COUNT_MAX` stands for any number."""
+        workload, done = self.pipeline.workloads[index], self.done[index]
+        if done <= step_index or index in self._absent_workloads:
             return 0
-        if not workload.endless and self.done[index] == len(workload.steps):
-            found = workload.pods
-        elif workload.endless and self.done[index] >= workload.ready:
-            found = self._pods_together(index, step_index)
-        else:
-            found = min(workload.at_once, self._pods_together(index, step_index))
-            if (
-                workload.renewed
-                and workload.steps[self.done[index]].timeout_ms is not None
-                and not self.assumptions.certain
-            ):
-                found = COUNT_MAX  # pods that time out are replaced, and the new ones arrive, too
+        if not workload.endless and done == len(workload.steps):
+            count = workload.pods  # each pod ends, and makes room for the next
+        elif workload.endless and done >= workload.ready:
+            count = self._pods_together(index, step_index)
+        else:  # the first pods are stuck, so no further ones start
+            count = min(workload.at_once, self._pods_together(index, step_index))
+            if workload.renewed and workload.steps[done].timeout_ms is not None and not self.assumptions.certain:
+                count = COUNT_MAX  # pods that time out are replaced, and the new ones arrive, too
         if self.assumptions.certain and workload.pods == COUNT_MAX:
-            found = min(found, 1)  # their number is unknown
-        limit = self.assumptions.passing.get(index)
-        return min(found, limit[1]) if limit and step_index >= limit[0] else found
+            count = min(count, 1)  # their number is unknown
+        if limit := self.assumptions.passing.get(index):
+            limited_step, most_pods = limit
+            if step_index >= limited_step:
+                return min(count, most_pods)
+        return count
 
     def _pods_together(self, index: int, step_index: int) -> int:
         """Return how many pods can have done a step at the same time, given the locks that they acquire up to it.
@@ -268,22 +279,23 @@ class Reach:
 
     def arrivals(self, barrier: ObjectRef) -> int:
         """Return how many distinct arrivals a barrier can get."""
-        own: dict[int, int] = {}
-        named: set[str] = set()
+        # A pod with the default arrival ID counts once, however often it arrives. A given ID counts once for all pods.
+        pods_by_workload: dict[int, int] = {}
+        given_ids: set[str] = set()
         for index, step_index in self.pipeline.sources.get(barrier, ()):
             step = self.pipeline.workloads[index].steps[step_index]
             if self.assumptions.certain and not step.is_unconditional:
                 continue
             count = self.pods(index, step_index)
             if not count and step.on == "completion" and self._can_fail(index) and not self.assumptions.certain:
-                count = COUNT_MAX
-            if count and step.arrival == "*":
+                count = COUNT_MAX  # with `arrive-on: completion`, a failure arrives too
+            if count and step.arrival == "*":  # only the pods know their IDs
                 count = 0 if self.assumptions.certain else COUNT_MAX
             if count and step.arrival not in {"", "*"}:
-                named.add(step.arrival)
+                given_ids.add(step.arrival)
             else:
-                own[index] = max(own.get(index, 0), count)
-        return sum(own.values()) + len(named)
+                pods_by_workload[index] = max(pods_by_workload.get(index, 0), count)
+        return sum(pods_by_workload.values()) + len(given_ids)
 
     def _can_fail(self, index: int) -> bool:
         """Return whether a deadline, or the timeout of the step at which a workload stands, can end its pods."""
@@ -298,45 +310,52 @@ class Reach:
     # ----------------------------------------------------------------------------------------------------- latches
 
     def _can_open(self, ref: ObjectRef) -> bool:
+        """Return whether the steps that are done so far let a latch open."""
         if not self._exists(ref):
             return False
         spec = self.pipeline.objects[ref]
+        # An object with an unknown spec may open, and so may one whose name a program with unknown steps is given.
         if spec is None or self.pipeline.names(ref):
             return not self.assumptions.certain
         if isinstance(spec, BarrierSpec):
             return self.arrivals(ref) >= spec.needed and not (self.assumptions.certain and spec.cyclic)
         if isinstance(spec, GateSpec) and spec.conditions:
             return all(self.meets(condition, ref.namespace) for condition in spec.conditions)
-        if ref.kind not in _OPENED_BY_CALLS:
+        if ref.kind not in _OPENED_BY_CALLS:  # a lock
             return True
+        # What is left is a Once, a wait group, or a gate without conditions.
         if self.assumptions.certain:
-            return ref.kind == Kind.ONCE and any(
-                self.done[index] > step_index and self.pipeline.workloads[index].steps[step_index].is_unconditional
-                for index, step_index in self.pipeline.sources.get(ref, ())
-            )
-        if ref.kind == Kind.GATE or self.pipeline.opaque:
+            return ref.kind == Kind.ONCE and any(step.is_unconditional for step in self._done_sources(ref))
+        if ref.kind == Kind.GATE or self.pipeline.opaque:  # a person or a program with unknown steps may open it
             return True
-        return any(
-            self.done[index] > step_index and self.pipeline.workloads[index].steps[step_index].verb == "open"
-            for index, step_index in self.pipeline.sources.get(ref, ())
-        )
+        return any(step.verb == "open" for step in self._done_sources(ref))
+
+    def _done_sources(self, ref: ObjectRef) -> Iterator[PodStep]:
+        """Yield the steps that arrive at an object or open it, and that their workloads can do."""
+        for index, step_index in self.pipeline.sources.get(ref, ()):
+            if self.done[index] > step_index:
+                yield self.pipeline.workloads[index].steps[step_index]
 
     def meets(self, condition: Condition, namespace: str) -> bool:
         """Return whether the condition of a gate in this namespace can be met."""
         return self._is_met(condition, reference_of(condition, namespace))
 
     def _is_met(self, condition: Condition, ref: ObjectRef) -> bool:
+        """Return whether the steps that are done so far can meet a condition on the object `ref`."""
         if self._is_absent(ref):
             return False
-        if condition.wanted in _START_AND_END_STATES.get(condition.type, ()) and not self.pipeline.why_unjudged(ref):
+        is_start_or_end = condition.wanted in _START_AND_END_STATES.get(condition.type, ())
+        if is_start_or_end and not self.pipeline.why_unjudged(ref):
             return any(self._can_reach_state(index, condition.wanted) for index in self.numbers.get(ref, ()))
+        # Apart from those states, only a kind's default state is computed, which is the first in `STATES`.
+        # Any other may come about, and so may a condition that the manifests do not decide.
         if self.pipeline.why_unjudged(ref) or condition.wanted != STATES[condition.type][0]:
             return not self.assumptions.certain
         if ref.kind == Kind.BARRIER and condition.value is not None:
             return ref in self.pipeline.objects and self.arrivals(ref) >= condition.value
         if ref.kind in {Kind.BARRIER, *_OPENED_BY_CALLS}:
             return ref in self.opened
-        if ref.kind in set(Kind):
+        if ref.kind in set(Kind):  # a lock, whose state depends on the order of events
             return ref in self.pipeline.objects and not self.assumptions.certain
         return self._has_ready_pods(condition, ref)
 
@@ -347,7 +366,7 @@ class Reach:
             return state == FINISHED and self.is_up(index)
         if state in {FINISHED, "Failed"} and workload.deadline_ms is not None:
             return True
-        return self.done[index] >= len(workload.conditions)
+        return self.done[index] >= len(workload.conditions)  # the conditions of `wait-for` are the first steps
 
     def _has_ready_pods(self, condition: Condition, ref: ObjectRef) -> bool:
         """Return whether a workload or Service can have as many ready or succeeded pods as a condition asks for."""

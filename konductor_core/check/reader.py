@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import UTC, datetime
-from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.commands import PROGRAM, steps_of, unseen
@@ -54,38 +53,45 @@ def home_of(documents: Sequence[Document], given: str | None = None) -> str | No
     Shared namespaces without workloads do not count, unless they are given.
     """
     named = {document.namespace for document in documents} - {""}
-    own = named - (
-        hosts_of(documents) - {document.namespace for document in documents if any(templates_in(document.body))}
-    )
+    with_workloads = {document.namespace for document in documents if any(templates_in(document.body))}
+    only_shared = hosts_of(documents) - with_workloads
+    own = named - only_shared
     return own.pop() if len(own) == 1 and given not in named else given
 
 
 def read_pipeline(documents: Iterable[Document], home: str | None = None) -> Pipeline:
     """Read documents. Those without a namespace are in `home`, by default in that of the others."""
-    pipeline, documents = Pipeline(), list(documents)
+    pipeline = Pipeline()
+    documents = list(documents)
     home = home or home_of(documents)
     for document in documents:
         _add(pipeline, document, document.namespace or home or "default")
     pipeline.namespaces = {document.declares: document for document in documents if document.declares}
+
+    # Keys and selectors can be resolved only now that all objects and Jobs are known.
     pipeline.workloads = [
         replace(
-            each,
-            steps=tuple(map(partial(_with_key, pipeline), each.steps)),
-            placed=bool(each.document.namespace or home),
+            workload,
+            steps=tuple(_with_key(pipeline, step) for step in workload.steps),
+            placed=bool(workload.document.namespace or home),
         )
-        for each in pipeline.workloads
+        for workload in pipeline.workloads
     ]
     pipeline.selections = Selections(pipeline.workloads)
-    pipeline.workloads = [*map(pipeline.selections.with_named_jobs, pipeline.workloads)]
+    pipeline.workloads = [pipeline.selections.with_named_jobs(workload) for workload in pipeline.workloads]
+
+    # Note the steps that open objects, and the objects that commands create.
     for index, workload in enumerate(pipeline.workloads):
         for step_index, step in enumerate(workload.steps):
             if step.verb in {"arrive", "open"}:
                 pipeline.sources[step.ref].append((index, step_index))
             elif step.verb == "define":
                 pipeline.objects.setdefault(step.ref, None)
-    seen = {ref.namespace for ref in pipeline.known}
-    uses = (step for each in pipeline.workloads for step in each.steps if step.verb in {"acquire", "arrive"})
-    pipeline.unseen = {ref for step in uses for ref in step.objects if ref.namespace not in seen}
+
+    # An object in a namespace of which the manifests have nothing is assumed to exist, with any spec.
+    seen_namespaces = {ref.namespace for ref in pipeline.known}
+    uses = (step for workload in pipeline.workloads for step in workload.steps if step.verb in {"acquire", "arrive"})
+    pipeline.unseen = {ref for step in uses for ref in step.objects if ref.namespace not in seen_namespaces}
     pipeline.objects |= dict.fromkeys(pipeline.unseen)
     _note_unjudged(pipeline)
     return pipeline
@@ -106,7 +112,8 @@ def _with_key(pipeline: Pipeline, step: PodStep) -> PodStep:
     """Return a step with its run as the key of keyed objects, and add each key to the pipeline as an object."""
     objects = {}
     for ref, permits in step.objects.items():
-        spec, keyed_ref = pipeline.objects.get(ref.parent), ref
+        spec = pipeline.objects.get(ref.parent)
+        keyed_ref = ref
         if spec is not None and spec.keyed and not ref.key and Kind(ref.kind).opens:
             keyed_ref = ref._replace(key=step.run)
         if ref.parent in pipeline.objects:
@@ -163,9 +170,9 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, document: Document, pod_templa
         pipeline.note_opaque()
     steps = tuple(replace(step, run=requested.run) for step in (*before_app, *in_app, *at_end))
     pipeline.warn(document, PROGRAM, [step.reason for step in steps if step.verb == "warned"])
-    deadlines = [whole_in(each, "activeDeadlineSeconds", 0) for each in (maker, spec)]
-    if requested.wait_mode == "schedule":
-        del deadlines[1]  # the pod's own deadline counts only from when the pod is scheduled
+    deadlines_s = [whole_in(maker, "activeDeadlineSeconds", 0)]
+    if requested.wait_mode != "schedule":  # the pod's own deadline counts only from when the pod is scheduled
+        deadlines_s.append(whole_in(spec, "activeDeadlineSeconds", 0))
     return Workload(
         ref=ref,
         document=document,
@@ -180,7 +187,7 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, document: Document, pod_templa
         job_labels=job_labels(ref.kind, document.body, template),
         run_pattern=str(annotations_of(template).get(Annotation.RUN, "")),
         wait_pattern=str(annotations_of(template).get(Annotation.WAIT_FOR, "")),
-        deadline_ms=min((each * SECOND for each in deadlines if each), default=None),
+        deadline_ms=min((seconds * SECOND for seconds in deadlines_s if seconds), default=None),
         **pod_counts(ref.kind, pod_template),
     )
 

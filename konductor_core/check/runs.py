@@ -53,10 +53,8 @@ def _waiters_by_object(search: Search) -> dict[ObjectRef, list[Workload]]:
 
 def _arriving(search: Search, ref: ObjectRef) -> list[Workload]:
     """Return the workloads that arrive at an object or open it, each once."""
-    return [
-        search.pipeline.workloads[index]
-        for index in dict.fromkeys(index for index, _ in search.pipeline.sources.get(ref, ()))
-    ]
+    indexes = dict.fromkeys(index for index, _ in search.pipeline.sources.get(ref, ()))
+    return [search.pipeline.workloads[index] for index in indexes]
 
 
 def unkeyed(search: Search) -> None:
@@ -83,7 +81,8 @@ def without_key(search: Search) -> None:
         steps = (step for step in workload.steps if step.verb not in {"define", "pause", "delay", "resume"})
         anchors = {ref: step.anchor for step in steps for ref in step.objects}
         for ref, anchor in anchors.items():
-            if not ref.key and (spec := pipeline.objects.get(ref)) and spec.keyed:
+            spec = pipeline.objects.get(ref)
+            if not ref.key and spec and spec.keyed:
                 run = f", or give the pods a {Annotation.RUN}" if Kind(ref.kind).opens else ""
                 text = (
                     f"{workload.name_of(ref)} is keyed, and {workload.ref.id} names no key: write {ref.name}/KEY{run}"
@@ -98,8 +97,10 @@ def opens_early(search: Search) -> None:
         if not isinstance(spec, BarrierSpec) or spec.cyclic or ref not in pipeline.documents:
             continue
         steps = [pipeline.workloads[index].steps[step_index] for index, step_index in pipeline.sources.get(ref, ())]
-        if spec.expected < (count := reach.arrivals(ref)) < COUNT_MAX and all(step.is_unconditional for step in steps):
-            names = named([each.ref.id for each in _arriving(search, ref)])
+        count = reach.arrivals(ref)
+        is_count_known = count < COUNT_MAX and all(step.is_unconditional for step in steps)
+        if count > spec.expected and is_count_known:
+            names = named([workload.ref.id for workload in _arriving(search, ref)])
             text = (
                 f"{ref.parent.id} expects {counted(spec.expected, 'arrival')}, and {count} come from {names}, so it "
                 f"opens before the last: set expected: {count}, with quorum: {spec.needed} if that is meant"
@@ -113,10 +114,8 @@ def different_runs(search: Search) -> None:
         arriving = _distinct_cron_jobs(_arriving(search, ref)) if ref.key else []
         for waiter in _distinct_cron_jobs(waiters):
             others = [cron_job for cron_job in arriving if cron_job.run == waiter.run == ref.key]
-            for other in (
-                *others,
-                *_distinct_cron_jobs(search.pipeline.selections.cron_jobs.get((waiter.ref, ref), [])),
-            ):
+            selected = search.pipeline.selections.cron_jobs.get((waiter.ref, ref), [])
+            for other in (*others, *_distinct_cron_jobs(selected)):
                 with suppress(InvalidInput, ValueError, LookupError, OverflowError):  # a cluster refuses the schedule
                     texts = islice(_mismatches(waiter, other, ref.parent), 1)
                     search.pipeline.warn(waiter.document, "schedule", texts)

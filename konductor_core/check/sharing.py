@@ -34,17 +34,18 @@ def uninvited(search: Search) -> Iterator[Finding]:
     """Find workloads that use a namespace whose manifest does not invite theirs."""
     pipeline = search.pipeline
     for workload in pipeline.workloads:
+        if not workload.placed:  # its namespace is a guess, and the real one may be invited
+            continue
         home = workload.ref.namespace
-        surely = {
-            workload.host,
-            *(ref.namespace for step in workload.steps if step.is_unconditional for ref in step.objects),
-        }
-        for host in (workload.hosts & pipeline.namespaces.keys()) if workload.placed else ():
+        sure_steps = (step for step in workload.steps if step.is_unconditional)
+        surely_used = {workload.host, *(ref.namespace for step in sure_steps for ref in step.objects)}
+        for host in workload.hosts & pipeline.namespaces.keys():
             invited = pipeline.namespaces[host].shared_with or ""
             if home not in listed(invited):
                 remedy = not_shared(host, home, invited).hint
                 text = f"{workload.ref.id} uses namespace {host}, which is not shared with {home}: {remedy}"
-                yield finding(workload.document, (Annotation.ACQUIRE_NAMESPACE, host), text, certain=host in surely)
+                anchors = Annotation.ACQUIRE_NAMESPACE, host
+                yield finding(workload.document, anchors, text, certain=host in surely_used)
 
 
 def spanning(search: Search) -> Iterator[Finding]:
@@ -53,16 +54,14 @@ def spanning(search: Search) -> Iterator[Finding]:
     for workload in pipeline.workloads:
         home = workload.ref.namespace
         for step in workload.steps:
-            for ref in step.objects if step.verb == "acquire" else ():
-                is_unseen = ref in pipeline.unseen
-                if (is_unseen or ref not in pipeline.objects) and ref.parent._replace(
-                    namespace=home
-                ) in pipeline.documents:
+            for ref in step.acquired:
+                is_unseen = ref in pipeline.unseen  # the manifests have nothing of its namespace, so it may exist
+                is_undefined = is_unseen or ref not in pipeline.objects
+                if is_undefined and ref.parent._replace(namespace=home) in pipeline.documents:
                     search.explained.add(ref)
                     text = (
                         f"{workload.ref.id} acquires {ref}, but these manifests define it in its own namespace only, "
                         f"and {ONE_NAMESPACE}: move it to {ref.namespace}, or acquire it in a request of its own"
                     )
-                    yield finding(
-                        workload.document, step.anchors_for(ref), text, certain=step.is_unconditional and not is_unseen
-                    )
+                    certain = step.is_unconditional and not is_unseen
+                    yield finding(workload.document, step.anchors_for(ref), text, certain=certain)

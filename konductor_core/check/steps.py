@@ -72,7 +72,13 @@ class PodStep:
 
     def anchors_for(self, ref: ObjectRef) -> tuple[str, str]:
         """Return the texts by which to find the line that names an object. Each kind has its own annotation."""
-        return ACQUIRES[Kind(ref.kind)] if self.anchor in ACQUIRES.values() else self.anchor, ref.name
+        anchor = ACQUIRES[Kind(ref.kind)] if self.anchor in ACQUIRES.values() else self.anchor
+        return anchor, ref.name
+
+    @property
+    def acquired(self) -> Mapping[ObjectRef, int]:
+        """The objects and permits of an acquire. Empty for any other step."""
+        return self.objects if self.verb == "acquire" else {}
 
     @property
     def blocks(self) -> bool:
@@ -87,9 +93,11 @@ def planned(
 
     `steps_of` returns the steps of one of the pod's own init containers.
     """
-    requested, steps = plan.requested, []
+    requested = plan.requested
+    steps = []
     for condition in plan.scheduling_gate.conditions:
-        objects, timeout_ms = {reference_of(condition, namespace): 0}, requested.conditions_timeout_ms
+        objects = {reference_of(condition, namespace): 0}
+        timeout_ms = requested.conditions_timeout_ms
         steps.append(PodStep("wait", objects, Annotation.WAIT_FOR, timeout_ms=timeout_ms, condition=condition))
     # The controller's request for a pod behind its scheduling gate is a step only if it is bound to the pod. A parked
     # request may lose its permits to others, so then only the acquire of the init container is sure.
@@ -120,13 +128,14 @@ def _arrival(arrive: Arrive, requested: ParsedAnnotations, namespace: str) -> Po
 
 
 def _acquire(requested: ParsedAnnotations, namespace: str) -> PodStep:
+    has_fixed_holder = requested.holder is not None and not PLACEHOLDER.search(requested.holder)
+    hold_end = HoldEnd.of(requested.hold_until, namespace)
     return PodStep(
         "acquire",
         {acquire.ref(namespace): acquire.permits for acquire in requested.acquires},
         ACQUIRES[requested.acquires[0].kind],
         timeout_ms=requested.acquire_timeout_ms,
-        shared=bool(requested.hold_until)
-        or (requested.holder is not None and not PLACEHOLDER.search(requested.holder)),
+        shared=bool(requested.hold_until) or has_fixed_holder,
         is_hold=bool(requested.hold_until),
-        until=end.ref if (end := HoldEnd.of(requested.hold_until, namespace)) else None,
+        until=hold_end.ref if hold_end else None,
     )

@@ -108,7 +108,9 @@ def forgotten_failures(search: Search) -> None:
 def running_jobs(search: Search) -> None:
     """Warn of replicas that wait for a Job to run. Their replacements come after its end."""
     for waiter in search.pipeline.workloads:
-        for ref, condition in waiter.conditions if waiter.ref.kind in WITH_REVISIONS else ():
+        if waiter.ref.kind not in WITH_REVISIONS:
+            continue
+        for ref, condition in waiter.conditions:
             if (ref.kind, condition.wanted) == ("Job", "Running"):
                 text = (
                     f"{waiter.ref.id} waits for {waiter.name_of(ref)} to run, so no new replica starts after that Job "
@@ -123,8 +125,12 @@ def short_histories(search: Search) -> None:
         for cron_job in cron_jobs:
             spec = cron_job.document.spec
             ttl = KubeObject(mapping(spec, "jobTemplate")).spec.get(TTL)
-            is_short = {TTL: isinstance(ttl, int) and ttl < _DAY_S, _HISTORY_LIMIT: spec.get(_HISTORY_LIMIT) == 0}
-            for setting in filter(is_short.get, is_short):
+            short_settings = []
+            if isinstance(ttl, int) and ttl < _DAY_S:
+                short_settings.append(TTL)
+            if spec.get(_HISTORY_LIMIT) == 0:
+                short_settings.append(_HISTORY_LIMIT)
+            for setting in short_settings:
                 text = (
                     f"{waiter.id} waits for {selector.relative_to(waiter.namespace)}, but {setting} may delete the Job "
                     f"of {cron_job.ref.id} before its pod exists: keep that Job for longer"
@@ -137,7 +143,9 @@ def _awaited(search: Search) -> Iterator[tuple[Workload, ObjectRef, list[Workloa
     workloads = search.pipeline.workloads
     for waiter in workloads:
         for ref, condition in waiter.conditions:
-            if not isinstance(condition, StatusField) and (indexes := search.unhindered.numbers.get(ref)):
+            if isinstance(condition, StatusField):
+                continue
+            if indexes := search.unhindered.numbers.get(ref):
                 yield waiter, ref, [workloads[index] for index in indexes]
 
 
