@@ -199,6 +199,9 @@ def _scope_remedy(ref: ObjectRef, *holders: Workload) -> str:
         if holder.has_init_work:
             also = "" if holder.requested.sidecar else f", and leave out {Annotation.SIDECAR}"
             return f"; if only init containers need it, list just those in {Annotation.ACQUIRE_FOR}{also}"
+        # This asks whether to recommend a release at readiness, and does so only for an app with a readinessProbe.
+        # The webhook's `_has_probe` asks whether a pod that already releases then needs a warning. It also accepts an
+        # app's startupProbe or a native sidecar's readinessProbe, so following this advice never causes that warning.
         apps = items_in(holder.pod_spec, "containers")
         if ref.kind != Kind.LEASE and any(app.get("readinessProbe") for app in apps):  # a Lease elects a leader
             return f"; if only the start needs it, add {Annotation.EARLY_RELEASE}: {WHEN_READY}"
