@@ -1,5 +1,11 @@
-"""`koncli rerun`: `state` reads the cluster, `plan` decides, `preflight` checks the plan, and `replace` carries it out.
+"""`koncli rerun`, which starts the failed Jobs of a pipeline again, and reopens the barriers that they have failed.
 
-`jobs`, `victims`, `arrivals`, `cron`, `ownership`, `holds`, `kueue`, `plan` and `restarts` are pure. `from_start`
-widens a plan. `api` runs kubectl, and `saved` keeps the Jobs that are being replaced in files.
+1. `state` reads the Jobs of the cluster, and the objects in Redis.
+2. `plan` decides what to start and reopen, with the help of `victims`, `arrivals` and `wait_for`. `from_start` widens
+   the plan to complete Jobs, and `restarts` adds the locks of `hold-until`.
+3. `preflight` tries the plan with dry runs.
+4. `replace` carries it out. Meanwhile `saved` keeps the Jobs that are being replaced in files.
+
+`api` runs kubectl. `jobs`, `victims`, `arrivals`, `cron`, `ownership`, `holds`, `kueue`, `plan`, `restarts` and
+`wait_for` do no I/O of their own.
 """

@@ -1,4 +1,4 @@
-"""The requests of a rerun. They go through kubectl, and so have the caller's own rights."""
+"""The requests of a rerun to the Kubernetes API. They go through kubectl, and so have the caller's own rights."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from koncli.rerun.ownership import Dependent
 
 ATTEMPTS: Final = 120
-"""How often a rerun asks whether a deleted Job is gone, and whether its quota is free."""
+"""How often a rerun asks whether a deleted Job is gone, or tries to create a Job or to change an object's owners."""
 PAUSE: Final = 0.5
 """Seconds between two attempts."""
 
@@ -32,11 +32,13 @@ _NOT_SEARCHED: Final = frozenset(
         kueue.WORKLOADS,  # admits one attempt: the new Job needs a Workload of its own
     }
 )
-_OWNERS: Final = (
+"""The kinds among which a rerun does not look for objects that a Job owns."""
+_OWNERS_OUTPUT: Final = (
     r'jsonpath={range .items[*]}{.apiVersion}{"\t"}{.kind}{"\t"}{.metadata.name}{"\t"}{.metadata.uid}{"\t"}'
     r'{.metadata.ownerReferences}{"\n"}{end}'
 )
-_CONTINUE: Final = "remove the cause, then repeat this command: it continues the repair"
+"""Makes kubectl print a line for each object: apiVersion, kind, name, uid and ownerReferences, separated by tabs."""
+_REPEAT_HINT: Final = "remove the cause, then repeat this command: it continues the repair"
 
 
 class Forbidden(Denied):
@@ -48,7 +50,7 @@ class Rejected(Unavailable):
 
 
 class KubernetesApi:
-    """One namespace in a `context` of kubeconfig, or without one as the pod.
+    """Reads and changes one namespace through kubectl, in a `context` of kubeconfig or, without one, as the pod.
 
     Methods raise `Forbidden`, `Rejected` and `Unavailable`.
     """
@@ -76,23 +78,27 @@ class KubernetesApi:
     def workloads(self, job_uid: str) -> list[Json]:
         """Return Kueue's Workloads of a Job; none without Kueue, or without the right to list them."""
         selector = f"--selector={kueue.JOB_UID}={job_uid}"
-        text, is_listed = self._partial("get", kueue.WORKLOADS, self._namespace, selector, "--output=json")
+        text, is_listed = self._read_what_is_allowed("get", kueue.WORKLOADS, self._namespace, selector, "--output=json")
         return list(json.loads(text)["items"]) if is_listed else []
 
     def owned_objects(self) -> tuple[list[Owned], bool]:
         """Return the objects of all kinds that have owners, and whether each kind could be listed."""
-        names, is_discovered = self._partial("api-resources", "--namespaced", "--verbs=list,delete", "--output=name")
+        names, is_discovered = self._read_what_is_allowed(
+            "api-resources", "--namespaced", "--verbs=list,delete", "--output=name"
+        )
         resources = [name for name in names.split() if name not in _NOT_SEARCHED]
         if not resources:
             return [], False
-        rows, is_listed = self._partial("get", ",".join(resources), self._namespace, f"--output={_OWNERS}")
+        rows, is_listed = self._read_what_is_allowed(
+            "get", ",".join(resources), self._namespace, f"--output={_OWNERS_OUTPUT}"
+        )
         objects = []
         for group, kind, name, uid, owners in re.findall(r"(?m)^(?:(\S+)/)?\w+\t(\w+)\t(.+)\t(\S+)\t(\[.*)$", rows):
             objects.append(Owned(f"{kind.lower()}.{group}".rstrip("."), name, uid, json.loads(owners)))
         return objects, is_discovered and is_listed
 
     def try_job(self, manifest: Json) -> None:
-        """Create a Job in a dry run. The server notices last of all that the name is taken."""
+        """Create a Job in a dry run. That its name is taken is no error, because the server checks that last of all."""
         self._request("create", f"{self._jobs}?dryRun=All", manifest, harmless=("AlreadyExists",))
 
     def try_pod(self, manifest: Json) -> Json:
@@ -120,7 +126,7 @@ class KubernetesApi:
     def create_job(self, manifest: Json) -> str:
         """Create a Job, unless another caller has; return its uid."""
         name = manifest["metadata"]["name"]
-        problem = Unavailable(f"job/{name} is deleted as soon as it is created", hint=_CONTINUE)
+        problem = Unavailable(f"job/{name} is deleted as soon as it is created", hint=_REPEAT_HINT)
         for _ in _attempts():
             try:
                 job = self._request("create", self._jobs, manifest, harmless=("AlreadyExists",))
@@ -136,7 +142,10 @@ class KubernetesApi:
     def change_owners(
         self, dependent: Dependent, change: Callable[[list[Json]], list[Json]], *, dry_run: bool = False
     ) -> None:
-        """Change the `ownerReferences` of an object, unless it is gone. A Job stays the same one through its rerun."""
+        """Change the `ownerReferences` of an object, unless it is gone or another object has taken its name.
+
+        A Job with a new uid still counts as the same object, because a rerun may have replaced it.
+        """
         fields = '--output=jsonpath={.metadata.uid}{"\\t"}{.metadata.resourceVersion}{"\\t"}{.metadata.ownerReferences}'
         for _ in _attempts():
             row = self._run("get", dependent.id, self._namespace, fields, harmless=("NotFound",))
@@ -147,15 +156,16 @@ class KubernetesApi:
             patch = ("--type=merge", f"--patch={json.dumps({'metadata': metadata})}", *_dry_run(dry_run=dry_run))
             if self._run("patch", dependent.id, self._namespace, *patch, harmless=("Conflict", "NotFound")):
                 return
-        raise Unavailable(f"{dependent.id} changes too often for its owner to be set", hint=_CONTINUE)
+        raise Unavailable(f"{dependent.id} changes too often for its owner to be set", hint=_REPEAT_HINT)
 
     def _uid_of(self, name: str) -> str:
-        """Return the uid of the Job with this name, if any. Listing is a right that the rerun has used already."""
-        jobs = self._request("get", f"{self._jobs}?fieldSelector=metadata.name%3D{name}")["items"]
-        return next((job["metadata"]["uid"] for job in jobs), "")
+        """Return the uid of the Job with this name, or "". It lists Jobs, which the caller is known to be allowed."""
+        matches = self._request("get", f"{self._jobs}?fieldSelector=metadata.name%3D{name}")["items"]
+        return next((job["metadata"]["uid"] for job in matches), "")
 
     def _request(self, verb: str, path: str, body: Json | None = None, *, harmless: Sequence[str] = ()) -> Json:
-        with NamedTemporaryFile("w", encoding="utf-8") as file:  # a login program may need kubectl's input
+        """Send a request with `kubectl VERB --raw`, and return the answer, which is empty after a `harmless` error."""
+        with NamedTemporaryFile("w", encoding="utf-8") as file:  # not stdin, which a login plugin may need
             json.dump(body, file)
             file.flush()
             answer = self._run(verb, "--raw", path, *(() if body is None else ("-f", file.name)), harmless=harmless)
@@ -170,21 +180,21 @@ class KubernetesApi:
         text = " ".join(line for line in lines if not line.startswith("Warning: "))
         answer = re.search(r"Error from server(?: \((\w+)\))?|The .* is invalid", text)
         if answer is None or answer[1] in {"InternalError", "ServiceUnavailable", "Timeout", "TooManyRequests"}:
-            raise Unavailable(one_line(text), hint=_CONTINUE)
+            raise Unavailable(one_line(text), hint=_REPEAT_HINT)
         if answer[1] in harmless:
             return ""
         if re.search(r'User ".*" cannot \w+ resource', text):
             hint = "a rerun needs to list Jobs, CronJobs and pods, and to get, create and delete Jobs"
             raise Forbidden(one_line(text), hint=hint)
-        raise Rejected(one_line(text), hint=_CONTINUE)
+        raise Rejected(one_line(text), hint=_REPEAT_HINT)
 
-    def _partial(self, *arguments: str) -> tuple[str, bool]:
+    def _read_what_is_allowed(self, *arguments: str) -> tuple[str, bool]:
         """Return what kubectl could read of many kinds, and whether that is all. Few users may list every kind."""
         try:
             return output_of((*self._kubectl, *arguments), self._env, is_quiet=True), True
         except KubectlError as error:
             if re.search("Unable to connect to the server|connection to the server", str(error)):
-                raise Unavailable(one_line(str(error)), hint=_CONTINUE) from None
+                raise Unavailable(one_line(str(error)), hint=_REPEAT_HINT) from None
             return error.output, False
 
 
@@ -193,6 +203,7 @@ def _dry_run(*, dry_run: bool) -> tuple[str, ...]:
 
 
 def _attempts() -> Iterator[None]:
+    """Yield up to `ATTEMPTS` times, with a pause after each."""
     for _ in range(ATTEMPTS):
         yield
         time.sleep(PAUSE)  # noqa: TID251 - the caller need not have the right to watch

@@ -1,4 +1,10 @@
-"""Find the work of a Job among the arrivals of barriers and wait groups, which outlast the Job. Pure."""
+"""Answers whether a Job's work has already arrived at its barriers and wait groups, and for which indexes.
+
+Arrivals outlast the Job. The method looks each pod of the Job up among them: by the arrival ID that the manifest gives,
+by the Job's *work* (the name that all its attempts share), or by the names of the Job and its pods. For example,
+Indexed Job `extract` has failed, and its barrier has the arrivals `extract/0` and `extract/2`. If these indexes have
+succeeded, a rerun keeps them, and repeats only index 1. Does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -27,13 +33,14 @@ def arrivals_of(status: Status | None) -> Sequence[Arrival | Member]:
 
 
 def is_of_job(arrival: Arrival | Member, job_name: str) -> bool:
-    """Tell if a Job has made an arrival: by itself, with an index, or with a pod that has no index."""
+    """Return whether a Job has made an arrival: by itself, with an index, or with a pod that has no index."""
     work, _, index = arrival.id.partition("/")
     name = f"{job_name}-{index}" if index else job_name
     return work == job_name or arrival.name == name or _is_pod_of(arrival, job_name)
 
 
 def _is_pod_of(arrival: Arrival | Member, job_name: str) -> bool:
+    """Return whether an arrival has the name of a Job's pod, such as `extract-x7k2p`, and a different ID."""
     prefix = re.escape(f"{job_name}-"[:_PREFIX_LENGTH])
     return arrival.id != arrival.name and re.fullmatch(prefix + "[bcdfghj-np-tv-xz24-9]{5}", arrival.name) is not None
 
@@ -50,61 +57,63 @@ class JobArrivals:
         }
 
     def indexes_to_keep(self) -> set[int]:
-        """Return the indexes that have succeeded, and whose arrivals still count. A gang needs all its workers."""
+        """Return the indexes that have succeeded, and whose arrivals still count."""
         job = self._job
-        if job.waits & job.arrives:
+        if job.waits & job.arrives:  # its pods wait for each other, so all must run again
             return set()
         arrivals_prove_success = not job.uid and job.arrive_on == "success"
         succeeded = job.indexes if arrivals_prove_success else job.complete_indexes
         return {index for index in succeeded if self._of_pod(index) is not None}
 
     def is_done(self) -> bool:
-        """Tell if all the work has arrived.
+        """Return whether all the work has arrived, so that the Job need not run again.
 
         After a failure of the Job, that must be thanks to a later attempt, or to the success of its main containers.
         """
-        job, arrivals = self._job, self._all()
+        job, arrivals = self._job, self._of_all_work()
         if not arrivals:
             return False
-        if not job.uid and not job.failure:
+        if not job.uid and not job.failure:  # the Job is gone, and no failure of it is known
             return True
         if job.arrive_on == "completion":  # a failure arrives too
             return False
-        if job.deleted_ms is not None:
+        if job.deleted_ms is not None:  # an interrupted rerun has deleted the Job, so only later arrivals count
             return any(arrival.at_ms > job.deleted_ms for arrival in arrivals)
         latest_creation_ms = job.created_ms + SECOND  # Kubernetes rounds it down to whole seconds
         is_since_creation = all(arrival.at_ms > latest_creation_ms for arrival in arrivals)
+        # An arrival on success shows that the work was done, even if the Job has failed afterwards.
         if job.exists and job.arrive_on == "success" and is_since_creation:
             return True
-        if any(job.arrival_ids(None).values()):  # all attempts look the same
+        if any(job.arrival_ids(None).values()):  # with a given arrival ID, all attempts look the same
             return False
+        # Otherwise another attempt must have arrived after this Job had ended.
         own_names = {job.name, *(f"{job.name}-{index}" for index in job.indexes)}
         others = [arrival for arrival in arrivals if not (arrival.name in own_names or _is_pod_of(arrival, job.name))]
         return any(arrival.at_ms > job.ended_ms for arrival in others)
 
-    def _all(self) -> list[Arrival | Member]:
+    def _of_all_work(self) -> list[Arrival | Member]:
         """Return the arrivals of all the work; none if one is missing."""
         arrivals: list[Arrival | Member] = []
         for index in self._job.indexes or [None]:
             of_pod = self._of_pod(index)
             if of_pod is None:
-                return [] if self._job.indexes else self._of_pool()
+                return [] if self._job.indexes else self._of_pods_without_index()
             arrivals += of_pod
         return arrivals
 
     def _of_pod(self, index: int | None) -> list[Arrival | Member] | None:
         """Return the arrivals of one index, or of a Job with one pod; None if one is missing."""
         job, arrivals = self._job, []
-        usual = (job.work, job.name) if index is None else (f"{job.work}/{index}", f"{job.name}-{index}")
-        for ref, given in job.arrival_ids(index).items():
+        default_ids = (job.work, job.name) if index is None else (f"{job.work}/{index}", f"{job.name}-{index}")
+        for ref, given_id in job.arrival_ids(index).items():
             known = self._by_id_or_name[ref]
-            arrival = next((known[key] for key in (given, *usual) if key and key in known), None)
+            arrival = next((known[key] for key in (given_id, *default_ids) if key and key in known), None)
             if arrival is None:
                 return None
             arrivals.append(arrival)
         return arrivals
 
-    def _of_pool(self) -> list[Arrival | Member]:
+    def _of_pods_without_index(self) -> list[Arrival | Member]:
         """Return the arrivals of pods without an index, which have only their names in common; none if too few."""
         pools = [
             [arrival for arrival in arrivals if _is_pod_of(arrival, self._job.name)]

@@ -1,4 +1,8 @@
-"""Whether a time is one at which Kubernetes was to start a Job of a CronJob. Pure."""
+"""Answers whether a time is one at which Kubernetes was to start a Job of a CronJob. Does no I/O.
+
+The method computes the schedule's nearest times before and after it. For the schedule `0 2 * * *`, a rerun for 02:30 is
+refused, and the error suggests 02:00.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +17,14 @@ from konductor_core.values.cron import Schedule
 if TYPE_CHECKING:
     from koncli.rerun.jobs import Json
 
-_SECONDS: Final = {"h": 3600, "m": 60, "s": 1}
+_SECONDS_PER_UNIT: Final = {"h": 3600, "m": 60, "s": 1}
 
 
 def check_scheduled(cron_job: Json, moment: datetime, now: datetime) -> None:
-    """Raise `InvalidInput` unless the CronJob was to start a Job at this time, which has passed.
+    """Raise `InvalidInput` unless the CronJob was to start a Job at this time, and the time has passed.
 
-    A Job for another time is a second participant of its run. One for a future time takes the real Job's name.
+    A Job for a time outside the schedule would count at barriers beside the real Job of its run. A Job for a future
+    time would take the real Job's name.
     """
     name, spec, moment = cron_job["metadata"]["name"], cron_job["spec"], local_time(moment, cron_job)
     schedule = f"the schedule {quoted(spec['schedule'])} of cronjob/{name}"
@@ -52,7 +57,7 @@ def _nearest_multiples(cron_job: Json, schedule: str, moment: datetime) -> tuple
     """Return the nearest times of `@every 1h30m`, which counts from the CronJob's last Job or from its creation."""
     if not re.fullmatch(r"@every ([\d.]+[hms])+", schedule):
         raise ValueError(schedule)
-    seconds = sum(float(number) * _SECONDS[unit] for number, unit in re.findall(r"([\d.]+)([hms])", schedule))
+    seconds = sum(float(number) * _SECONDS_PER_UNIT[unit] for number, unit in re.findall(r"([\d.]+)([hms])", schedule))
     interval = timedelta(seconds=max(1, int(seconds)))
     last = (cron_job.get("status") or {}).get("lastScheduleTime")
     origin = datetime.fromisoformat(last or cron_job["metadata"]["creationTimestamp"])

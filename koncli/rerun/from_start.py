@@ -1,4 +1,13 @@
-"""Plan `--from-start`: repeat the chosen Jobs, the other Jobs of their holds, and all that lies between them."""
+"""Answers which Jobs `--from-start` repeats, and which objects it resets so that they run in their order again.
+
+A *hold* is a lock that the Jobs of one *run* of a pipeline share until a barrier opens. Its *steps* are the Jobs or
+pods that have joined it. A *latch* is here a barrier, a wait group or a gate.
+
+The *seeds* are the chosen Jobs, the other Jobs of their holds, and the barriers of those holds. The method builds the
+graph of what comes before what, and repeats every node on a path from one seed to another. For example, `migrate` and
+`verify` share a hold, `migrate` arrives at `barrier/migrated`, and `verify` waits there. If `verify` has failed, both
+Jobs are repeated, and the barrier is reset so that `verify` waits for the new `migrate`.
+"""
 
 from __future__ import annotations
 
@@ -31,23 +40,24 @@ _LATCHES: Final = frozenset({Kind.BARRIER, Kind.WAITGROUP, Kind.GATE})
 
 
 def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: Plan, *, force: bool) -> Plan:
-    """Return the plan that also repeats complete Jobs, beside those of the `usual` plan.
+    """Return the plan that also repeats complete Jobs, beside the Jobs of the `usual` plan without `--from-start`.
 
-    Raises `Denied` if they are superseded or would not run in their order, and `NotFound` if all of them are gone.
+    Raises `Denied` if the Jobs would not run in their order, or if the `onConflict` of a mutex has superseded them.
+    Raises `NotFound` if all of them are gone.
     """
     if any(state.is_replaced(job.name) and state.saved[job.name].from_start for job in chosen):
         # An interrupted rerun has reset the objects, and has begun to create the Jobs.
         return make_plan(state, chosen, (), all_indexes=True, force=force)
     seeds = [*chosen, *(start.job for start in usual.start)]
-    shared = {(job.hold, job.run) for job in seeds if job.hold}
-    seeds += [job for job in state.jobs.values() if (job.hold, job.run) in shared]
+    holds_and_runs = {(job.hold, job.run) for job in seeds if job.hold}
+    seeds += [job for job in state.jobs.values() if (job.hold, job.run) in holds_and_runs]
     holds = state.holds_of(seeds)
     seeds = [job for job in seeds if not _is_of_earlier_epoch(state, job, holds)]
-    losers = [f"job/{job.name}" for job in seeds if was_superseded(job, lambda ref: state.read(ref, ""))]
-    losers += [hold.barrier.id for hold in holds if is_superseded(state, hold)]
-    if losers:
+    superseded = [f"job/{job.name}" for job in seeds if was_superseded(job, lambda ref: state.read(ref, ""))]
+    superseded += [hold.barrier.id for hold in holds if is_superseded(state, hold)]
+    if superseded:
         raise Denied(
-            f"{losers[0]} is superseded, as the onConflict of its mutex asks, so the run cannot be repeated",
+            f"{superseded[0]} is superseded, as the onConflict of its mutex asks, so the run cannot be repeated",
             hint=f"nothing was changed; {ROLLBACK}",
         )
     graph = _Graph(state, seeds, holds)
@@ -59,6 +69,7 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
     repeated = {*latches, *graph.absent, *(job.ref("Job") for job in jobs)}
     for job in jobs:
         _check_repeatable(state, job, repeated)
+        # A Job that waits for nothing that is repeated would start at once, ahead of the earlier steps of its hold.
         if not force and graph.before[job.ref("Job")].isdisjoint(repeated):
             job.added_waits = _predecessors(job, jobs, holds)
     plan = make_plan(state, jobs, state.objects, all_indexes=True, force=force, from_start=True)
@@ -74,11 +85,12 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
 
 
 class _Graph:
-    """The order among the Jobs and latches of the seeds' runs. `absent` are the steps of holds that no Job does."""
+    """The order among the Jobs and latches of the seeds' runs. An edge leads from a node to one that waits for it."""
 
     def __init__(self, state: ClusterState, seeds: Sequence[PipelineJob], holds: Sequence[RunHold]) -> None:
         self._state = state
         self.before: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
+        """For each Job or latch, the nodes that it waits for directly."""
         self._after: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
         self._latches: set[ObjectRef] = set()
         runs = {job.run for job in seeds} | {hold.record.run for hold in holds}
@@ -89,25 +101,30 @@ class _Graph:
         self._jobs = {job.ref("Job"): job for job in (*known, *seeds) if last_attempt(known, job) is job}
         for node, job in self._jobs.items():
             for ref in job.waits:
-                self._link(self._node(ref, job.run), node)
+                self._link(self._add_node(ref, job.run), node)
             for name in job.awaited_jobs:
                 self._link(node._replace(name=name), node)
             for ref in job.arrives | job.adds:
-                self._link(node, self._node(ref, job.run))
+                self._link(node, self._add_node(ref, job.run))
         self._seeds = {last_attempt(known, job).ref("Job") for job in seeds}
         barriers = {job.hold for job in seeds if job.hold} | {hold.barrier for hold in holds}
-        self._seeds |= {self._node(barrier.parent, barrier.key) for barrier in barriers}
+        self._seeds |= {self._add_node(barrier.parent, barrier.key) for barrier in barriers}
         self.absent: dict[ObjectRef, HoldStep] = {}
+        """The steps of holds that no known Job does: deleted Jobs, and pods without a Job."""
         for hold in holds:
-            self._add_absent(hold)
+            self._add_absent_steps(hold)
         if self.absent:
             self._add_possible_waits()
 
     def repeated(self) -> tuple[list[PipelineJob], list[ObjectRef]]:
-        """Return the Jobs to repeat, and the latches to reset. A reset needs all Jobs that arrive there again."""
+        """Return the Jobs to repeat, and the latches to reset.
+
+        A reset barrier or wait group needs all its arrivals again, so all Jobs that arrive there are repeated, too.
+        """
         nodes, size = set(self._seeds), 0
         while size != len(nodes):
             size = len(nodes)
+            # What comes both after one of the nodes and before one lies between them.
             nodes = _reachable(nodes, self._after) & _reachable(nodes, self.before)
             for latch in nodes & self._latches:
                 if latch.kind != Kind.GATE:
@@ -122,8 +139,8 @@ class _Graph:
         self._after[first].add(second)
         self.before[second].add(first)
 
-    def _node(self, ref: ObjectRef, run: str) -> ObjectRef:
-        """Return what a pod of a run means by a name. A gate is linked to the objects of its conditions."""
+    def _add_node(self, ref: ObjectRef, run: str) -> ObjectRef:
+        """Return what a pod of a run means by a name. Note it if it is a latch, and link a gate to its conditions."""
         if ref.kind not in _LATCHES or ref.namespace != self._state.namespace:
             return ref
         parent = self._state.read(ref.parent, "")
@@ -134,11 +151,11 @@ class _Graph:
         self._latches.add(ref)
         if isinstance(parent, GateStatus):
             for condition in references(parent.spec.of_key(ref.key), ref.namespace):
-                self._link(self._node(condition, run), ref)
+                self._link(self._add_node(condition, run), ref)
         return ref
 
-    def _add_absent(self, hold: RunHold) -> None:
-        """Add the steps without a manifest. Only their arrivals show which latches follow them."""
+    def _add_absent_steps(self, hold: RunHold) -> None:
+        """Add the steps of a hold that have no manifest here. Only their arrivals show which latches follow them."""
         works = {job.work for job in self._jobs.values()}
         for step in hold.record.steps:
             if not step.name or step.name in works:
@@ -146,23 +163,23 @@ class _Graph:
             node = ObjectRef("Job" if step.job else "Pod", hold.barrier.namespace, step.job or step.name)
             self.absent[node] = step
             for status in self._state.latches_of(hold.record.run):
-                self._node(status.ref, hold.record.run)
+                self._add_node(status.ref, hold.record.run)
             for latch in self._latches:
                 if any(_is_of_step(arrival, step) for arrival in arrivals_of(self._state.read(latch, ""))):
                     self._link(node, latch)
             self._seeds.add(node)
 
     def _add_possible_waits(self) -> None:
-        """Add the latches that follow a step directly or through gates: a step without a manifest may wait for any."""
+        """Make seeds of the latches that follow a seed, directly or through gates: an absent step may wait for any."""
         for status in self._state.latches_of(""):
             if isinstance(status, GateStatus):
-                self._node(status.ref, "")
+                self._add_node(status.ref, "")
         to_latches = defaultdict(set, {node: later & self._latches for node, later in self._after.items()})
         self._seeds = _reachable(self._seeds, to_latches)
 
 
 def _is_of_earlier_epoch(state: ClusterState, job: PipelineJob, holds: Sequence[RunHold]) -> bool:
-    """Tell if a Job without a run had ended before the last reset of its objects, as yesterday's Job of a CronJob."""
+    """Return whether a Job without a run had ended before the last reset of its objects, as yesterday's Job has."""
     is_step = any(step.name == job.work for hold in holds for step in hold.record.steps)
     if job.run or is_step or job.is_active or not job.exists:
         return False
@@ -174,9 +191,9 @@ def _reachable(starts: Iterable[ObjectRef], edges: Mapping[ObjectRef, set[Object
     reached = set(starts)
     pending = list(reached)
     while pending:
-        more = edges[pending.pop()] - reached
-        reached |= more
-        pending += more
+        new_nodes = edges[pending.pop()] - reached
+        reached |= new_nodes
+        pending += new_nodes
     return reached
 
 
@@ -185,10 +202,10 @@ def _is_of_step(arrival: Arrival | Member, step: HoldStep) -> bool:
 
 
 def _still_waits(state: ClusterState, job: PipelineJob, repeated: Collection[ObjectRef]) -> bool:
-    """Tell if an active Job will wait for the repeated work."""
+    """Return whether a Job that has not ended will wait for the repeated work."""
     names = [name for name in job.awaited_jobs if ObjectRef("Job", job.namespace, name) in repeated]
     if names:
-        # A Job that has passed another one never waits for it again, whatever else it waits for now.
+        # Once `wait-for` has seen a Job succeed, it does not wait for that Job again, even if the pod is still gated.
         is_any_met = any(name in state.jobs and has_succeeded(state, state.jobs[name]) for name in names)
         return not is_any_met and all(map(is_gated, job.pods))
     awaited = [state.read(ref, job.run) for ref in job.annotated_waits]
@@ -211,18 +228,19 @@ def _check_repeatable(state: ClusterState, job: PipelineJob, repeated: Collectio
 
 
 def _predecessors(job: PipelineJob, jobs: Sequence[PipelineJob], holds: Sequence[RunHold]) -> list[str]:
-    """Return the Jobs after which a Job without a wait was created, as CI does. Its successor must wait for them.
+    """Return the Jobs that a Job's successor must wait for, although the Job itself has no wait for them.
 
-    Raises `Denied` if no `wait-for` can keep that order.
+    CI may create each Job only when the one before has ended. A rerun creates all at once, so it adds a `wait-for` on
+    the earlier steps of the Job's holds. Raises `Denied` if no `wait-for` can keep that order.
     """
     by_work = {other.work: other for other in jobs}
-    joined = [hold for hold in holds if hold.members([job])]
-    orders = [[step.name for step in hold.record.steps] for hold in joined]
+    joined_holds = [hold for hold in holds if hold.members([job])]
+    orders = [[step.name for step in hold.record.steps] for hold in joined_holds]
     # The record of a lock that this Job does not use says nothing about the Job's place.
-    later = {name for order in orders if job.work in order for name in order[order.index(job.work) :]}
+    own_and_later_steps = {name for order in orders if job.work in order for name in order[order.index(job.work) :]}
     names = set()
-    for hold in joined:
-        for step in takewhile(lambda step: not step.name or step.name not in later, hold.record.steps):
+    for hold in joined_holds:
+        for step in takewhile(lambda step: not step.name or step.name not in own_and_later_steps, hold.record.steps):
             earlier = by_work.get(step.name)
             if not step.name or (earlier and not _was_created_after(job, earlier)):
                 continue
@@ -237,6 +255,7 @@ def _predecessors(job: PipelineJob, jobs: Sequence[PipelineJob], holds: Sequence
 
 
 def _was_created_after(job: PipelineJob, earlier: PipelineJob) -> bool:
+    """Return whether a Job was first created when the `earlier` Job had already ended."""
     return earlier.first_created_ms < job.first_created_ms and 0 < earlier.ended_ms <= job.first_created_ms
 
 
@@ -246,10 +265,12 @@ def _add_reset(plan: Plan, status: Status, jobs: Sequence[PipelineJob], absent: 
     members = status.added if isinstance(status, WaitGroupStatus) and not is_added_to else 0
     plan.reset.append(Reset(status, members))
     names = {name for job in jobs for name in (job.name, job.work)}
-    ids = {given for job in jobs for index in job.indexes or [0] for given in job.arrival_ids(index).values()}
+    given_ids = {
+        arrival_id for job in jobs for index in job.indexes or [0] for arrival_id in job.arrival_ids(index).values()
+    }
     lost = []
     for arrival in arrivals_of(status):
-        is_of_jobs = arrival.id in ids or any(is_of_job(arrival, name) for name in names)
+        is_of_jobs = arrival.id in given_ids or any(is_of_job(arrival, name) for name in names)
         if not is_of_jobs and not any(_is_of_step(arrival, step) for step in absent):
             lost.append(arrival.name or arrival.id)
     if lost:

@@ -1,4 +1,8 @@
-"""Holds as a rerun sees them: a record with its lock, its barrier and its Jobs. Pure."""
+"""Holds as a rerun sees them: a record in Redis with its lock, its barrier and its Jobs. Does no I/O.
+
+A *hold* is a lock that the Jobs of a pipeline share until a barrier opens (`hold-until`). Its record lists its *steps*,
+the Jobs or pods that have joined it. A *run* is one execution of the pipeline, such as tonight's.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +17,10 @@ if TYPE_CHECKING:
 
 
 class RunHold(NamedTuple):
-    """The record of a hold at one lock. `barrier` ends the hold, and has the run in place of a key."""
+    """The record of a hold at one lock."""
 
     barrier: ObjectRef
+    """The barrier that ends the hold, with the run in place of a key."""
     lock: ObjectRef
     record: Hold
 
@@ -35,10 +40,11 @@ class RunHold(NamedTuple):
 
 
 class Restart(NamedTuple):
-    """A hold whose next pod may queue again. If it begins `anew`, Redis forgets who has had the lock meanwhile."""
+    """A hold whose next pod may queue for the lock again."""
 
     hold: RunHold
     anew: bool
+    """True if Redis is to forget who has had the lock since the hold ended."""
 
     @property
     def reason(self) -> str:

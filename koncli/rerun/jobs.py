@@ -1,4 +1,12 @@
-"""Jobs as parts of a pipeline: their run, what they wait for, where they arrive, and their next attempt. Pure."""
+"""Answers what part a Job has in its pipeline, and what its next attempt looks like. Does no I/O.
+
+The method builds the pods that the Job would get, and reads their annotations and calls of koncli. For example, a Job
+`load` with `wait-barrier: extracted` has that barrier in its `waits`. Its next attempt is the same manifest without
+what Kubernetes has added, and with annotations that keep it in its run.
+
+A *run* is one execution of a pipeline, such as tonight's. A Job's *work* is the name that all its *attempts* share: a
+Job that repeats `extract-29953290` does the same work, whatever it is called.
+"""
 
 from __future__ import annotations
 
@@ -39,13 +47,9 @@ Json = dict[str, Any]
 
 
 class PipelineJob(KubeJob):
-    """A Job of the API, or one that does not exist. Raises `InvalidInput` if its annotations are invalid.
+    """A Job of the cluster, or one that is deleted or yet to be created, with what it waits for and arrives at.
 
-    A Job that an interrupted rerun has deleted has `deleted_ms`. One that was deleted after it had failed is known by
-    its `failure`. `work` is the name that all attempts share, by default as the webhook has noted it in the Job's
-    `pods`. The objects in `waits` and `arrives` lack the `run` as their key. `mutexes` are those that
-    the annotations of all its pods acquire. `hold` is the barrier until which they hold their `locks`, with the run in
-    place of a key. `awaited_jobs` are the names of the Jobs of its namespace whose success its `wait-for` needs.
+    The constructor raises `InvalidInput` if the Job's annotations are invalid.
     """
 
     def __init__(
@@ -62,45 +66,56 @@ class PipelineJob(KubeJob):
         self.cron_job = cron_job
         self.pods = pods
         self.failure = failure
+        """The controller's report, for a Job that was deleted after it had failed."""
         self.deleted_ms = deleted_ms
+        """When the interrupted rerun began that has deleted the Job, if one has."""
         self.submitted_spec: Mapping[str, Any] = self.spec
         """Its spec without what Kueue has added, once the preflight has looked that up."""
         self.added_waits: Sequence[str] = ()
         """The names of Jobs that its next attempt gets in its `wait-for`."""
         if failure:
             self.ended_ms = failure.at_ms
-        noted = (pod.annotations[WORK] for pod in pods if pod.annotations.get(WORK))
-        self.work: str = work or next(noted, None) or work_of(self.metadata, cron_job)
+        noted_works = (pod.annotations[WORK] for pod in pods if pod.annotations.get(WORK))
+        self.work: str = work or next(noted_works, None) or work_of(self.metadata, cron_job)
+        """The name that all attempts share, by default as the webhook has noted it in the Job's pods."""
         annotations = self.template.annotations
         differs_by_index = any(JOB_INDEX in text for name, text in annotations.items() if name.startswith(PREFIX))
         self.annotated_waits: set[ObjectRef] = set()
+        """The `waits` that come from annotations, and that a pod cannot pass while the object is closed."""
         self.waits: set[ObjectRef] = set()
+        """The objects that its annotations or commands wait for. The run is not filled in as their key."""
         self.awaited_jobs: set[str] = set()
+        """The names of the Jobs of its namespace whose success its `wait-for` needs."""
         self._selectors: list[JobSelector] = []
         self._arrival_ids: list[dict[ObjectRef, str]] = []
+        """The result of `arrival_ids` for each index, or only once if the annotations do not depend on the index."""
         self.locks: set[ObjectRef] = set()
-        mutexes = []
+        """The objects that its annotations acquire."""
+        mutexes_by_pod = []
+        """The mutexes that the annotations of all its pods acquire."""
         for index in self.indexes if differs_by_index and self.indexes else [0]:
             pod = pod_of(self, cron_job, index)
-            asked = ParsedAnnotations.from_annotations(pod["metadata"]["annotations"])
+            requested = ParsedAnnotations.from_annotations(pod["metadata"]["annotations"])
             steps = list(called(pod["spec"], self.namespace))
-            self.run, self.arrive_on = asked.run, asked.arrive_on if asked.arrives else "command"
-            self.is_last_try = asked.is_last_try
-            for condition in asked.conditions:
+            self.run, self.arrive_on = requested.run, requested.arrive_on if requested.arrives else "command"
+            self.is_last_try = requested.is_last_try
+            for condition in requested.conditions:
                 self._add_condition(condition)
-            self.annotated_waits |= {wait.ref(self.namespace) for wait in asked.waits}
+            self.annotated_waits |= {wait.ref(self.namespace) for wait in requested.waits}
             self.waits |= self.annotated_waits | {step.ref for step in steps if step.verb == "wait"}
-            acquired = {each.ref(self.namespace) for each in asked.acquires}
+            acquired = {acquire.ref(self.namespace) for acquire in requested.acquires}
             self.locks |= acquired
-            end = HoldEnd.of(asked.hold_until, self.namespace)
-            self.hold = end.ref if end else None
-            mutexes.append({ref for ref in acquired if ref.kind == Kind.MUTEX})
+            hold_end = HoldEnd.of(requested.hold_until, self.namespace)
+            self.hold = hold_end.ref if hold_end else None
+            """The barrier until which it holds its `locks` (`hold-until`), with the run in place of a key."""
+            mutexes_by_pod.append({ref for ref in acquired if ref.kind == Kind.MUTEX})
             self._arrival_ids.append(
-                {step.ref: step.arrival or asked.arrival_id for step in steps if step.verb == "arrive"}
-                | {arrive.ref(self.namespace): asked.arrival_id for arrive in asked.arrives}
+                {step.ref: step.arrival or requested.arrival_id for step in steps if step.verb == "arrive"}
+                | {arrive.ref(self.namespace): requested.arrival_id for arrive in requested.arrives}
             )
         self.arrives = {ref for arrival_ids in self._arrival_ids for ref in arrival_ids}
-        self.mutexes = set.intersection(*mutexes)
+        """The objects at which it arrives. The run is not filled in as their key."""
+        self.mutexes = set.intersection(*mutexes_by_pod)
 
     def _add_condition(self, condition: Condition) -> None:
         """Note a condition of `wait-for` that puts the Job behind other work of its namespace."""
@@ -117,10 +132,10 @@ class PipelineJob(KubeJob):
                 self.annotated_waits.add(ref)
 
     def has_selector_for(self, job: PipelineJob, *states: str) -> bool:
-        """Tell if a selector of its `wait-for` waits for another Job to be in one of these states."""
+        """Return whether a selector of its `wait-for` waits for another Job to be in one of these states."""
         if job is self or not is_of_run(job.run, self.run, is_selected=True):
             return False
-        return any(each.wanted in states and selects(each.name, job.own_labels) for each in self._selectors)
+        return any(selector.wanted in states and selects(selector.name, job.own_labels) for selector in self._selectors)
 
     def resolve_selectors(self, jobs: Iterable[PipelineJob]) -> None:
         """Add those of the Jobs whose success its selectors need to its `awaited_jobs`."""
@@ -130,12 +145,17 @@ class PipelineJob(KubeJob):
     @classmethod
     def scheduled(cls, cron_job: Json, moment: datetime, failure: Failure | None = None) -> PipelineJob:
         """Return the Job that a CronJob would make for a time, or in place of the deleted Job of a `failure`."""
-        local, own = local_time(moment, cron_job), cron_job["metadata"]
+        local, cron_metadata = local_time(moment, cron_job), cron_job["metadata"]
         template = KubeObject(cron_job["spec"]["jobTemplate"])
-        owner = {"apiVersion": "batch/v1", "kind": "CronJob", "name": own["name"], "uid": own["uid"]}
+        owner = {
+            "apiVersion": "batch/v1",
+            "kind": "CronJob",
+            "name": cron_metadata["name"],
+            "uid": cron_metadata["uid"],
+        }
         metadata = {
-            "name": failure.job if failure else job_name(own["name"], local),
-            "namespace": own["namespace"],
+            "name": failure.job if failure else job_name(cron_metadata["name"], local),
+            "namespace": cron_metadata["namespace"],
             "labels": template.labels,
             "annotations": {**template.annotations, BY_HAND: "manual", SCHEDULED: local.isoformat()},
             "ownerReferences": [{**owner, "controller": True}],
@@ -192,13 +212,13 @@ class PipelineJob(KubeJob):
         return self._arrival_ids[(index or 0) % len(self._arrival_ids)]
 
     def manifest(self, kept_indexes: Collection[int] = ()) -> Json:
-        """Return the next attempt: the same participant in the same run. The kept indexes do no work."""
+        """Return the manifest of the next attempt: the same work in the same run. The kept indexes do no work."""
         spec = deepcopy(dict(self.present_spec() or self.submitted_spec))
         template = KubePod(spec["template"])
         labels, annotations = dict(template.labels), dict(template.annotations)
         if not spec.get("manualSelector"):
             spec.pop("selector", None)
-            labels = _without_added(labels)
+            labels = _without_controller_labels(labels)
         annotations.pop(DONE_INDEXES, None)
         if kept_indexes:
             annotations[DONE_INDEXES] = ranges_text(kept_indexes)
@@ -209,14 +229,18 @@ class PipelineJob(KubeJob):
         metadata = {
             "name": self.name,
             "namespace": self.namespace,
-            "labels": _without_added(self.labels),
+            "labels": _without_controller_labels(self.labels),
             "annotations": {**self._time_annotations(), **self.annotations},
             "ownerReferences": [{**owner, "blockOwnerDeletion": False} for owner in self.owners],
         }
         return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
 
     def present_spec(self) -> Mapping[str, Any] | None:
-        """Return the CronJob's present spec, with any fix, as long as it does the same work."""
+        """Return the Job spec that its CronJob has now, which may contain a fix.
+
+        Return None without a CronJob, or if that spec is invalid or has another run, other arrivals or other
+        completions.
+        """
         if self.cron_job is None:
             return None
         try:
@@ -283,11 +307,12 @@ def local_time(moment: datetime, cron_job: Json) -> datetime:
 
 
 def time_of(work: str, cron_job: str) -> datetime | None:
-    """Return the scheduled time in the name of a CronJob's work, such as `extract-29953290`."""
+    """Return the scheduled time in the name of a CronJob's work: `extract-29953290` has the minutes since 1970."""
     name, _, minutes = work.rpartition("-")
     is_timed = name == cron_job and minutes.isdecimal() and len(minutes) == 8
     return datetime.fromtimestamp(60 * int(minutes), UTC) if cron_job and is_timed else None
 
 
-def _without_added(labels: Mapping[str, str]) -> dict[str, str]:
+def _without_controller_labels(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return the labels without those in which Kubernetes writes a Job's name and uid."""
     return {name: value for name, value in labels.items() if name not in job_labels("", "")}

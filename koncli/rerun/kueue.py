@@ -1,7 +1,11 @@
-"""Takes back what Kueue has written into a Job at its admission. Pure.
+"""Answers what a Job looked like before Kueue admitted it, so that Kueue can admit its successor. Does no I/O.
 
-Kueue adds the Workload's name, the queues, the flavor's node selector and tolerations, and whatever its admission
-checks ask for. It does not start a Job that names another Workload. The Workload keeps the submitted pod template.
+Kueue writes into the Job the Workload's name, the queues, the flavor's node selector and tolerations, and whatever its
+admission checks ask for. It does not start a Job that names another Workload. A plain copy of a Job that ran on spot
+nodes would also keep their node selector.
+
+The Workload keeps the submitted pod template, so that is restored from there. Without the Workload, kubectl's
+annotation `last-applied-configuration` is used.
 """
 
 from __future__ import annotations
@@ -22,11 +26,11 @@ WORKLOADS: Final = "workloads.kueue.x-k8s.io"
 JOB_UID: Final = "kueue.x-k8s.io/job-uid"
 """The label by which a Workload names its Job."""
 
-_WORKLOAD: Final = "kueue.x-k8s.io/workload"
-_TOPOLOGY: Final = "kueue.x-k8s.io/topology"
-_ADDED: Final = frozenset(
+_WORKLOAD_ANNOTATION: Final = "kueue.x-k8s.io/workload"
+_TOPOLOGY_GATE: Final = "kueue.x-k8s.io/topology"
+_ADMISSION_MARKS: Final = frozenset(
     {
-        _WORKLOAD,
+        _WORKLOAD_ANNOTATION,
         "kueue.x-k8s.io/workload-slice-name",
         "kueue.x-k8s.io/podset",
         "kueue.x-k8s.io/local-queue-name",
@@ -35,17 +39,17 @@ _ADDED: Final = frozenset(
     }
 )
 """The labels and annotations of a pod template that belong to one admission."""
-_PLACEMENT: Final = ("nodeSelector", "tolerations", "schedulingGates")
+_PLACEMENT_FIELDS: Final = ("nodeSelector", "tolerations", "schedulingGates")
 
 
 def is_admitted(job: KubeJob) -> bool:
-    """Tell if Kueue may have changed the pod template of a Job."""
-    has_marks = not _ADDED.isdisjoint([*job.template.labels, *job.template.annotations])
+    """Return whether Kueue may have changed the pod template of a Job."""
+    has_marks = not _ADMISSION_MARKS.isdisjoint([*job.template.labels, *job.template.annotations])
     return has_marks or ("kueue.x-k8s.io/queue-name" in job.labels and not job.is_suspended)
 
 
 def chooses_completions(job: KubeJob) -> bool:
-    """Tell if each admission may give a Job another number of indexes."""
+    """Return whether each admission may give a Job another number of indexes."""
     return job.annotations.get("kueue.x-k8s.io/job-completions-equal-parallelism", "").lower() in {"true", "t", "1"}
 
 
@@ -60,10 +64,12 @@ def as_submitted(job: KubeJob, workloads: Sequence[Json]) -> tuple[Json, str]:
     template = spec["template"]
     if workloads:
         # An elastic Job has several Workloads, and its template names the last one.
-        workload = max(workloads, key=lambda body: body["metadata"]["name"] == job.template.annotations.get(_WORKLOAD))
+        workload = max(
+            workloads, key=lambda body: body["metadata"]["name"] == job.template.annotations.get(_WORKLOAD_ANNOTATION)
+        )
         _restore(spec, workload["spec"]["podSets"][0], has_chosen_completions=chooses_completions(job))
     elif applied := _applied_spec(job):
-        _copy_fields(applied["template"]["spec"], template["spec"], _PLACEMENT)
+        _copy_fields(applied["template"]["spec"], template["spec"], _PLACEMENT_FIELDS)
         spec |= {name: applied[name] for name in ("parallelism", "completions") if name in applied}
     else:
         warning = (
@@ -75,9 +81,10 @@ def as_submitted(job: KubeJob, workloads: Sequence[Json]) -> tuple[Json, str]:
 
 
 def _restore(spec: Json, pod_set: Json, *, has_chosen_completions: bool) -> None:
+    """Change a Job's spec back to the template and the count in the pod set of its Workload."""
     template, submitted = spec["template"], deepcopy(pod_set["template"])
     _copy_fields(submitted.get("metadata") or {}, template.setdefault("metadata", {}), ("labels", "annotations"))
-    _copy_fields(submitted["spec"], template["spec"], _PLACEMENT)
+    _copy_fields(submitted["spec"], template["spec"], _PLACEMENT_FIELDS)
     spec["suspend"] = True
     if pod_set.get("minCount"):  # a partial admission lowers the number of pods
         spec["parallelism"] = pod_set["count"]
@@ -86,6 +93,7 @@ def _restore(spec: Json, pod_set: Json, *, has_chosen_completions: bool) -> None
 
 
 def _applied_spec(job: KubeJob) -> Json | None:
+    """Return the spec that `kubectl apply` has noted on the Job. None if that is missing or malformed."""
     try:
         applied = json.loads(job.annotations["kubectl.kubernetes.io/last-applied-configuration"])
         return dict(applied["spec"]) if isinstance(applied["spec"]["template"]["spec"], dict) else None
@@ -94,6 +102,7 @@ def _applied_spec(job: KubeJob) -> Json | None:
 
 
 def _copy_fields(source: Json, target: Json, names: Sequence[str]) -> None:
+    """Copy these fields. One that the source lacks is removed from the target."""
     for name in names:
         target.pop(name, None)
         if source.get(name):
@@ -101,8 +110,13 @@ def _copy_fields(source: Json, target: Json, names: Sequence[str]) -> None:
 
 
 def _remove_marks(template: Json) -> None:
+    """Remove Kueue's labels, annotations and scheduling gate of one admission from a pod template."""
     metadata = template.setdefault("metadata", {})
     for part in ("labels", "annotations"):
-        metadata[part] = {name: value for name, value in (metadata.get(part) or {}).items() if name not in _ADDED}
-    if gates := [gate for gate in template["spec"].pop("schedulingGates", None) or () if gate["name"] != _TOPOLOGY]:
+        metadata[part] = {
+            name: value for name, value in (metadata.get(part) or {}).items() if name not in _ADMISSION_MARKS
+        }
+    if gates := [
+        gate for gate in template["spec"].pop("schedulingGates", None) or () if gate["name"] != _TOPOLOGY_GATE
+    ]:
         template["spec"]["schedulingGates"] = gates

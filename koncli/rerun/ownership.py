@@ -1,7 +1,7 @@
-"""The objects that a Job owns, and their `ownerReferences` while the Job is replaced. Pure.
+"""Answers which objects a Job owns, and what their `ownerReferences` are while the Job is replaced. Does no I/O.
 
-Kubernetes deletes an object once all its owners are gone. So a dependent first loses its reference to the failed Job,
-and later gets one to the new Job.
+Kubernetes deletes an object once all its owners are gone. So a *dependent*, such as a ConfigMap that the Job `extract`
+owns, first loses its reference to the failed Job, and later gets one to the new Job.
 """
 
 from __future__ import annotations
@@ -15,21 +15,23 @@ if TYPE_CHECKING:
 
 
 class Owned(NamedTuple):
-    """An object of the namespace that has owners. `resource` is its kind as kubectl takes it: `deployment.apps`."""
+    """An object of the namespace that has owners."""
 
     resource: str
+    """Its kind as kubectl takes it, such as `deployment.apps`."""
     name: str
     uid: str
     owners: Sequence[Json]
 
 
 class Dependent(NamedTuple):
-    """An object that passes to the new Job. `flags` are `controller` and `blockOwnerDeletion` of its reference."""
+    """An object that passes to the new Job."""
 
     resource: str
     name: str
     uid: str
     flags: Json
+    """The fields `controller` and `blockOwnerDeletion` of its reference to the failed Job."""
 
     @property
     def id(self) -> str:
@@ -51,7 +53,7 @@ def dependents_of(job_uid: str, pod_uids: Collection[str], objects: Iterable[Own
 
 
 def without_owners(owners: Iterable[Json], uids: Collection[str]) -> list[Json]:
-    """Return the references to all other owners."""
+    """Return the owner references without those to these uids."""
     return [owner for owner in owners if owner["uid"] not in uids]
 
 

@@ -1,4 +1,16 @@
-"""Decide what a rerun reopens and starts again. Pure: `preflight` then tries the plan on the API server."""
+"""Answers what a rerun must start and reopen to repair some failed Jobs. Does no I/O of its own.
+
+The caller has *chosen* the Jobs. Their *victims* are the Jobs that have failed only because they waited for them. The
+method is a fixed point: add the closed objects at which the Jobs arrive, the gates that depend on those, and the Jobs
+that wait for any of them, until nothing is added. Then each Job is started, or is left alone with a reason. `preflight`
+later tries the plan on the API server.
+
+For example, `extract` fails, so `barrier/extracted` fails, and so does `load`, which waits there. The plan for
+`extract` reopens the barrier, and starts both Jobs.
+
+A *run* is one execution of a pipeline, such as tonight's. A Job is *due* if it has failed or does not exist. It is
+*superseded* if the `onConflict` of a mutex has ended it in favour of other work, and then it cannot run again.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +38,7 @@ if TYPE_CHECKING:
 
 _SUPERSEDED: Final = "was superseded, as the onConflict of its mutex asks"
 ROLLBACK: Final = "work that another run has overtaken cannot run again; to roll back to it, create it as a new run"
+"""The hint for work that is superseded."""
 
 
 class Namespace(Protocol):
@@ -40,7 +53,7 @@ class Namespace(Protocol):
         """The gates that are not open."""
 
     def read(self, ref: ObjectRef, run: str) -> Status | None:
-        """Return the object that a pod of a run means by a name, if it exists."""
+        """Return the object that a pod of a run means by a name, if it exists. The run is the default key."""
 
     def history(self, status: Status) -> History:
         """Return the past of a closed object."""
@@ -51,15 +64,15 @@ class Namespace(Protocol):
 
 @dataclass(slots=True)
 class Start:
-    """A Job to start, and the indexes that it need not repeat. `note` says why it repeats others.
-
-    A Job that `is_victim` was not chosen by the caller: it has failed in its wait for one that was.
-    """
+    """A Job to start."""
 
     job: PipelineJob
     kept_indexes: set[int]
+    """The indexes of an Indexed Job that need not be repeated."""
     note: str = ""
+    """Why complete indexes are repeated all the same, if they are."""
     is_victim: bool = False
+    """True if the caller has not chosen the Job, and it has failed in its wait for a chosen one."""
 
     @property
     def reason(self) -> str:
@@ -74,10 +87,11 @@ class Start:
 
 
 class Reset(NamedTuple):
-    """An object that must wait for repeated work. A wait group gets back the `members` that no repeated Job adds."""
+    """A barrier, wait group or gate that must wait again for repeated work."""
 
     status: Status
     members: int = 0
+    """How many members to add to a wait group after its reset. 0 if a repeated Job adds them itself."""
 
     @property
     def reason(self) -> str:
@@ -87,26 +101,29 @@ class Reset(NamedTuple):
 
 @dataclass(slots=True)
 class Plan:
-    """The objects to `reopen`, the Jobs to `start`, and why other Jobs are `left` alone.
-
-    Of the Jobs that are left, the `postponed` can start once another Job has ended, and the `done` are deleted Jobs
-    that need no successor. `at_risk` are objects with `onFailure: Fail` that have not failed yet: the controller may
-    be about to report a failed Job. `going_on` are the Jobs of the repair that start, or have not ended.
-
-    A plan `from_start` also has objects to `reset`, and names the Jobs that it needs but that are `gone`.
-    """
+    """What a rerun does, and what it leaves alone."""
 
     reopen: list[Status] = field(default_factory=list)
+    """The failed objects, which must wait again."""
     start: list[Start] = field(default_factory=list)
     left: dict[str, str] = field(default_factory=dict)
+    """The name of each Job that is not started, with the reason."""
     postponed: list[str] = field(default_factory=list)
+    """The Jobs in `left` that can start once another Job has ended."""
     done: list[str] = field(default_factory=list)
+    """The Jobs in `left` that are deleted, and need no successor."""
     at_risk: list[Status] = field(default_factory=list)
+    """Objects with `onFailure: Fail` that have not failed yet. The controller may be about to report a failed Job."""
     going_on: list[PipelineJob] = field(default_factory=list)
+    """The Jobs of the repair that start, or have not ended."""
     restart: list[Restart] = field(default_factory=list)
+    """The locks of `hold-until` for which the new pods may queue again."""
     from_start: bool = False
+    """True for `--from-start`, which also repeats complete Jobs."""
     reset: list[Reset] = field(default_factory=list)
+    """With `from_start`, the objects that must forget their arrivals."""
     gone: list[str] = field(default_factory=list)
+    """With `from_start`, the Jobs that must be repeated, but are deleted."""
     warnings: list[str] = field(default_factory=list)
     refusal: KonductorError | None = None
     """Why work that the caller has chosen cannot run again."""
@@ -183,7 +200,7 @@ def make_plan(
 def _with_victims(
     namespace: Namespace, chosen: Sequence[PipelineJob]
 ) -> tuple[dict[str, PipelineJob], dict[ObjectRef, Status]]:
-    """Return the Jobs with all that they hold up, directly or not, and the closed objects in between."""
+    """Return the Jobs with all Jobs that they hold up, directly or not, and the closed objects in between."""
     jobs, runs = {job.name: job for job in chosen}, {job.run for job in chosen if job.run}
     candidates = [job for job in namespace.jobs.values() if not runs or not job.run or job.run in runs]
     closed: dict[ObjectRef, Status] = {}
@@ -202,7 +219,7 @@ def _with_victims(
 
 def _behind_superseded(namespace: Namespace, chosen: Sequence[PipelineJob]) -> tuple[dict[str, str], set[ObjectRef]]:
     """Return the superseded Jobs and their victims, each with the reason to leave it, and the objects in between."""
-    losers = [job for job in chosen if _is_loser(namespace, job)]
+    losers = [job for job in chosen if _is_superseded(namespace, job)]
     futile, closed = dict.fromkeys((job.name for job in losers), _SUPERSEDED), set[ObjectRef]()
     for loser in losers:
         jobs, statuses = _with_victims(namespace, [loser])
@@ -212,7 +229,8 @@ def _behind_superseded(namespace: Namespace, chosen: Sequence[PipelineJob]) -> t
     return futile, closed
 
 
-def _is_loser(namespace: Namespace, job: PipelineJob) -> bool:
+def _is_superseded(namespace: Namespace, job: PipelineJob) -> bool:
+    """Return whether `onConflict` has ended a Job, or would end its rerun."""
     if job.outcome == "Complete":  # it may have exited with 0 when it was stopped
         targets = _read_all(namespace, job.arrives, job.run).values()
         return any(row.job == job.name and row.is_superseded for status in targets for row in failures(status))
@@ -220,17 +238,17 @@ def _is_loser(namespace: Namespace, job: PipelineJob) -> bool:
 
 
 def _is_held_up(namespace: Namespace, job: PipelineJob, closed: Collection[ObjectRef]) -> bool:
-    """Tell if a Job waits for one of the closed objects, or has failed in that wait."""
+    """Return whether a Job waits for one of the closed objects, or has failed in that wait."""
     if job.outcome == "Complete":
         return False
     waits = _waits_among(namespace, job, closed)
-    if job.is_active or job.deleted_ms is not None:  # the rerun that deleted it has decided already
+    if job.is_active or job.deleted_ms is not None:  # an interrupted rerun has decided to repeat it
         return bool(waits)
     return any(failed_in_wait(job, wait, namespace.history(status)) for wait, status in waits.items())
 
 
 def _is_behind(namespace: Namespace, job: PipelineJob, jobs: Mapping[str, PipelineJob]) -> bool:
-    """Tell if a Job's `wait-for` waits for one of these Jobs, or the Job has failed in that wait."""
+    """Return whether a Job's `wait-for` waits for one of these Jobs, or the Job has failed in that wait."""
     if job.outcome == "Complete":
         return False
     unmet_jobs = [jobs[name] for name in job.awaited_jobs & jobs.keys() if not has_succeeded(namespace, jobs[name])]
@@ -240,13 +258,13 @@ def _is_behind(namespace: Namespace, job: PipelineJob, jobs: Mapping[str, Pipeli
 
 
 def has_succeeded(namespace: Namespace, job: PipelineJob) -> bool:
-    """Tell if a Job is complete, and is not reported as failed. It may have exited with 0 when it was stopped."""
+    """Return whether a Job is complete, and is not reported as failed. A stopped Job may have exited with 0."""
     targets = _read_all(namespace, job.arrives, job.run).values()
     return job.outcome == "Complete" and not any(row.job == job.name for status in targets for row in failures(status))
 
 
 def _needs_others(namespace: Namespace, job: PipelineJob) -> bool:
-    """Tell if a Job has left its work undone, and only its manager or its manifest can start that work again."""
+    """Return whether a Job's work is undone, and only its manager, such as a JobSet, or its manifest can repeat it."""
     if last_attempt(namespace.jobs.values(), job) is not job:
         return False
     if job.outcome == "Complete":
@@ -255,7 +273,7 @@ def _needs_others(namespace: Namespace, job: PipelineJob) -> bool:
 
 
 def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> str:
-    """Return why a Job is not started again, or nothing."""
+    """Return why a Job is not started again, or ""."""
     if not job.is_due:
         return "is complete" if job.outcome else "has not ended"
     verdict = verdict_on(job, lambda ref: namespace.read(ref, ""))
@@ -272,7 +290,7 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
 
 
 def _note_failures(plan: Plan, statuses: Iterable[Status], jobs: Mapping[str, PipelineJob]) -> None:
-    """Say which of the reported failures the plan does not repair."""
+    """Add to `plan.left` the Jobs that the objects report as failed, but that the plan does not repair."""
     for status in statuses:
         for failure in (failure for failure in failures(status) if failure.job):
             if (job := jobs.get(failure.job)) is None:
@@ -306,4 +324,5 @@ def _read_all(namespace: Namespace, refs: Collection[ObjectRef], run: str) -> di
 
 
 def _waits_among(namespace: Namespace, job: PipelineJob, refs: Collection[ObjectRef]) -> dict[ObjectRef, Status]:
+    """Return the objects among `refs` that a Job waits for, by the names that the Job has for them."""
     return {wait: status for wait, status in _read_all(namespace, job.waits, job.run).items() if status.ref in refs}

@@ -1,4 +1,12 @@
-"""Try each step of a plan with a server-side dry run, and find what the failed Jobs own. Nothing is changed."""
+"""Answers whether the cluster would accept each step of a rerun's plan, before anything is changed.
+
+A rerun deletes a failed Job before it creates the successor. If an admission policy then refused the new Job or its
+pods, the run would be left without either. So each step is first tried as a server-side dry run. The preflight also
+finds the *dependents*, the objects that a failed Job owns and that must pass to its successor.
+
+A *kept index* is a complete index of an Indexed Job that is not repeated. Its new pod gets a *stand-in* container that
+does no work.
+"""
 
 from __future__ import annotations
 
@@ -25,29 +33,26 @@ if TYPE_CHECKING:
     from koncli.rerun.state import ClusterState
     from konductor_core.values.kube_objects import KubePod
 
-_STAND_IN: Final = "konductor-done-before"
+_STAND_IN_CONTAINER: Final = "konductor-done-before"
 """The container that the webhook puts in place of the work of a kept index."""
 _UNCHANGED: Final = "nothing was changed"
 
 
 @dataclass(slots=True)
 class Replacement:
-    """A Job, the `manifest` of its successor, the `pods` to delete, and the objects that pass to the successor.
-
-    There is no manifest if an interrupted rerun has created the successor already.
-    """
+    """What it takes to replace one Job with its successor."""
 
     job: PipelineJob
     manifest: Json | None = None
+    """The successor. None if an interrupted rerun has created it already."""
     pods: Sequence[KubePod] = ()
+    """The old pods to delete."""
     dependents: list[Dependent] = field(default_factory=list)
+    """The objects that pass to the successor."""
 
 
 class Preflight:
-    """Checks the Jobs of one plan. `warnings` say what it could not check, and what the rerun leaves behind.
-
-    A `dry_run` needs only the rights to read.
-    """
+    """Checks the Jobs of one plan. With `dry_run`, the caller needs only the rights to read."""
 
     def __init__(self, api: KubernetesApi, state: ClusterState, *, dry_run: bool, try_pods: bool) -> None:
         self._api = api
@@ -55,12 +60,15 @@ class Preflight:
         self._is_dry_run = dry_run
         self._tries_pods = try_pods
         self._owned: list[Owned] | None = None
+        """All objects of the namespace that have owners. None until they are first needed."""
         self.warnings: list[str] = []
+        """What could not be checked, and what the rerun leaves behind."""
 
     def check(self, starts: Sequence[Start], left: Sequence[str]) -> list[Replacement]:
-        """Return the steps that are known to work. A start loses the indexes that cannot be kept.
+        """Return the replacements, which are known to work. A `Start` loses the indexes that cannot be kept.
 
-        Raises `Denied` for a step that the cluster would refuse, and `Unavailable`.
+        `left` names the Jobs that are not started. Those that an interrupted rerun has created still get their
+        dependents. Raises `Denied` for a step that the cluster would refuse, and `Unavailable`.
         """
         state = self._state
         replaced_uids = {start.job.uid for start in starts} | {
@@ -86,6 +94,7 @@ class Preflight:
         return replacements + [Replacement(job, dependents=self._saved_dependents(job.name)) for job in successors]
 
     def _undo_admission(self, start: Start) -> None:
+        """Take back what Kueue has changed in a Job when it admitted the Job."""
         job = start.job
         if start.kept_indexes and kueue.chooses_completions(job):
             start.kept_indexes, start.note = set(), "repeats all indexes, as Kueue chooses their number"
@@ -119,7 +128,9 @@ class Preflight:
         job = start.job
         if start.kept_indexes:
             stand_in = self._try_pod(start, min(start.kept_indexes))
-            is_replaced = stand_in["spec"]["containers"][0]["name"] == _STAND_IN if stand_in else _is_injected(job)
+            is_replaced = (
+                stand_in["spec"]["containers"][0]["name"] == _STAND_IN_CONTAINER if stand_in else _is_injected(job)
+            )
             if not is_replaced:
                 start.kept_indexes, start.note = set(), "repeats all indexes, as the webhook does not change its pods"
         self._try_pod(start, next((index for index in job.indexes if index not in start.kept_indexes), 0))
@@ -148,6 +159,7 @@ class Preflight:
         return None
 
     def _find_dependents(self, replacement: Replacement) -> None:
+        """Add to a replacement the objects that its Job or the pods to delete own."""
         job = replacement.job
         if self._owned is None:
             self._owned, is_complete = self._api.owned_objects()
@@ -158,6 +170,7 @@ class Preflight:
         replacement.dependents += [dependent for dependent in owned if dependent.id not in known]
 
     def _may_delete_pods(self, job: PipelineJob) -> bool:
+        """Return whether the caller may delete a Job's pods. Raises `Denied` if the successor would adopt them."""
         try:
             self._api.delete_pods([job.pods[0].name], dry_run=True)
         except (Forbidden, Rejected) as error:
@@ -172,6 +185,8 @@ class Preflight:
         return True
 
     def _check_dependent(self, job: PipelineJob, dependent: Dependent) -> None:
+        """Raise `Denied` unless the caller may make the new Job the owner of a dependent."""
+
         def handed_over(owners: list[Json]) -> list[Json]:
             return with_job(without_owners(owners, {job.uid}), dependent, job.name, "dry-run")
 
@@ -189,7 +204,10 @@ class Preflight:
 
 
 def _is_injected(job: PipelineJob) -> bool:
-    """Tell without a dry run if the webhook changes the pods of the new Job. It has labelled the former ones."""
+    """Return whether the webhook will change the pods of the new Job, without a dry run.
+
+    The webhook has labelled the old pods if it changed them. If there are none, the annotations decide.
+    """
     annotations = trial_pod(job.manifest(), job.cron_job, 0)["metadata"]["annotations"]
     if not ParsedAnnotations.from_annotations(annotations).inject:
         return False
@@ -199,7 +217,11 @@ def _is_injected(job: PipelineJob) -> bool:
 
 
 def _fits_quota(message: str, part: str) -> bool:
-    """Tell if a request was refused for a quota whose limits are at least the amounts `requested`, or those `used`."""
+    """Return whether `message` is a refusal by a quota, and the amounts in its `part` are within the limits.
+
+    The message ends like `exceeded quota: q, requested: pods=1, used: pods=4, limited: pods=4`. `part` is `requested`
+    or `used`.
+    """
     parts = dict(re.findall(r"(requested|used|limited): (\S+)", message.partition("exceeded quota")[2]))
     try:
         amounts, limits = (dict(re.findall(r"([^,=]+)=([^,]+)", parts[name])) for name in (part, "limited"))

@@ -1,7 +1,11 @@
-"""Carry out a plan that has passed its preflight.
+"""Carries out the plan of a rerun, once `preflight` has tried it.
 
-Each step may be repeated, and the Jobs are saved before the first one. So the same command finishes a rerun that was
-interrupted anywhere, or that has lost a reply. At no moment does an object refer to an owner that is gone.
+The caller first deletes the failed Jobs, then reopens the objects, and then creates the new Jobs. A *dependent*, such
+as a ConfigMap that a failed Job owns, has no reference to that Job meanwhile. So at no moment does an object refer to
+an owner that is gone.
+
+Each step may be repeated, and the Jobs are saved in files before the first one. So the same command finishes a rerun
+that was interrupted anywhere, or that has lost a reply.
 """
 
 from __future__ import annotations
@@ -43,11 +47,12 @@ def delete_jobs(
     repair = sorted({*chosen, *(step.job.name for step in steps)})
     for step in failed:
         job = step.job
-        body = {**job.body, "spec": job.submitted_spec}  # its Workload may be gone when the rerun continues
+        body = {**job.body, "spec": job.submitted_spec}  # Kueue's Workload may be gone when the rerun continues
         saved.write(SavedJob(body, step.dependents, repair, job.work, now_ms, from_start, job.added_waits))
     for step in failed:
         uids = {step.job.uid, *(pod.uid for pod in step.pods)}
-        for dependent in step.dependents:  # the garbage collector may not know a new kind or object yet
+        # Deleting with the policy Orphan is not enough: the garbage collector may not know a new kind or object yet.
+        for dependent in step.dependents:
             api.change_owners(dependent, partial(without_owners, uids=uids))
     for step in failed:
         api.delete_pods([pod.name for pod in step.pods])
@@ -57,7 +62,7 @@ def delete_jobs(
 
 
 def reopen(client: Konductor, plan: Plan, timeout: str | None) -> None:
-    """Let the objects wait again, and the holds start again.
+    """Let the objects wait again, and let pods queue again for the locks of `hold-until`.
 
     Call it when no failed Job can fail the objects again, and before a new Job waits for them.
     """
@@ -95,7 +100,10 @@ def create_jobs(api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacemen
 
 
 def _selected_first(steps: Sequence[Replacement]) -> list[Replacement]:
-    """Put each Job after those that it selects. Its pod would not wait for a Job that does not exist yet."""
+    """Put each Job after those that its `wait-for` selects by labels.
+
+    A selector would not wait for a Job that does not exist yet.
+    """
     ordered: list[Replacement] = []
     while steps:
         is_late = [any(step.job.has_selector_for(other.job, "Complete", FINISHED) for other in steps) for step in steps]

@@ -1,4 +1,13 @@
-"""Decide which holds a rerun starts again, and refuse to continue a run after another holder has had its lock. Pure."""
+"""Answers which holds a rerun starts again, and whether a run may continue after it has lost its lock.
+
+A *hold* is a lock that the Jobs of one *run* of a pipeline share until a barrier opens. Its *steps* are the Jobs or
+pods that have joined it. It is *overtaken* if another holder has had the lock since the hold ended. The method compares
+the steps in the hold's record with those that the plan repeats in full. Does no I/O of its own.
+
+For example, `migrate` has succeeded, `verify` has failed, and the hold has ended. If nobody has had the lock since,
+`verify` can continue the run. If another run has had it, what `migrate` did may no longer be there, so the rerun is
+refused unless it repeats `migrate` too.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +27,11 @@ if TYPE_CHECKING:
 
 
 def is_superseded(namespace: Namespace, hold: RunHold) -> bool:
-    """Tell if `onConflict` has ended the hold, or would end it or one of its failed Jobs."""
-    return may_run_again(_work_of(namespace, hold)) == "superseded"
+    """Return whether the `onConflict` of a mutex has ended the hold, or would end it or one of its failed Jobs."""
+    return may_run_again(_rerun_target(namespace, hold)) == "superseded"
 
 
-def _work_of(namespace: Namespace, hold: RunHold) -> RerunTarget:
+def _rerun_target(namespace: Namespace, hold: RunHold) -> RerunTarget:
     jobs = hold.members(job for job in namespace.jobs.values() if job.is_due)
     return RerunTarget(
         namespace=hold.barrier.namespace,
@@ -48,12 +57,12 @@ def restart_holds(namespace: Namespace, plan: Plan, holds: Sequence[RunHold], *,
             continue
         if barrier and barrier.phase == "Failed" and barrier not in plan.reopen:
             plan.reopen.insert(0, barrier)
-        if record.state in {"active", "waiting"} and not record.overtaken_by:
+        if record.state in {"active", "waiting"} and not record.overtaken_by:  # new pods can join it as it is
             continue
         steps = {job.work for job in hold.members(plan.starting.values())}
-        work = replace(_work_of(namespace, hold), steps=steps, whole_steps=_whole_steps(namespace, plan, hold))
-        anew = force or plan.from_start or all(step.name in work.whole_steps for step in record.steps)
-        if not anew and may_run_again(work) == "from-start":
+        target = replace(_rerun_target(namespace, hold), steps=steps, whole_steps=_whole_steps(namespace, plan, hold))
+        anew = force or plan.from_start or all(step.name in target.whole_steps for step in record.steps)
+        if not anew and may_run_again(target) == "from-start":
             overtaken = f"{hold.lock_name} went to {record.overtaken_by} after the hold {hold.barrier.id} had ended"
             if not _begins_with_first_step(namespace, hold):
                 raise Denied(
@@ -69,8 +78,8 @@ def _whole_steps(namespace: Namespace, plan: Plan, hold: RunHold) -> set[str]:
     """Return the steps that a plan repeats in full; none if an open object lets one step pass another."""
     jobs = hold.members(start.job for start in plan.start if not start.kept_indexes)
     for job in jobs:
-        fed = {ref for other in jobs if other is not job for ref in other.arrives}
-        for ref in job.waits & fed:
+        arrivals_of_others = {ref for other in jobs if other is not job for ref in other.arrives}
+        for ref in job.waits & arrivals_of_others:
             status = namespace.read(ref, job.run)
             if status and status.phase in {"Open", "Done"}:
                 return set()
@@ -78,7 +87,11 @@ def _whole_steps(namespace: Namespace, plan: Plan, hold: RunHold) -> set[str]:
 
 
 def _begins_with_first_step(namespace: Namespace, hold: RunHold) -> bool:
-    """Tell if Redis can be left to guard an overtaken hold: it admits the first step, which others start in full."""
+    """Return whether an overtaken hold will begin again with its whole first step, although the plan does not start it.
+
+    Redis can then be left to guard the hold, because it admits the first step. So it is enough that no later step is a
+    Job, and that any Job of the first step has not ended and has no complete index.
+    """
     steps = hold.record.steps
     if not steps or not steps[0].name or any(step.job for step in steps[1:]):
         return False

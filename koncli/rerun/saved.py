@@ -1,6 +1,7 @@
-"""Keep each Job in a file while it is replaced, so that an interrupted rerun can continue.
+"""Keeps each Job in a file while a rerun replaces it, so that an interrupted rerun can continue.
 
-A file has the Job with its status, and under `rerun` what else is needed. Earlier releases wrote only the Job.
+A Job is deleted before its successor is created, and meanwhile the file is its only copy. The file has the Job with its
+status, and under `rerun` what else is needed. A file of an earlier release has only the Job.
 """
 
 from __future__ import annotations
@@ -24,18 +25,21 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class SavedJob:
-    """A failed Job that is being replaced. `repair` names all Jobs of its rerun, which began at `at_ms`.
-
-    `work` is what its pods said that it does. `from_start` is the option of its rerun.
-    """
+    """A failed Job that is being replaced."""
 
     body: Json
     dependents: Sequence[Dependent] = ()
+    """The objects that the Job owned, and that pass to its successor."""
     repair: Sequence[str] = ()
+    """The names of all Jobs of its rerun."""
     work: str = ""
+    """The name that the Job shares with its other attempts, as its pods had it."""
     at_ms: int = 0
+    """When its rerun began."""
     from_start: bool = False
+    """True if its rerun has `--from-start`."""
     added_waits: Sequence[str] = ()
+    """The names of the Jobs that its successor gets in its `wait-for`."""
 
 
 class SavedJobs:
@@ -52,17 +56,17 @@ class SavedJobs:
             try:
                 with suppress(FileNotFoundError):  # another rerun has finished
                     body = json.loads(file.read_text(encoding="utf-8"))
-                    more = body.pop("rerun", {})
-                    dependents = [Dependent(*row) for row in more.get("dependents", ())]
-                    at_ms = more.get("atMs") or int(file.stat().st_mtime * 1000)
+                    rerun_fields = body.pop("rerun", {})
+                    dependents = [Dependent(*row) for row in rerun_fields.get("dependents", ())]
+                    at_ms = rerun_fields.get("atMs") or int(file.stat().st_mtime * 1000)
                     saved[body["metadata"]["name"]] = SavedJob(
                         body,
                         dependents,
-                        more.get("repair", ()),
-                        more.get("work", ""),
+                        rerun_fields.get("repair", ()),
+                        rerun_fields.get("work", ""),
                         at_ms,
-                        more.get("fromStart", False),
-                        more.get("addedWaits", ()),
+                        rerun_fields.get("fromStart", False),
+                        rerun_fields.get("addedWaits", ()),
                     )
             except (OSError, ValueError, LookupError, TypeError, AttributeError) as error:
                 message = f"{file} should have the Job of an interrupted rerun, but cannot be read: {error}"
@@ -72,7 +76,7 @@ class SavedJobs:
     def write(self, job: SavedJob) -> None:
         """Save a Job so that it outlasts a crash of the machine. Raises `KonductorError`."""
         name = job.body["metadata"]["name"]
-        more = {
+        rerun_fields = {
             "dependents": job.dependents,
             "repair": job.repair,
             "work": job.work,
@@ -84,7 +88,7 @@ class SavedJobs:
         try:
             self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             with draft.open("w", encoding="utf-8") as file:
-                json.dump({**job.body, "rerun": more}, file)
+                json.dump({**job.body, "rerun": rerun_fields}, file)
                 file.flush()
                 os.fsync(file.fileno())
             draft.replace(self._folder / f"{name}.json")

@@ -1,4 +1,12 @@
-"""Read what a rerun starts from: the Jobs of the cluster and of an interrupted rerun, and the objects in Redis."""
+"""Reads what a rerun starts from: the Jobs of the cluster and of an interrupted rerun, and the objects in Redis.
+
+It also answers which Jobs the command line names. `koncli rerun --run 2026-12-17` gets `of_run`, and
+`koncli rerun job/extract` gets `of_job`.
+
+A *run* is one execution of a pipeline, and the default *key* of a keyed *latch*: a barrier, gate, wait group or Once. A
+*hold* is a lock that Jobs share until a barrier opens, and its *steps* are the Jobs or pods that have joined it. The
+*attempts* at one *work* are a Job and the Jobs that repeat it.
+"""
 
 from __future__ import annotations
 
@@ -41,18 +49,17 @@ if TYPE_CHECKING:
 ARRIVALS_READ: Final = 20_000
 """The most arrivals that Redis lists of one object."""
 EVENTS_READ: Final = 1_000
+"""The most events that are read of one object."""
 
 
 class ClusterState:
-    """One namespace. `jobs` are by name, and `objects` are the keys of the `run`, if one is given, or a named barrier.
-
-    `not_rerunnable` says of failed Jobs why they cannot be started again. `bodies` are the Jobs that exist.
-    """
+    """The Jobs and objects of one namespace. Jobs are read once, and each object when it is first asked for."""
 
     def __init__(self, api: KubernetesApi, saved: Mapping[str, SavedJob], client: Konductor, run: str) -> None:
         self._client = client
         self._run = run
         self._named_holds: list[RunHold] = []
+        """The holds that the command line names, as `of_run` or `of_hold` has found them."""
         self.namespace = client.namespace
         self._cron_jobs = api.cron_jobs()
         snapshot = client.driver.run(read_namespace_snapshot(client.namespace))
@@ -65,10 +72,15 @@ class ClusterState:
             status.ref for status in self._listed if status.kind.opens and status.spec.keyed and not status.key
         ]
         self.objects = self.latches_of(run) if run else []
+        """The objects that the command line names: the keys of the run, or the barrier of a hold."""
         self.saved = saved
+        """The Jobs that an interrupted rerun has saved in files, by name."""
         self.bodies = api.jobs()
+        """The Jobs that exist in the cluster, by name."""
         self.jobs: dict[str, PipelineJob] = {}
+        """The Jobs by name: existing ones, saved ones, and deleted failed ones that their CronJob can make again."""
         self.not_rerunnable: dict[str, str] = {}
+        """For each Job that is invalid, or is deleted and cannot be made again, why it cannot be started."""
         self._add_jobs(api.pods())
         for failure in (failure for status in (*self._listed, *self.objects) for failure in failures(status)):
             if failure.job and failure.job not in self.jobs and failure.job not in self.not_rerunnable:
@@ -105,18 +117,18 @@ class ClusterState:
         return [status for status in self._listed if status.kind.opens and not (status.spec.keyed or status.key)]
 
     def is_replaced(self, name: str) -> bool:
-        """Tell if an interrupted rerun has created the successor of a Job."""
+        """Return whether an interrupted rerun has created the successor of a Job."""
         saved, job = self.saved.get(name), self.jobs.get(name)
         return bool(saved and job and job.uid != saved.body["metadata"]["uid"])
 
     def holds_of(self, jobs: Iterable[PipelineJob]) -> list[RunHold]:
         """Return the holds of these Jobs and those that `of_run` or `of_hold` has found, at each of their locks."""
         barriers = {job.hold for job in jobs} | {hold.barrier for hold in self._named_holds}
-        places = {(hold.barrier, hold.lock) for hold in self._named_holds}
+        barriers_and_locks = {(hold.barrier, hold.lock) for hold in self._named_holds}
         for job in self.jobs.values():
             if job.hold and job.hold in barriers:
-                places |= {(job.hold, lock) for lock in job.locks}
-        return self._read_holds(places)
+                barriers_and_locks |= {(job.hold, lock) for lock in job.locks}
+        return self._read_holds(barriers_and_locks)
 
     def barrier_of_step(self, job: str) -> ObjectRef | None:
         """Return the barrier of a hold that a Job has joined, even if the Job is gone."""
@@ -171,7 +183,7 @@ class ClusterState:
         return self._with_interrupted(jobs or [job])
 
     def _listed_holds(self) -> Iterator[RunHold]:
-        """Yield the holds until a barrier of this namespace that its locks list, and those of its hosts."""
+        """Yield the holds until a barrier of this namespace that its locks, or those of shared namespaces, list."""
         hosts = self._client.driver.run(read_hosts(self.namespace))
         for status in (*self._listed, *(status for host in hosts for status in host.statuses)):
             for record in status.holds if isinstance(status, PermitStatus) else ():
@@ -179,10 +191,10 @@ class ClusterState:
                 if end and not end.uid and end.ref.namespace == self.namespace:
                     yield RunHold(end.ref, ObjectRef.parse(record.lock, status.namespace), record)
 
-    def _read_holds(self, places: Iterable[tuple[ObjectRef, ObjectRef]]) -> list[RunHold]:
+    def _read_holds(self, barriers_and_locks: Iterable[tuple[ObjectRef, ObjectRef]]) -> list[RunHold]:
         """Return the records that exist for these pairs of a barrier and a lock."""
         holds = []
-        for barrier, lock in sorted(places):
+        for barrier, lock in sorted(barriers_and_locks):
             holder = holder_in(lock.namespace, self.namespace, barrier.id)
             with suppress(NotFound, InvalidInput, NotShared):  # the new pods report a lock that they cannot use
                 if record := self._client.driver.run(read_hold(keys_of(lock), holder)):
@@ -190,12 +202,16 @@ class ClusterState:
         return holds
 
     def _with_interrupted(self, jobs: list[PipelineJob], *more_names: str) -> list[PipelineJob]:
-        """Add the Jobs that an interrupted rerun of these was to replace. It has destroyed the proof of their waits."""
+        """Return the Jobs, with those that an interrupted rerun of them or of `more_names` was to replace.
+
+        That rerun may have deleted the pods which showed that those Jobs had failed in their waits.
+        """
         names = {*(job.name for job in jobs), *more_names}
         others = (name for name, saved in self.saved.items() if names.intersection(saved.repair) and name not in names)
         return [*jobs, *(self.jobs[name] for name in others if name in self.jobs)]
 
     def _add_jobs(self, pods: list[Json]) -> None:
+        """Add the existing Jobs, and the saved Jobs that an interrupted rerun has deleted."""
         pods_by_job = defaultdict(list)
         for pod in map(KubePod, pods):
             pods_by_job[pod.controlling_job.uid].append(pod)
@@ -215,7 +231,7 @@ class ClusterState:
                 self.not_rerunnable[name] = f"cannot start: {error.message}"
 
     def _add_deleted(self, failure: Failure) -> None:
-        """Make a failed Job that was deleted from its CronJob again."""
+        """Add a deleted failed Job, made again from its CronJob. If that fails, note it as `not_rerunnable`."""
         try:
             check_name(failure.job)
             moment = time_of(failure.id.partition("/")[0], failure.cron_job)
@@ -234,6 +250,7 @@ class ClusterState:
                     yield from self._client.driver.run(read_keys(keys_of(ref), 0, LATEST_READ, items=500)).statuses
 
     def _unknown(self, what: str, name: str, known: Collection[str]) -> NotFound:
+        """Return the error for a name that does not exist, with a similar name as its hint."""
         namespace, guess = self._client.namespace, did_you_mean(name, known)
         hint = f"did you mean {guess}?" if guess else f"koncli explain -n {namespace} shows what has failed"
         return NotFound(f"namespace {namespace} has no {what} {quoted(name)}", hint=hint)

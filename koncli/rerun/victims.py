@@ -1,7 +1,14 @@
-"""Decide whether a Job has failed in its wait for an object, and so because of the Jobs that keep it closed. Pure.
+"""Answers whether a Job has failed in its wait for an object, and so because of the Jobs that keep it closed.
 
-A rerun starts such a victim without being asked to. A Job that may have failed for a reason of its own is left alone:
-it may have done half of its work.
+A rerun starts such a *victim* without being asked to. A Job that may have failed for a reason of its own is left alone,
+because it may have done half of its work.
+
+The method uses the best evidence that is left: the controller's report on a deleted Job, else the last failed pods,
+else the times at which the Job ran and the object was closed. For example, `load` is a victim of `barrier/extracted` if
+Konductor's init container has failed in the wait for that barrier. It is none if its own program has crashed.
+
+The module also tells whether a Job is *superseded*: ended by the `onConflict` of a mutex. An *epoch* of an object
+begins when it is created or reset. Does no I/O of its own.
 """
 
 from __future__ import annotations
@@ -31,23 +38,25 @@ if TYPE_CHECKING:
 _CREATION_LAG_MS: Final = 5_000
 """An object and a Job that are applied together begin at most this far apart."""
 _OPENINGS: Final = frozenset({"opened", "done"})
+"""The types of the events with which an object opens."""
 _EPOCH_STARTS: Final = frozenset({"created", "replaced", "reset"})
 
 
 class History(NamedTuple):
-    """The past of a closed object, in ms since 1970. No wait that began after `closed_ms` has got past it.
-
-    `failed_waiters` are the pods whose waits its failure has ended. It `was_reopened` if it had failed earlier.
-    """
+    """The past of a closed object. Times are in ms since 1970."""
 
     epoch_ms: int
+    """When the object was created or last reset, rounded down to a second."""
     closed_ms: int
+    """Since when it has been closed. No wait that began later has got past it."""
     has_failed: bool
     failed_waiters: frozenset[str]
+    """The pods whose waits its failure has ended."""
     was_reopened: bool = False
+    """True if it had failed earlier, and was reopened."""
 
     def explains(self, exit_code: int) -> bool:
-        """Tell if a wait for the object can have ended with an exit code. Other programs use the same ones."""
+        """Return whether a wait for the object can have ended with an exit code. Other programs use these codes too."""
         has_ever_failed = self.has_failed or self.was_reopened
         return exit_code == WaitTimeout.exit_code or (exit_code == Failed.exit_code and has_ever_failed)
 
@@ -62,7 +71,7 @@ class History(NamedTuple):
         closed_ms = status.created_ms if was_reset else parent.created_ms - _CREATION_LAG_MS
         is_open, waiters = False, set[str]()
         for event in events:
-            if event.type == "waited":
+            if event.type == "waited":  # a wait has ended
                 waiters |= set() if is_open else {event.who}
                 continue
             if is_open or event.type in _OPENINGS:
@@ -74,7 +83,7 @@ class History(NamedTuple):
 
 
 def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
-    """Tell if a failed Job has failed in one of its `waits`, in the present epoch of that object."""
+    """Return whether a failed Job has failed in one of its `waits`, in the present epoch of that object."""
     if job.ended_ms < history.epoch_ms:
         return False
     if job.failure and job.failure.container:
@@ -89,7 +98,7 @@ def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
 
 
 def failed_behind(job: PipelineJob, awaited: PipelineJob) -> bool:
-    """Tell if a failed Job has failed in its `wait-for`, which names a Job that has not succeeded."""
+    """Return whether a failed Job has failed in its `wait-for`, which names a Job that has not succeeded."""
     if job.ended_ms < awaited.first_created_ms:
         return False
     pods = _last_failed_pods(job.pods)
@@ -100,38 +109,41 @@ def failed_behind(job: PipelineJob, awaited: PipelineJob) -> bool:
 
 
 def is_gated(pod: KubePod) -> bool:
-    """Tell if a pod has never got past Konductor's scheduling gate."""
+    """Return whether a pod has never got past Konductor's scheduling gate."""
     return {"name": SCHEDULING_GATE} in (pod.spec.get("schedulingGates") or ())
 
 
 def verdict_on(job: PipelineJob, read: Callable[[ObjectRef], Status | None]) -> Verdict:
-    """Tell if a Job may run again. `restarts` asks about its hold, once the plan has all Jobs."""
+    """Return whether and how a Job may run again. `restarts` judges its `hold-until` once the plan has all Jobs."""
     moment = scheduled_time(job.metadata, job.cron_job)
-    work = RerunTarget(
+    target = RerunTarget(
         namespace=job.namespace,
-        was_superseded=_has_lost(job, read),
+        was_superseded=_was_ended_by_on_conflict(job, read),
         is_managed=bool(job.manager) or not job.is_last_try,
         time_ms=0 if isinstance(moment, str) else int(moment.timestamp()) * 1000,
         locks=[*map(read, job.mutexes)],
         hold=job.hold.id if job.hold else "",
     )
-    return may_run_again(work)
+    return may_run_again(target)
 
 
 def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None]) -> bool:
-    """Tell if `onConflict` has ended a Job, or would end its rerun."""
+    """Return whether `onConflict` has ended a Job, or would end its rerun."""
     return verdict_on(job, read) == "superseded"
 
 
-def _has_lost(job: PipelineJob, read: Callable[[ObjectRef], Status | None]) -> bool:
-    """Tell if `onConflict` has ended a Job: by the controller's report, its last pods or its failure policy."""
+def _was_ended_by_on_conflict(job: PipelineJob, read: Callable[[ObjectRef], Status | None]) -> bool:
+    """Return whether `onConflict` has ended a Job, by the controller's report, its last pods or its failure policy."""
     if job.failure:
         return job.failure.is_superseded
     pods = _last_failed_pods(job.pods)
     if any(map(is_superseded, pods)) or re.match(f"Container {ACQUIRER} .* code {Superseded.exit_code} ", job.message):
         return True
-    ended = {each.container for each in map(exit_of, pods) if each.code == Superseded.exit_code}
-    commands = (command_of(container) for container in job.template.app_containers if container["name"] in ended)
+    # Any program may exit with that code. It counts only if the container's command locks a mutex that can supersede.
+    container_names = {pod_exit.container for pod_exit in map(exit_of, pods) if pod_exit.code == Superseded.exit_code}
+    commands = (
+        command_of(container) for container in job.template.app_containers if container["name"] in container_names
+    )
     steps = (step for words in commands for step in steps_of(words, job.namespace) if step.verb == "acquire")
     mutexes = (read(ref.parent) for step in steps for ref in step.objects if ref.kind == Kind.MUTEX)
     return any(isinstance(status, MutexStatus) and status.spec.on_conflict != "Queue" for status in mutexes)
@@ -145,6 +157,7 @@ def _last_failed_pods(pods: Sequence[KubePod]) -> list[KubePod]:
 
 
 def _pod_failed_in_wait(job: PipelineJob, pod: KubePod, wait: ObjectRef, history: History) -> bool:
+    """Return whether a pod has failed in a wait: behind its scheduling gate, or in its first failed container."""
     if is_gated(pod):
         return wait in job.annotated_waits and _is_about(pod.status.get("message") or "", wait)
     containers = {container["name"]: container for container in (*pod.init_containers, *pod.app_containers)}
@@ -162,7 +175,7 @@ def _pod_failed_in_wait(job: PipelineJob, pod: KubePod, wait: ObjectRef, history
 
 
 def _reported_in_wait(job: PipelineJob, wait: ObjectRef, history: History, container: str, exit_code: int) -> bool:
-    """Judge a deleted Job by the container and the exit code that the controller has reported."""
+    """Return whether a deleted Job has failed in a wait, by the container and exit code in the controller's report."""
     if container.startswith(("konductor-wait-", "konductor-acquire")):
         return wait in job.annotated_waits
     if container in {RELEASER, INIT_DONE}:  # a lost lease has the exit code of a failed wait
@@ -176,6 +189,6 @@ def _calls_wait(container: Json, wait: ObjectRef) -> bool:
 
 
 def _is_about(message: str, wait: ObjectRef) -> bool:
-    """Tell if an error may be that of one wait. One container does several waits, and may acquire after them."""
+    """Return whether an error may be that of one wait. One container does several waits, and may acquire after them."""
     named = legacy.object_in(legacy.last_error(message) or message)
     return not named or f"{named}/".startswith(f"{wait.parent.id}/")

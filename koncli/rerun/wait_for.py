@@ -1,7 +1,10 @@
-"""Check the new Jobs of a rerun against the Jobs in their `wait-for`. Pure.
+"""Answers whether the `wait-for` of a rerun's new Jobs would wait for ever, or pass too early. Does no I/O.
 
-A new Job does not inherit what its predecessor has passed. It cannot pass a Job that is replaced with it either,
-because a rerun deletes all old Jobs before it creates the first new one.
+A new Job does not inherit what its predecessor has passed, so each awaited Job is looked up again. For example, the new
+`load` waits for `job/extract`, which has succeeded but has since been deleted. The rerun warns of that.
+
+An awaited Job that is replaced in the same rerun needs no check, because a rerun deletes all old Jobs before it creates
+the first new one. A *run* is one execution of a pipeline, and a Job's *work* is the name that all its attempts share.
 """
 
 from __future__ import annotations
