@@ -24,6 +24,9 @@ ATTEMPTS: Final = 120
 PAUSE: Final = 0.5
 """Seconds between two attempts."""
 
+_PODS_PER_DELETION: Final = 500
+"""The most pods that one call of kubectl deletes."""
+_TRANSIENT_REASONS: Final = frozenset({"InternalError", "ServiceUnavailable", "Timeout", "TooManyRequests"})
 _NOT_SEARCHED: Final = frozenset(
     {
         "events",
@@ -38,6 +41,8 @@ _OWNERS_OUTPUT: Final = (
     r'{.metadata.ownerReferences}{"\n"}{end}'
 )
 """Makes kubectl print a line for each object: apiVersion, kind, name, uid and ownerReferences, separated by tabs."""
+_OWNERS_ROW: Final = re.compile(r"(?m)^(?:(\S+)/)?\w+\t(\w+)\t(.+)\t(\S+)\t(\[.*)$")
+"""Matches such a line if the object has owners, and captures its API group in place of its apiVersion."""
 _REPEAT_HINT: Final = "remove the cause, then repeat this command: it continues the repair"
 
 
@@ -56,7 +61,8 @@ class KubernetesApi:
     """
 
     def __init__(self, context: str, namespace: str, env: Mapping[str, str]) -> None:
-        self._kubectl = ("kubectl", *((f"--context={context}", "--request-timeout=60s") if context else ()))
+        options = (f"--context={context}", "--request-timeout=60s") if context else ()
+        self._kubectl = ("kubectl", *options)
         self._namespace = f"--namespace={namespace}"
         self._env = env
         self._jobs = f"/apis/batch/v1/namespaces/{namespace}/jobs"
@@ -93,7 +99,7 @@ class KubernetesApi:
             "get", ",".join(resources), self._namespace, f"--output={_OWNERS_OUTPUT}"
         )
         objects = []
-        for group, kind, name, uid, owners in re.findall(r"(?m)^(?:(\S+)/)?\w+\t(\w+)\t(.+)\t(\S+)\t(\[.*)$", rows):
+        for group, kind, name, uid, owners in _OWNERS_ROW.findall(rows):
             objects.append(Owned(f"{kind.lower()}.{group}".rstrip("."), name, uid, json.loads(owners)))
         return objects, is_discovered and is_listed
 
@@ -113,8 +119,8 @@ class KubernetesApi:
     def delete_pods(self, names: Sequence[str], *, dry_run: bool = False) -> None:
         """Delete pods and nothing that they own."""
         options = ("--cascade=orphan", "--wait=false", "--ignore-not-found", *_dry_run(dry_run=dry_run))
-        for first in range(0, len(names), 500):
-            self._run("delete", "pods", *names[first : first + 500], self._namespace, *options)
+        for first in range(0, len(names), _PODS_PER_DELETION):
+            self._run("delete", "pods", *names[first : first + _PODS_PER_DELETION], self._namespace, *options)
 
     def await_deletion(self, name: str, uid: str) -> None:
         """Wait until a deleted Job is gone."""
@@ -135,7 +141,8 @@ class KubernetesApi:
                     raise
                 problem = error
                 continue
-            if uid := job["metadata"]["uid"] if job else self._uid_of(name):
+            uid = job["metadata"]["uid"] if job else self._uid_of(name)  # no answer means that the name is taken
+            if uid:
                 return str(uid)
         raise problem
 
@@ -150,7 +157,8 @@ class KubernetesApi:
         for _ in _attempts():
             row = self._run("get", dependent.id, self._namespace, fields, harmless=("NotFound",))
             uid, version, owners = row.split("\t") if row else ("", "", "")
-            if not uid or (uid != dependent.uid and dependent.resource != "job.batch"):
+            is_other_object = uid != dependent.uid and dependent.resource != "job.batch"
+            if not uid or is_other_object:
                 return
             metadata = {"resourceVersion": version, "ownerReferences": change(json.loads(owners or "[]"))}
             patch = ("--type=merge", f"--patch={json.dumps({'metadata': metadata})}", *_dry_run(dry_run=dry_run))
@@ -168,7 +176,8 @@ class KubernetesApi:
         with NamedTemporaryFile("w", encoding="utf-8") as file:  # not stdin, which a login plugin may need
             json.dump(body, file)
             file.flush()
-            answer = self._run(verb, "--raw", path, *(() if body is None else ("-f", file.name)), harmless=harmless)
+            body_options = () if body is None else ("-f", file.name)
+            answer = self._run(verb, "--raw", path, *body_options, harmless=harmless)
         return dict(json.loads(answer or "{}"))
 
     def _run(self, *arguments: str, harmless: Sequence[str] = ()) -> str:
@@ -179,9 +188,10 @@ class KubernetesApi:
             lines = (error.messages or str(error)).splitlines()
         text = " ".join(line for line in lines if not line.startswith("Warning: "))
         answer = re.search(r"Error from server(?: \((\w+)\))?|The .* is invalid", text)
-        if answer is None or answer[1] in {"InternalError", "ServiceUnavailable", "Timeout", "TooManyRequests"}:
+        reason = answer[1] if answer else None
+        if answer is None or reason in _TRANSIENT_REASONS:
             raise Unavailable(one_line(text), hint=_REPEAT_HINT)
-        if answer[1] in harmless:
+        if reason in harmless:
             return ""
         if re.search(r'User ".*" cannot \w+ resource', text):
             hint = "a rerun needs to list Jobs, CronJobs and pods, and to get, create and delete Jobs"

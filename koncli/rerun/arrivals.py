@@ -61,6 +61,7 @@ class JobArrivals:
         job = self._job
         if job.waits & job.arrives:  # its pods wait for each other, so all must run again
             return set()
+        # A deleted Job has no status, so only arrivals on success can show which indexes have succeeded.
         arrivals_prove_success = not job.uid and job.arrive_on == "success"
         succeeded = job.indexes if arrivals_prove_success else job.complete_indexes
         return {index for index in succeeded if self._of_pod(index) is not None}
@@ -70,7 +71,8 @@ class JobArrivals:
 
         After a failure of the Job, that must be thanks to a later attempt, or to the success of its main containers.
         """
-        job, arrivals = self._job, self._of_all_work()
+        job = self._job
+        arrivals = self._of_all_work()
         if not arrivals:
             return False
         if not job.uid and not job.failure:  # the Job is gone, and no failure of it is known
@@ -103,7 +105,8 @@ class JobArrivals:
 
     def _of_pod(self, index: int | None) -> list[Arrival | Member] | None:
         """Return the arrivals of one index, or of a Job with one pod; None if one is missing."""
-        job, arrivals = self._job, []
+        job = self._job
+        arrivals = []
         default_ids = (job.work, job.name) if index is None else (f"{job.work}/{index}", f"{job.name}-{index}")
         for ref, given_id in job.arrival_ids(index).items():
             known = self._by_id_or_name[ref]

@@ -26,17 +26,20 @@ def check_scheduled(cron_job: Json, moment: datetime, now: datetime) -> None:
     A Job for a time outside the schedule would count at barriers beside the real Job of its run. A Job for a future
     time would take the real Job's name.
     """
-    name, spec, moment = cron_job["metadata"]["name"], cron_job["spec"], local_time(moment, cron_job)
+    name, spec = cron_job["metadata"]["name"], cron_job["spec"]
+    moment = local_time(moment, cron_job)
     schedule = f"the schedule {quoted(spec['schedule'])} of cronjob/{name}"
     try:
         before, after = nearest_times(cron_job, min(moment, now))
     except (ValueError, LookupError, OverflowError):
         raise InvalidInput(f"{schedule} cannot be read", hint="check the time yourself, and add --force") from None
     if moment > now:
-        problem, choices = "is in the future", [before]
+        problem = "is in the future"
+        choices = [before]
     elif before != moment.astimezone(UTC):
-        problem, choices = f"is not in {schedule} ({spec.get('timeZone') or 'UTC, as it has no timeZone'})", [before]
-        choices += [after] if after and after <= now else []
+        zone = spec.get("timeZone") or "UTC, as it has no timeZone"
+        problem = f"is not in {schedule} ({zone})"
+        choices = [before, after] if after and after <= now else [before]
     else:
         return
     nearest = " or ".join(local_time(choice, cron_job).isoformat() for choice in choices if choice)

@@ -60,6 +60,8 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
             f"{superseded[0]} is superseded, as the onConflict of its mutex asks, so the run cannot be repeated",
             hint=f"nothing was changed; {ROLLBACK}",
         )
+
+    # Find what lies between the seeds, and make sure that all of it will run in its order.
     graph = _Graph(state, seeds, holds)
     jobs, latches = graph.repeated()
     if not jobs and not holds:
@@ -72,6 +74,7 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
         # A Job that waits for nothing that is repeated would start at once, ahead of the earlier steps of its hold.
         if not force and graph.before[job.ref("Job")].isdisjoint(repeated):
             job.added_waits = _predecessors(job, jobs, holds)
+
     plan = make_plan(state, jobs, state.objects, all_indexes=True, force=force, from_start=True)
     if plan.postponed:
         name = plan.postponed[0]
@@ -121,7 +124,8 @@ class _Graph:
 
         A reset barrier or wait group needs all its arrivals again, so all Jobs that arrive there are repeated, too.
         """
-        nodes, size = set(self._seeds), 0
+        nodes = set(self._seeds)
+        size = 0
         while size != len(nodes):
             size = len(nodes)
             # What comes both after one of the nodes and before one lies between them.
@@ -242,9 +246,10 @@ def _predecessors(job: PipelineJob, jobs: Sequence[PipelineJob], holds: Sequence
     for hold in joined_holds:
         for step in takewhile(lambda step: not step.name or step.name not in own_and_later_steps, hold.record.steps):
             earlier = by_work.get(step.name)
+            # A step without a name is from release 0.2.0. A Job that ran beside this one need not be waited for.
             if not step.name or (earlier and not _was_created_after(job, earlier)):
                 continue
-            if job.is_active or not step.job:
+            if job.is_active or not step.job:  # this Job is not replaced, or the step is no Job that it could name
                 raise Denied(
                     f"job/{job.name} came after {step.name}, but has no wait that would keep this order",
                     hint=f"nothing was changed; delete the Job, run koncli rerun {hold.barrier.id} --from-start, and "

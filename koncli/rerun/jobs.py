@@ -78,8 +78,6 @@ class PipelineJob(KubeJob):
         noted_works = (pod.annotations[WORK] for pod in pods if pod.annotations.get(WORK))
         self.work: str = work or next(noted_works, None) or work_of(self.metadata, cron_job)
         """The name that all attempts share, by default as the webhook has noted it in the Job's pods."""
-        annotations = self.template.annotations
-        differs_by_index = any(JOB_INDEX in text for name, text in annotations.items() if name.startswith(PREFIX))
         self.annotated_waits: set[ObjectRef] = set()
         """The `waits` that come from annotations, and that a pod cannot pass while the object is closed."""
         self.waits: set[ObjectRef] = set()
@@ -93,11 +91,13 @@ class PipelineJob(KubeJob):
         """The objects that its annotations acquire."""
         mutexes_by_pod = []
         """The mutexes that the annotations of all its pods acquire."""
-        for index in self.indexes if differs_by_index and self.indexes else [0]:
+        for index in self._indexes_to_read():
             pod = pod_of(self, cron_job, index)
             requested = ParsedAnnotations.from_annotations(pod["metadata"]["annotations"])
             steps = list(called(pod["spec"], self.namespace))
-            self.run, self.arrive_on = requested.run, requested.arrive_on if requested.arrives else "command"
+            self.run = requested.run
+            self.arrive_on = requested.arrive_on if requested.arrives else "command"
+            """The annotation `arrive-on`, or `command` if no annotation makes the pods arrive."""
             self.is_last_try = requested.is_last_try
             for condition in requested.conditions:
                 self._add_condition(condition)
@@ -116,6 +116,12 @@ class PipelineJob(KubeJob):
         self.arrives = {ref for arrival_ids in self._arrival_ids for ref in arrival_ids}
         """The objects at which it arrives. The run is not filled in as their key."""
         self.mutexes = set.intersection(*mutexes_by_pod)
+
+    def _indexes_to_read(self) -> Sequence[int]:
+        """Return all indexes if Konductor's annotations contain the pod's index. Otherwise one pod stands for all."""
+        annotations = self.template.annotations
+        differs_by_index = any(JOB_INDEX in text for name, text in annotations.items() if name.startswith(PREFIX))
+        return self.indexes if differs_by_index and self.indexes else [0]
 
     def _add_condition(self, condition: Condition) -> None:
         """Note a condition of `wait-for` that puts the Job behind other work of its namespace."""
@@ -145,7 +151,8 @@ class PipelineJob(KubeJob):
     @classmethod
     def scheduled(cls, cron_job: Json, moment: datetime, failure: Failure | None = None) -> PipelineJob:
         """Return the Job that a CronJob would make for a time, or in place of the deleted Job of a `failure`."""
-        local, cron_metadata = local_time(moment, cron_job), cron_job["metadata"]
+        local = local_time(moment, cron_job)
+        cron_metadata = cron_job["metadata"]
         template = KubeObject(cron_job["spec"]["jobTemplate"])
         owner = {
             "apiVersion": "batch/v1",
@@ -216,7 +223,7 @@ class PipelineJob(KubeJob):
         spec = deepcopy(dict(self.present_spec() or self.submitted_spec))
         template = KubePod(spec["template"])
         labels, annotations = dict(template.labels), dict(template.annotations)
-        if not spec.get("manualSelector"):
+        if not spec.get("manualSelector"):  # the generated selector has the old Job's uid
             spec.pop("selector", None)
             labels = _without_controller_labels(labels)
         annotations.pop(DONE_INDEXES, None)
@@ -224,7 +231,7 @@ class PipelineJob(KubeJob):
             annotations[DONE_INDEXES] = ranges_text(kept_indexes)
         if self.added_waits:
             conditions = [annotations.get(Annotation.WAIT_FOR), *(f"job/{name}" for name in self.added_waits)]
-            annotations[str(Annotation.WAIT_FOR)] = ", ".join(filter(None, conditions))
+            annotations[str(Annotation.WAIT_FOR)] = ", ".join(condition for condition in conditions if condition)
         spec["template"]["metadata"] = {**template.metadata, "labels": labels, "annotations": annotations}
         metadata = {
             "name": self.name,
@@ -247,13 +254,16 @@ class PipelineJob(KubeJob):
             present = PipelineJob({**self.body, "spec": self.cron_job["spec"]["jobTemplate"]["spec"]}, self.cron_job)
         except InvalidInput:
             return None
-        shapes = [(job.run, job.arrives, job.completions, job.indexes) for job in (self, present)]
-        return present.spec if shapes[0] == shapes[1] else None
+        own_work, present_work = [(job.run, job.arrives, job.completions, job.indexes) for job in (self, present)]
+        return present.spec if own_work == present_work else None
 
     def _time_annotations(self) -> dict[str, str]:
         """Return the annotations that keep a Job in its run, however much later it is repeated."""
-        annotations = {FIRST_CREATED: created} if (created := self.metadata.get("creationTimestamp")) else {}
-        if SCHEDULED not in self.annotations and (moment := time_of(self.work, cron_job_of(self.metadata))):
+        created = self.metadata.get("creationTimestamp")
+        annotations = {FIRST_CREATED: created} if created else {}
+        if SCHEDULED in self.annotations:
+            return annotations
+        if moment := time_of(self.work, cron_job_of(self.metadata)):
             annotations |= {SCHEDULED: moment.isoformat(), BY_HAND: "manual"}
         return annotations
 

@@ -60,7 +60,8 @@ def as_submitted(job: KubeJob, workloads: Sequence[Json]) -> tuple[Json, str]:
             f"job/{job.name} has a prebuilt Workload, which Kueue does not admit again",
             hint="nothing was changed; delete the Job, and apply it with a new Workload",
         )
-    spec, warning = deepcopy(dict(job.spec)), ""
+    spec = deepcopy(dict(job.spec))
+    warning = ""
     template = spec["template"]
     if workloads:
         # An elastic Job has several Workloads, and its template names the last one.
@@ -82,7 +83,8 @@ def as_submitted(job: KubeJob, workloads: Sequence[Json]) -> tuple[Json, str]:
 
 def _restore(spec: Json, pod_set: Json, *, has_chosen_completions: bool) -> None:
     """Change a Job's spec back to the template and the count in the pod set of its Workload."""
-    template, submitted = spec["template"], deepcopy(pod_set["template"])
+    template = spec["template"]
+    submitted = deepcopy(pod_set["template"])
     _copy_fields(submitted.get("metadata") or {}, template.setdefault("metadata", {}), ("labels", "annotations"))
     _copy_fields(submitted["spec"], template["spec"], _PLACEMENT_FIELDS)
     spec["suspend"] = True
@@ -113,10 +115,8 @@ def _remove_marks(template: Json) -> None:
     """Remove Kueue's labels, annotations and scheduling gate of one admission from a pod template."""
     metadata = template.setdefault("metadata", {})
     for part in ("labels", "annotations"):
-        metadata[part] = {
-            name: value for name, value in (metadata.get(part) or {}).items() if name not in _ADMISSION_MARKS
-        }
-    if gates := [
-        gate for gate in template["spec"].pop("schedulingGates", None) or () if gate["name"] != _TOPOLOGY_GATE
-    ]:
-        template["spec"]["schedulingGates"] = gates
+        entries = metadata.get(part) or {}
+        metadata[part] = {name: value for name, value in entries.items() if name not in _ADMISSION_MARKS}
+    gates = template["spec"].pop("schedulingGates", None) or ()
+    if other_gates := [gate for gate in gates if gate["name"] != _TOPOLOGY_GATE]:
+        template["spec"]["schedulingGates"] = other_gates

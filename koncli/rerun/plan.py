@@ -80,6 +80,7 @@ class Start:
         job = self.job
         if job.outcome == "Complete":
             return "is complete, and is repeated"
+        # A Job without a uid is made from its CronJob, for a scheduled time.
         failed = "has failed in its wait" if self.is_victim else "has failed"
         why = f"{failed}: {job.reason}" if job.uid else f"for {job.annotations[SCHEDULED]}"
         detail = f"keeps indexes {ranges_text(self.kept_indexes)}" if self.kept_indexes else self.note
@@ -156,33 +157,39 @@ def make_plan(
     Raises `Denied` if a CronJob forbids it or a Job would start too early, unless `force` is given.
     """
     plan = Plan(from_start=from_start)
-    futile, closed = _behind_superseded(namespace, chosen)
+
+    # Superseded Jobs cannot run again, so their victims would wait in vain. Find the victims of the other Jobs.
+    futile, staying_closed = _behind_superseded(namespace, chosen)
     jobs, statuses = _with_victims(namespace, [job for job in chosen if job.name not in futile])
     plan.left = {name: why for name, why in futile.items() if name not in jobs}
     if futile:
         plan.warnings.append(ROLLBACK)
         plan.refusal = Denied(f"job/{next(iter(futile))} {_SUPERSEDED}", hint=ROLLBACK)
     plan.done = [job.name for job in chosen if job.name in plan.left and not job.exists]
-    for job in namespace.jobs.values():
-        if job.is_due and job.name not in jobs and (waits := _waits_among(namespace, job, statuses)):
-            awaited = next(iter(waits.values())).ref.id
-            plan.left.setdefault(job.name, f"has failed, but not in its wait for {awaited} in this run and epoch")
-    statuses |= {status.ref: status for status in objects if status.ref not in closed}
+    _note_other_waiters(namespace, plan, jobs, statuses)
+    statuses |= {status.ref: status for status in objects if status.ref not in staying_closed}
+
+    # Start or leave each Job, and collect the objects that the Jobs which go on will wait for.
     for job in jobs.values():
         arrivals = JobArrivals(job, _read_all(namespace, job.arrives, job.run))
         is_chosen = any(job is named for named in chosen)
-        why = "" if from_start and is_chosen and not job.is_active else _why_not(namespace, job, arrivals)
-        if why:
-            plan.left[job.name] = why
-            plan.done += [] if job.exists else [job.name]
+        must_repeat = from_start and is_chosen and not job.is_active
+        why_not = "" if must_repeat else _why_not(namespace, job, arrivals)
+        if why_not:
+            plan.left[job.name] = why_not
+            if not job.exists:
+                plan.done.append(job.name)
         else:
             kept_indexes = set() if all_indexes else arrivals.indexes_to_keep()
             plan.start.append(Start(job, kept_indexes, is_victim=not is_chosen))
-        if not why or job.is_active:
+        if not why_not or job.is_active:
             statuses |= {status.ref: status for status in _read_all(namespace, job.waits, job.run).values()}
             plan.going_on.append(job)
-            if job.hold and (barrier := namespace.read(job.hold.parent, job.hold.key)):
-                statuses[barrier.ref] = barrier
+            hold_barrier = namespace.read(job.hold.parent, job.hold.key) if job.hold else None
+            if hold_barrier:
+                statuses[hold_barrier.ref] = hold_barrier
+
+    # Refuse what must not start, and say what the plan cannot repair.
     if not force:
         _respect_forbid(namespace, plan)
         refuse_early_start(namespace.jobs, plan.starting)
@@ -190,42 +197,62 @@ def make_plan(
     _note_failures(plan, statuses.values(), jobs)
     if stranded := [job.name for job in chosen if job.name in plan.left and _needs_others(namespace, job)]:
         plan.refusal = plan.refusal or Denied(f"job/{stranded[0]} {plan.left[stranded[0]]}")
-    failed = [status for status in statuses.values() if status.phase == "Failed"]
-    plan.reopen = sorted(failed, key=lambda status: isinstance(status, GateStatus))  # gates depend on the others
-    counting = [status for status in statuses.values() if isinstance(status, BarrierStatus | WaitGroupStatus)]
-    plan.at_risk = [status for status in counting if status.spec.on_failure == "Fail" and status.phase == "Waiting"]
+    _add_reopenings(plan, statuses.values())
     return plan
+
+
+def _note_other_waiters(namespace: Namespace, plan: Plan, jobs: Collection[str], closed: Collection[ObjectRef]) -> None:
+    """Add to `plan.left` the due Jobs outside `jobs` that wait for a closed object, but are no victims."""
+    for job in namespace.jobs.values():
+        if not job.is_due or job.name in jobs:
+            continue
+        if waits := _waits_among(namespace, job, closed):
+            awaited = next(iter(waits.values())).ref.id
+            plan.left.setdefault(job.name, f"has failed, but not in its wait for {awaited} in this run and epoch")
+
+
+def _add_reopenings(plan: Plan, statuses: Collection[Status]) -> None:
+    """Plan to reopen those of the objects that have failed, or that may be about to."""
+    failed = [status for status in statuses if status.phase == "Failed"]
+    plan.reopen = sorted(failed, key=lambda status: isinstance(status, GateStatus))  # gates depend on the others
+    counting = [status for status in statuses if isinstance(status, BarrierStatus | WaitGroupStatus)]
+    plan.at_risk = [status for status in counting if status.spec.on_failure == "Fail" and status.phase == "Waiting"]
 
 
 def _with_victims(
     namespace: Namespace, chosen: Sequence[PipelineJob]
 ) -> tuple[dict[str, PipelineJob], dict[ObjectRef, Status]]:
     """Return the Jobs with all Jobs that they hold up, directly or not, and the closed objects in between."""
-    jobs, runs = {job.name: job for job in chosen}, {job.run for job in chosen if job.run}
+    jobs = {job.name: job for job in chosen}
+    runs = {job.run for job in chosen if job.run}
     candidates = [job for job in namespace.jobs.values() if not runs or not job.run or job.run in runs]
     closed: dict[ObjectRef, Status] = {}
     while True:
-        size = len(jobs) + len(closed)
+        size_before = len(jobs) + len(closed)
+        # Add the closed objects at which the Jobs arrive, and the gates with an unmet condition on any of them.
         for job in jobs.values():
             targets = _read_all(namespace, job.arrives, job.run).values()
             closed |= {status.ref: status for status in targets if status.phase not in {"Open", "Done"}}
         causes = {*closed, *(ObjectRef("Job", job.namespace, job.name) for job in jobs.values())}
         closed |= {gate.ref: gate for gate in namespace.gates if any(row.ref in causes for row in unmet(gate))}
+        # Add the Jobs that wait for these objects, and those whose `wait-for` waits for the Jobs.
         jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_held_up(namespace, job, closed)}
         jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_behind(namespace, job, jobs)}
-        if size == len(jobs) + len(closed):
+        if size_before == len(jobs) + len(closed):
             return jobs, closed
 
 
 def _behind_superseded(namespace: Namespace, chosen: Sequence[PipelineJob]) -> tuple[dict[str, str], set[ObjectRef]]:
     """Return the superseded Jobs and their victims, each with the reason to leave it, and the objects in between."""
     losers = [job for job in chosen if _is_superseded(namespace, job)]
-    futile, closed = dict.fromkeys((job.name for job in losers), _SUPERSEDED), set[ObjectRef]()
+    futile = {job.name: _SUPERSEDED for job in losers}
+    closed: set[ObjectRef] = set()
     for loser in losers:
         jobs, statuses = _with_victims(namespace, [loser])
         closed |= statuses.keys()
-        for job in (job for job in jobs.values() if job.is_due):
-            futile.setdefault(job.name, f"depends on job/{loser.name}, which was superseded")
+        for job in jobs.values():
+            if job.is_due:
+                futile.setdefault(job.name, f"depends on job/{loser.name}, which was superseded")
     return futile, closed
 
 
@@ -278,7 +305,8 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
         return "is complete" if job.outcome else "has not ended"
     verdict = verdict_on(job, lambda ref: namespace.read(ref, ""))
     if verdict == "by-its-manager":
-        return f"has failed, and belongs to {job.manager or 'a tool that retries it (last-try)'}: run that again"
+        manager = job.manager or "a tool that retries it (last-try)"
+        return f"has failed, and belongs to {manager}: run that again"
     if verdict == "superseded":
         return _SUPERSEDED
     last = last_attempt(namespace.jobs.values(), job)
@@ -292,8 +320,11 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
 def _note_failures(plan: Plan, statuses: Iterable[Status], jobs: Mapping[str, PipelineJob]) -> None:
     """Add to `plan.left` the Jobs that the objects report as failed, but that the plan does not repair."""
     for status in statuses:
-        for failure in (failure for failure in failures(status) if failure.job):
-            if (job := jobs.get(failure.job)) is None:
+        for failure in failures(status):
+            if not failure.job:
+                continue
+            job = jobs.get(failure.job)
+            if job is None:
                 plan.left.setdefault(failure.job, "has failed too, and needs a rerun of its own")
             elif job.outcome == "Complete" and job.name in plan.left:
                 again = "delete it and repeat this command" if job.cron_job else "create it anew from its manifest"
@@ -312,7 +343,8 @@ def _respect_forbid(namespace: Namespace, plan: Plan) -> None:
         if active := namespace.active_jobs(cron_job):
             message = f"job/{job.name} cannot start: {policy}, and job/{active[0]} has not ended"
             raise Denied(message, hint="repeat the command when it has ended, or add --force to run both at once")
-        if (first := started.setdefault(cron_job, job.name)) != job.name:
+        first = started.setdefault(cron_job, job.name)
+        if first != job.name:
             plan.start.remove(start)
             plan.postponed.append(job.name)
             plan.left[job.name] = f"needs a rerun once job/{first} has ended: {policy}"

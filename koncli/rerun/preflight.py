@@ -71,9 +71,8 @@ class Preflight:
         dependents. Raises `Denied` for a step that the cluster would refuse, and `Unavailable`.
         """
         state = self._state
-        replaced_uids = {start.job.uid for start in starts} | {
-            job.body["metadata"]["uid"] for job in state.saved.values()
-        }
+        replaced_uids = {start.job.uid for start in starts}
+        replaced_uids |= {job.body["metadata"]["uid"] for job in state.saved.values()}
         replacements = []
         for start in starts:
             job = start.job
@@ -81,14 +80,18 @@ class Preflight:
             self._check_pods(start)
             manifest = job.manifest(start.kept_indexes)
             metadata = manifest["metadata"]
+            # One of these Jobs may own another. A successor must not refer to an owner that is deleted.
             metadata["ownerReferences"] = without_owners(metadata["ownerReferences"], replaced_uids)
             replacement = Replacement(job, manifest, dependents=self._saved_dependents(job.name))
             may_replace = self._check_job(job, manifest)
             if job.exists:
-                replacement.pods = job.pods if job.pods and (not may_replace or self._may_delete_pods(job)) else ()
+                # A dry run without the rights to replace the Job shows the plan, and tries no further changes.
+                if job.pods and (not may_replace or self._may_delete_pods(job)):
+                    replacement.pods = job.pods
                 self._find_dependents(replacement)
-            for dependent in replacement.dependents if may_replace else ():
-                self._check_dependent(job, dependent)
+            if may_replace:
+                for dependent in replacement.dependents:
+                    self._check_dependent(job, dependent)
             replacements.append(replacement)
         successors = [state.jobs[name] for name in left if state.is_replaced(name)]
         return replacements + [Replacement(job, dependents=self._saved_dependents(job.name)) for job in successors]
@@ -118,7 +121,8 @@ class Preflight:
             self._warn("the new Jobs were not tried, and you cannot run this plan: you may not delete and create Jobs")
             return False
         except Rejected as error:
-            if not (job.uid and _fits_quota(error.message, "used")):  # the failed Job makes room for the new one
+            fits_once_old_job_is_deleted = bool(job.uid) and _fits_quota(error.message, "used")
+            if not fits_once_old_job_is_deleted:
                 message = f"job/{job.name} cannot be started: {error.message}"
                 raise Denied(message, hint=f"{_UNCHANGED}; remove the cause, then repeat this command") from None
         return True
@@ -133,7 +137,8 @@ class Preflight:
             )
             if not is_replaced:
                 start.kept_indexes, start.note = set(), "repeats all indexes, as the webhook does not change its pods"
-        self._try_pod(start, next((index for index in job.indexes if index not in start.kept_indexes), 0))
+        working_index = next((index for index in job.indexes if index not in start.kept_indexes), 0)
+        self._try_pod(start, working_index)
 
     def _try_pod(self, start: Start, index: int) -> Json | None:
         """Return a pod of the new Job as the cluster would store it; None if that cannot be tried now."""

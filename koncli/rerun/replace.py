@@ -69,7 +69,8 @@ def reopen(client: Konductor, plan: Plan, timeout: str | None) -> None:
     resets = {reset.status.ref: reset for reset in plan.reset}
     refs = dict.fromkeys([*resets, *(status.ref for status in (*plan.at_risk, *plan.reopen))])
     for ref in sorted(refs, key=lambda ref: ref.kind == Kind.GATE):  # gates depend on the others
-        name, key, reset = ref.name, ref.key or None, resets.get(ref)
+        name, key = ref.name, ref.key or None
+        reset = resets.get(ref)
         if ref.kind == Kind.BARRIER:
             barrier = client.barrier(name, key=key)
             if reset:

@@ -46,7 +46,8 @@ def restart_holds(namespace: Namespace, plan: Plan, holds: Sequence[RunHold], *,
     """Add the holds that have ended to a plan. Raises `Denied` if it continues an overtaken one without `force`."""
     superseded = {hold.barrier for hold in holds if is_superseded(namespace, hold)}
     for hold in holds:
-        record, barrier = hold.record, namespace.read(hold.barrier.parent, hold.barrier.key)
+        record = hold.record
+        barrier = namespace.read(hold.barrier.parent, hold.barrier.key)
         is_over = record.outcome == "Opened" or (barrier is not None and barrier.phase == "Open")
         if is_over and not plan.from_start:
             continue

@@ -82,9 +82,10 @@ class ClusterState:
         self.not_rerunnable: dict[str, str] = {}
         """For each Job that is invalid, or is deleted and cannot be made again, why it cannot be started."""
         self._add_jobs(api.pods())
-        for failure in (failure for status in (*self._listed, *self.objects) for failure in failures(status)):
-            if failure.job and failure.job not in self.jobs and failure.job not in self.not_rerunnable:
-                self._add_deleted(failure)
+        for status in (*self._listed, *self.objects):
+            for failure in failures(status):
+                if failure.job and failure.job not in self.jobs and failure.job not in self.not_rerunnable:
+                    self._add_deleted(failure)
         for job in self.jobs.values():
             job.resolve_selectors(self.jobs.values())
 
@@ -95,7 +96,9 @@ class ClusterState:
             with suppress(NotFound, InvalidInput, NotShared):
                 self._statuses[ref] = self._client.driver.run(_read_with_arrivals(ref))
         status = self._statuses[ref]
-        return self.read(ref._replace(key=run), "") if status and status.spec.keyed and run and not ref.key else status
+        if status and status.spec.keyed and run and not ref.key:  # the run is the default key
+            return self.read(ref._replace(key=run), "")
+        return status
 
     def history(self, status: Status) -> History:
         """Return the past of a closed object."""
@@ -186,9 +189,11 @@ class ClusterState:
         """Yield the holds until a barrier of this namespace that its locks, or those of shared namespaces, list."""
         hosts = self._client.driver.run(read_hosts(self.namespace))
         for status in (*self._listed, *(status for host in hosts for status in host.statuses)):
-            for record in status.holds if isinstance(status, PermitStatus) else ():
+            if not isinstance(status, PermitStatus):
+                continue
+            for record in status.holds:
                 end = HoldEnd.of(record.holder, status.namespace)
-                if end and not end.uid and end.ref.namespace == self.namespace:
+                if end and not end.uid and end.ref.namespace == self.namespace:  # an end with a uid is a Job
                     yield RunHold(end.ref, ObjectRef.parse(record.lock, status.namespace), record)
 
     def _read_holds(self, barriers_and_locks: Iterable[tuple[ObjectRef, ObjectRef]]) -> list[RunHold]:
@@ -215,8 +220,10 @@ class ClusterState:
         pods_by_job = defaultdict(list)
         for pod in map(KubePod, pods):
             pods_by_job[pod.controlling_job.uid].append(pod)
-        for name, body in ({name: saved.body for name, saved in self.saved.items()} | self.bodies).items():
-            job, saved = KubeJob(body), self.saved.get(name)
+        saved_bodies = {name: saved.body for name, saved in self.saved.items()}
+        for name, body in (saved_bodies | self.bodies).items():
+            job = KubeJob(body)
+            saved = self.saved.get(name)
             try:
                 self.jobs[name] = PipelineJob(
                     body,

@@ -69,10 +69,12 @@ class History(NamedTuple):
         starts = [event.type for event in events if event.type in _EPOCH_STARTS]
         was_reset = starts[-1:] == ["reset"]
         closed_ms = status.created_ms if was_reset else parent.created_ms - _CREATION_LAG_MS
-        is_open, waiters = False, set[str]()
+        is_open = False
+        waiters: set[str] = set()
         for event in events:
             if event.type == "waited":  # a wait has ended
-                waiters |= set() if is_open else {event.who}
+                if not is_open:
+                    waiters.add(event.who)
                 continue
             if is_open or event.type in _OPENINGS:
                 closed_ms = max(closed_ms, event.at_ms)
@@ -121,7 +123,7 @@ def verdict_on(job: PipelineJob, read: Callable[[ObjectRef], Status | None]) -> 
         was_superseded=_was_ended_by_on_conflict(job, read),
         is_managed=bool(job.manager) or not job.is_last_try,
         time_ms=0 if isinstance(moment, str) else int(moment.timestamp()) * 1000,
-        locks=[*map(read, job.mutexes)],
+        locks=[read(mutex) for mutex in job.mutexes],
         hold=job.hold.id if job.hold else "",
     )
     return may_run_again(target)
@@ -162,7 +164,8 @@ def _pod_failed_in_wait(job: PipelineJob, pod: KubePod, wait: ObjectRef, history
         return wait in job.annotated_waits and _is_about(pod.status.get("message") or "", wait)
     containers = {container["name"]: container for container in (*pod.init_containers, *pod.app_containers)}
     for state in (*pod.init_statuses, *pod.app_statuses):
-        container, end = containers[state["name"]], state["state"].get("terminated", {})
+        container = containers[state["name"]]
+        end = state["state"].get("terminated", {})
         if not end.get("exitCode") or container.get("restartPolicy") == "Always":  # a sidecar fails no pod
             continue
         if is_own_container(container["name"]):

@@ -25,7 +25,8 @@ def futile_waits(jobs: Mapping[str, PipelineJob], starting: Mapping[str, Pipelin
     """Yield a warning for each Job that a new Job would wait for until someone acts."""
     for job in starting.values():
         for name in sorted(job.awaited_jobs - starting.keys()):
-            awaited, waits = jobs.get(name), f"job/{job.name} will wait for job/{name}"
+            awaited = jobs.get(name)
+            waits = f"job/{job.name} will wait for job/{name}"
             if awaited is None or not awaited.exists:
                 yield f"{waits}, which is gone: apply its manifest again"
             elif not is_of_run(awaited.run, job.run, is_selected=False):
@@ -42,7 +43,9 @@ def refuse_early_start(jobs: Mapping[str, PipelineJob], starting: Mapping[str, P
     for job in starting.values():
         for name in sorted(job.awaited_jobs - starting.keys()):
             awaited = jobs.get(name)
-            if awaited and awaited.outcome == "Complete" and (repeat := repeats.get((awaited.work, awaited.run))):
+            if not awaited or awaited.outcome != "Complete":
+                continue
+            if repeat := repeats.get((awaited.work, awaited.run)):
                 raise Denied(
                     f"job/{job.name} would pass job/{name} while job/{repeat.name} repeats its work",
                     hint="nothing was changed; rerun the Jobs one after the other, or add --force to start both",
