@@ -9,7 +9,7 @@ result is that of the best of all orders of events. Programs are assumed to succ
 workload in turn unless the caller says that it is `taken`. What cannot be reached even so can never be reached.
 
 For example, Job `extract` arrives at barrier `ready`, which expects one arrival, and Job `load` waits for it. First
-`extract` does its step, then `ready` opens, and then `load` does its step. If `extract` also waited for `ready`, both
+`extract` does its step, then `ready` opens, and then `load` does its step. If `extract` first waited for `ready`, both
 Jobs would stay at zero steps.
 """
 
