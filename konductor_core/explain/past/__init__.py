@@ -1,6 +1,8 @@
-"""The past, made from the histories of objects.
+"""Explains the past, from the events that Redis keeps for each object.
 
-`activities` plays one history, `wait_for` adds what the origins of pods tell, and `history` joins them. `runs` finds
-the activities that belong together, `critical_path` what decided a run's end, `work` when its pods worked, and
-`load` the use of a semaphore.
+- `activities` replays one object's events as waits, leases and arrivals, and `activity_text` describes those.
+- `wait_for` adds the waits of `wait-for`, and `history` joins all activities of a namespace.
+- `runs` groups the activities by execution of a pipeline. `critical_path` finds what decided when such a run ended,
+  and `work` when its pods worked.
+- `load` has the use of a semaphore over time. `leases` and `lease_history` list who has held a lock.
 """

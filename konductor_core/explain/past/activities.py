@@ -1,4 +1,13 @@
-"""Plays the events of one object, and finds what pods waited for and held there, and when they arrived. Pure."""
+"""Answers "who waited for this object, who held it, and who arrived, from when to when?" Does no I/O.
+
+The method is a replay of the object's events, oldest first. It keeps the open waits and leases, and makes an `Activity`
+of each one that ends. The events `granted a`, `queued b`, `released a`, `granted b` give three activities: `a` held the
+lock, `b` waited until `a` released it, and `b` holds it still. Redis keeps only the latest events, so leases and waits
+that began before those are taken from the object's present status.
+
+A *lease* is any granted lock or permit. A *latch* is an object that opens, such as a barrier, and a *participant* is a
+Job or pod that it counts. *Superseded* work was skipped or cancelled because of a mutex's `onConflict`.
+"""
 
 from __future__ import annotations
 
@@ -40,6 +49,7 @@ WAIT_ENDS: Final = ("timeout", "cancelled", "ejected", "abandoned", "moved")
 """Types of events by which a request leaves a queue without a grant."""
 
 SPECIFIES: Final = frozenset({"created", "updated", "replaced"})
+"""Types of events that set the spec of an object."""
 
 _LATCHES: Final = frozenset(kind for kind in Kind if kind.opens)
 
@@ -48,33 +58,37 @@ Doing: TypeAlias = Literal["waited", "held", "arrived", "started", "failed", "wo
 
 @dataclass(frozen=True, slots=True)
 class Trigger:
-    """The event that ended a wait, and the `actor` who brought it about, if one did."""
+    """The event that ended a wait."""
 
     at_ms: int
     event: str
+    """The type of the event."""
     actor: str = ""
+    """Who brought it about, such as the holder that released. Empty if no holder or participant did."""
     detail: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Activity:
-    """One bar of a timeline. An `end_ms` of None lasts still; `outcome` is the type of the event that ended it.
-
-    An arrival takes no time, and neither does the failure of a participant. Of a semaphore with a window, a request
-    has `started`, and counts until `end_ms`. A wait that `is_condition` is one of `wait-for`, and its object may be of
-    any kind. `job` is the Job whose end that wait needed.
-    """
+    """One bar of a timeline: a wait, a lease, or work. An arrival or a participant's failure takes no time."""
 
     actor: str
+    """The holder, pod or Job that did it."""
     ref: ObjectRef
     kind: Doing
+    """What was done. `started` is a grant of a semaphore with a window, which counts it until `end_ms`."""
     start_ms: int
     end_ms: int | None
+    """None if it has not ended."""
     outcome: str = ""
+    """How it ended; usually the type of the event that ended it."""
     permits: int = 1
     cause: Trigger | None = None
+    """Of a wait: what allowed it to end."""
     is_condition: bool = False
+    """True for a wait of `wait-for`, whose object may be of any kind."""
     job: str = ""
+    """Of a wait of `wait-for`: the Job whose end it needed."""
 
     @property
     def is_at_latch(self) -> bool:
@@ -84,7 +98,7 @@ class Activity:
 
 @dataclass(slots=True)
 class _Begun:
-    """A lease, or a place in the queue."""
+    """A lease or a wait in the queue that has begun, and has not ended yet."""
 
     start_ms: int
     permits: int = 1
@@ -93,14 +107,17 @@ class _Begun:
 
 
 def ended_at(event: Event) -> int:
-    """Return when the lease or wait ended that an event ends. An expiry is noticed later, by the next function."""
+    """Return when the lease or wait of an ending event really ended.
+
+    Redis records an expiry only at the next call on the object, so that event may be later than the end.
+    """
     if event.type in {"expired", "lapsed"}:
         return min(event.at_ms, event.until_ms or event.at_ms)
     return event.at_ms
 
 
 def superseded_events(status: Status | None, events: Iterable[Event]) -> list[Event]:
-    """Return the failures in an object's history, oldest first, that its status puts down to superseded work."""
+    """Return the failure events that were due to superseded work, according to the object's present status."""
     latest = {(event.type, event.holder or ""): event for event in events}
     wanted = [("participant-failed", failure.id) for failure in failures(status) if not failure.needs_action]
     if status and status.phase == "Failed" and is_superseded(status):
@@ -109,60 +126,72 @@ def superseded_events(status: Status | None, events: Iterable[Event]) -> list[Ev
 
 
 class Replay:
-    """Plays the events of one object. Unknown types and impossible orders are ignored: users can write histories."""
+    """Replays the events of one object when it is created. `ACTS` names the method for each type of event.
+
+    Unknown types and impossible orders are ignored, because users with access to Redis can write any history.
+    """
 
     def __init__(self, ref: ObjectRef, events: Sequence[Event], graph: WaitGraph) -> None:
         self.ref = ref
         self.found: list[Activity] = []
+        """The activities, which are the result of the replay."""
         self.resets: list[int] = []
+        """The time of each reset."""
         self.arriving: list[tuple[int, int]] = []
+        """For each time that a latch has opened or failed: the time of its first arrival, and of that end."""
         self.limits: list[tuple[int, int]] = []
+        """The time of each change of the spec, with the number of permits from then on."""
         self.pods: dict[str, str] = {}
+        """The pod of each holder that has waited at a latch, if its event names one."""
         status = graph.statuses.get(ref)
         self._counts_starts = isinstance(status, SemaphoreStatus) and status.spec.window_ms is not None
+        """True for a semaphore with a window, which limits the starts per time instead of the holders."""
         self._first_ms = events[0].at_ms if events else graph.now_ms + 1
-        self._is_cut = not events or events[0].type not in {"created", "queued"}
-        # The first event may have followed others in its millisecond, unless the history begins with it.
-        before_ms = self._first_ms - (not self._is_cut)
+        self._lacks_beginning = not events or events[0].type not in {"created", "queued"}
+        # Begin with the present waits and leases that are older than the events. If the beginning is lost, that
+        # includes those from the first event's millisecond, whose own events may have come just before it.
+        before_ms = self._first_ms - (not self._lacks_beginning)
         self._queue = {
             wait.holder: _Begun(wait.since_ms, wait.place.permits if wait.place else 1)
             for wait in graph.queues.get(ref, ())
             if wait.since_ms <= before_ms
         }
         self._held = {
-            each.holder: _Begun(each.lease.since_ms, each.lease.permits, each.lease.token)
-            for each in graph.held.get(ref, ())
-            if each.lease.since_ms <= before_ms
+            held.holder: _Begun(held.lease.since_ms, held.lease.permits, held.lease.token)
+            for held in graph.held.get(ref, ())
+            if held.lease.since_ms <= before_ms
         }
         self._cause: Trigger | None = None
-        self._listened: list[Event] = []
+        """The latest event that may have let a waiter proceed."""
+        self._pending_waited_events: list[Event] = []
         self._survivors: dict[str, int] = {}
-        """The index in `found` of the leases that ended with their object. A successor may take them over."""
+        """By holder: the index in `found` of a lease that ended with its object. A recreated object may take it
+        over."""
         self._opened_ms = 0
-        self._arriving_ms = 0
-        self._superseded = {event.id for event in superseded_events(status, events)}
+        self._first_arrival_ms = 0
+        self._superseded_event_ids = {event.id for event in superseded_events(status, events)}
         for event in events:
-            if event.type in ACTS and not event.key:  # else it is in the history of that key, too
+            if event.type in ACTS and not event.key:  # an event of one key is replayed from that key's history
                 ACTS[event.type](self, event)
-        self._finish(graph)
+        self._add_ongoing(graph)
 
     # --------------------------------------------------------------------- events
 
     def queue(self, event: Event) -> None:
-        """Begin a wait. One that was skipped alive returns under the same name."""
+        """Begin a wait. If a waiter was skipped and queues again under its name, its wait keeps the first start."""
         self._queue.setdefault(event.holder or "", _Begun(event.at_ms, event.permits or 1))
 
     def leave(self, event: Event) -> None:
-        """End a wait without a grant. That may let the next one go."""
+        """End a wait without a grant. That may let the next waiter proceed."""
         holder = event.holder or ""
-        if self._counts_starts:  # it lists each request under a name of its own
+        if self._counts_starts:  # such a semaphore lists each request as `HOLDER#SUFFIX`
             holder = holder.rpartition("#")[0] or holder
         if begun := self._queue.pop(holder, None):
-            self._add("waited", holder, begun, event)
+            self._add_activity("waited", holder, begun, event)
         self._cause = Trigger(event.at_ms, event.type, holder)
 
     def supersede(self, event: Event) -> None:
-        """End the wait of a loser. A holder keeps its lease until it has stopped."""
+        """End the wait of a superseded waiter. A superseded holder keeps its lease until it has stopped."""
         if lease := self._held.get(event.holder or ""):
             lease.is_superseded = True
         elif event.holder in self._queue:
@@ -173,14 +202,14 @@ class Replay:
         holder = event.holder or ""
         if begun := self._queue.pop(holder, None):
             cause = self._cause if self._cause and self._cause.at_ms >= begun.start_ms else None
-            self._add("waited", holder, begun, event, cause)
+            self._add_activity("waited", holder, begun, event, cause)
         if self._counts_starts:
             end_ms = max(event.at_ms, event.until_ms or 0)
             self.found.append(Activity(holder, self.ref, "started", event.at_ms, end_ms, "started", event.permits or 1))
             return
-        known = self._held.pop(holder, None)
-        if known and known.token != event.token:
-            self._add("held", holder, known, event)
+        earlier_lease = self._held.pop(holder, None)
+        if earlier_lease and earlier_lease.token != event.token:
+            self._add_activity("held", holder, earlier_lease, event)
         self._survivors.pop(holder, None)
         self._held[holder] = _Begun(event.at_ms, event.permits or 1, event.token)
 
@@ -188,78 +217,78 @@ class Replay:
         """End the bar of a lease, and begin one with another number of permits."""
         holder = event.holder or ""
         if lease := self._held.pop(holder, None):
-            self._add("held", holder, lease, event)
+            self._add_activity("held", holder, lease, event)
         self._held[holder] = _Begun(event.at_ms, event.permits or 1, event.token)
 
     def end(self, event: Event) -> None:
-        """End a lease. The runs of a once end so, too, and its completion ends all waits."""
+        """End a lease, or the run of a Once. The completion of a Once ends all waits for it."""
         if holder := event.holder:
             lease, survivor = self._held.pop(holder, None), self._survivors.pop(holder, None)
             if lease is None and survivor is not None:
                 self.found[survivor] = replace(self.found[survivor], end_ms=event.at_ms, outcome=event.type)
-            elif lease or (self._is_cut and not self._counts_starts):
-                self._add("held", holder, lease or _Begun(self._first_ms), event)
+            elif lease or (self._lacks_beginning and not self._counts_starts):
+                self._add_activity("held", holder, lease or _Begun(self._first_ms), event)
             self._cause = Trigger(event.at_ms, event.type, holder, event.detail or "")
         if event.type == "completed":
             for waiter, begun in self._queue.items():
-                self._add("waited", waiter, begun, event, self._cause)
+                self._add_activity("waited", waiter, begun, event, self._cause)
             self._queue.clear()
         if event.type == "completed" or (event.type == "failed" and not event.holder):
             self.open(event)
 
     def change(self, event: Event) -> None:
-        """Note a change of the object. All leases end with it, except when only its spec changes."""
-        if event.holder:  # of a request that was replaced, and continues to wait
+        """Note a change of the object. Any change but an update or a restore ends all its leases."""
+        if event.holder:  # this `replaced` is about a request, which continues to wait, and not about the object
             return
         if event.type in SPECIFIES and event.permits is not None:
             self.limits.append((event.at_ms, event.permits))
         if event.type == "reset":
             self.resets.append(event.at_ms)
-            self._arriving_ms = 0
+            self._first_arrival_ms = 0
         if event.type not in {"updated", "restored"}:
             for holder, lease in self._held.items():
                 self._survivors[holder] = len(self.found)
-                self._add("held", holder, lease, event)
+                self._add_activity("held", holder, lease, event)
             self._held.clear()
         if event.type == "deleted":  # waiters that are alive queue for the next object of that name
             for holder, begun in self._queue.items():
-                self._add("waited", holder, begun, event)
+                self._add_activity("waited", holder, begun, event)
             self._queue.clear()
         self._cause = Trigger(event.at_ms, event.type)
 
     def arrive(self, event: Event) -> None:
         """Note an arrival, or that a member is done."""
         self._cause = Trigger(event.at_ms, event.type, event.who)
-        self._arriving_ms = self._arriving_ms or event.at_ms
+        self._first_arrival_ms = self._first_arrival_ms or event.at_ms
         self.found.append(Activity(event.who, self.ref, "arrived", event.at_ms, event.at_ms, event.type))
 
     def fail(self, event: Event) -> None:
         """Note that a participant has failed."""
-        outcome = "superseded" if event.id in self._superseded else "failed"
+        outcome = "superseded" if event.id in self._superseded_event_ids else "failed"
         self.found.append(Activity(event.who, self.ref, "failed", event.at_ms, event.at_ms, outcome))
 
     def listen(self, event: Event) -> None:
-        """Note a wait that the next opening or failure ends."""
-        self._listened.append(event)
+        """Keep a `waited` event for `open`: it comes just before the opening or failure that has ended the wait."""
+        self._pending_waited_events.append(event)
 
     def open(self, event: Event) -> None:
-        """End the waits that the events before this one have."""
+        """End the waits at a latch that has opened or failed."""
         cause = self._cause
         if cause is None or self.ref.kind == Kind.GATE or event.type == "failed":
             cause = Trigger(event.at_ms, event.type, "", event.detail or "")
-        outcome = "superseded" if event.id in self._superseded else event.type
-        for each in self._listened:
-            holder, start_ms = each.holder or "", min(each.since_ms or each.at_ms, each.at_ms)
-            if each.name:
-                self.pods[holder] = holder_in(self.ref.namespace, guest_of(holder, self.ref.namespace), each.name)
-            self.found.append(Activity(holder, self.ref, "waited", start_ms, each.at_ms, outcome, cause=cause))
-        self._listened.clear()
+        outcome = "superseded" if event.id in self._superseded_event_ids else event.type
+        for waited in self._pending_waited_events:
+            holder, start_ms = waited.holder or "", min(waited.since_ms or waited.at_ms, waited.at_ms)
+            if waited.name:
+                self.pods[holder] = holder_in(self.ref.namespace, guest_of(holder, self.ref.namespace), waited.name)
+            self.found.append(Activity(holder, self.ref, "waited", start_ms, waited.at_ms, outcome, cause=cause))
+        self._pending_waited_events.clear()
         self._opened_ms = event.at_ms
-        if self._arriving_ms:
-            self.arriving.append((self._arriving_ms, event.at_ms))
-            self._arriving_ms = 0
+        if self._first_arrival_ms:
+            self.arriving.append((self._first_arrival_ms, event.at_ms))
+            self._first_arrival_ms = 0
 
-    def _add(self, kind: Doing, holder: str, begun: _Begun, end: Event, cause: Trigger | None = None) -> None:
+    def _add_activity(self, kind: Doing, holder: str, begun: _Begun, end: Event, cause: Trigger | None = None) -> None:
         end_ms = ended_at(end)
         start_ms = min(begun.start_ms, end_ms)
         outcome = "superseded" if begun.is_superseded else end.type
@@ -267,16 +296,16 @@ class Replay:
 
     # ------------------------------------------------------------------ the present
 
-    def _finish(self, graph: WaitGraph) -> None:
-        """Add what lasts still."""
+    def _add_ongoing(self, graph: WaitGraph) -> None:
+        """Add the leases and waits that have not ended."""
         for holder, begun in self._held.items():
             self.found.append(Activity(holder, self.ref, "held", begun.start_ms, None, permits=begun.permits))
         for holder, begun in self._queue.items():
             self.found.append(Activity(holder, self.ref, "waited", begun.start_ms, None, permits=begun.permits))
         for held in graph.held.get(self.ref, ()):
             if held.holder in self._survivors:
-                at = self._survivors[held.holder]
-                self.found[at] = replace(self.found[at], end_ms=None, outcome="")
+                index = self._survivors[held.holder]
+                self.found[index] = replace(self.found[index], end_ms=None, outcome="")
         for wait in graph.listeners.get(self.ref, ()):
             if wait.since_ms > self._opened_ms and not wait.condition:
                 self.found.append(Activity(wait.holder, self.ref, "waited", wait.since_ms, None))

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 __all__ = ["activity_text"]
 
-_CAUSES: Final = {
+_WAIT_ENDINGS: Final = {
     "arrived": "until {actor} arrived",
     "finished": "until {actor} was done",
     "released": "until {actor} released it",
@@ -31,7 +31,7 @@ _CAUSES: Final = {
 }
 """The end of a sentence by the event that ended a wait."""
 
-_GIVEN_UP: Final = {
+_GIVING_UP_ENDINGS: Final = {
     "timeout": "and gave up",
     "cancelled": "and was cancelled",
     "superseded": "and was superseded",
@@ -39,8 +39,9 @@ _GIVEN_UP: Final = {
     "moved": "and went on to wait for another object",
     "ejected": "and was refused, because it asked for more than there is",
 }
+"""The end of a sentence by the event with which a waiter left the queue without a grant."""
 
-_LOST: Final = {
+_LEASE_ENDINGS: Final = {
     "force-released": "until the lease was ended by force",
     "reclaimed": "until its pod was gone",
     "expired": "until the lease expired",
@@ -56,18 +57,23 @@ _LOST: Final = {
 
 def activity_text(graph: WaitGraph, each: Activity) -> str:
     """Describe an activity: what was done, with which object, for how long, and why it ended."""
-    name, taken = each.ref.id, about((graph.now_ms if each.end_ms is None else each.end_ms) - each.start_ms)
+    name, duration = (
+        each.ref.id,
+        about((graph.now_ms if each.end_ms is None else each.end_ms) - each.start_ms),
+    )
     match each.kind:
         case "waited" if each.end_ms is None:
-            return f"has waited {taken} for {name}: {standing(graph, each.ref)}"
+            return f"has waited {duration} for {name}: {standing(graph, each.ref)}"
         case "waited":
-            return f"waited {taken} for {name}{_ending(each)}"
+            return f"waited {duration} for {name}{_ending(each)}"
         case "held" if each.end_ms is None:
-            return f"has held {name} for {taken}"
+            return f"has held {name} for {duration}"
         case "held":
-            return f"held {name} for {taken}" + (f", {_LOST[each.outcome]}" if each.outcome in _LOST else "")
+            return f"held {name} for {duration}" + (
+                f", {_LEASE_ENDINGS[each.outcome]}" if each.outcome in _LEASE_ENDINGS else ""
+            )
         case "worked":
-            return f"{'has worked' if each.end_ms is None else 'worked'} {taken}"
+            return f"{'has worked' if each.end_ms is None else 'worked'} {duration}"
         case "failed":
             return f"{'was superseded' if each.outcome == 'superseded' else 'failed'} before it arrived at {name}"
         case "started":
@@ -76,9 +82,9 @@ def activity_text(graph: WaitGraph, each: Activity) -> str:
 
 
 def _ending(wait: Activity) -> str:
-    """Return the words that say why a wait ended, after a comma."""
-    if wait.outcome in _GIVEN_UP:
-        return f", {_GIVEN_UP[wait.outcome]}"
+    """Return the clause that says why a wait ended, with its leading comma; or "" if there is nothing to say."""
+    if wait.outcome in _GIVING_UP_ENDINGS:
+        return f", {_GIVING_UP_ENDINGS[wait.outcome]}"
     cause = wait.cause
     if cause is None:
         return ""
@@ -86,6 +92,6 @@ def _ending(wait: Activity) -> str:
         return f", until job/{wait.job} had ended" if wait.job and is_selector(wait.ref.name) else ""
     if cause.event == "failed" and cause.actor:
         return f", until the run of {cause.actor} failed"
-    if cause.event in _GIVEN_UP:
+    if cause.event in _GIVING_UP_ENDINGS:
         return f", until {cause.actor} left the queue"
-    return ", " + _CAUSES.get(cause.event, "until it was changed").format(actor=cause.actor, detail=cause.detail)
+    return ", " + _WAIT_ENDINGS.get(cause.event, "until it was changed").format(actor=cause.actor, detail=cause.detail)

@@ -1,4 +1,15 @@
-"""The chain of waits and work that decided when a run ended, or what holds it up now, in sentences. Pure."""
+"""Answers "why did this run end so late, or what holds it up now?" A *run* is one execution of a pipeline.
+
+The method is a walk back in time. It starts at the activity that ended last, and goes to that actor's last wait. From
+there it goes to the actor that ended the wait, to that one's last wait or work, and so on. For example:
+
+    report   was the last: it arrived at barrier/done
+    report   waited 5m for mutex/db, until load released it
+    load     waited 20m for barrier/extracted, until extract arrived
+
+An *activity* is a wait, a lease, an arrival or work, and its *actor* is the pod, Job or holder that did it. A *hold* is
+a lock that a run keeps across its Jobs, which are its *steps*. Does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +37,7 @@ if TYPE_CHECKING:
 __all__ = ["PathStep", "critical_path"]
 
 LINKS_MOST: Final = 30
+"""The most steps of a path."""
 LEAST_SHARE: Final = 0.01
 """A wait that took a smaller part of the run did not decide its end."""
 
@@ -39,66 +51,71 @@ class PathStep:
 
 
 def critical_path(run: Run, past: History, graph: WaitGraph) -> list[PathStep]:
-    """Return the chain, from what ended last back to the beginning. Other runs may have links in it."""
+    """Return the path, from what ended last back to the beginning. It may pass through activities of other runs."""
     return list(_Search(run, past, graph).links())
 
 
 class _Search:
+    """The walk along the critical path of one run."""
+
     def __init__(self, run: Run, past: History, graph: WaitGraph) -> None:
         self._run = run
         self._graph = graph
         self._now_ms = past.now_ms
-        self._all = past.activities
-        self._refs: set[ObjectRef] = set()
+        self._activities = past.activities
+        self._objects_on_path: set[ObjectRef] = set()
         """The objects of the chain so far."""
         self._waits: dict[str, list[Activity]] = defaultdict(list)
-        for each in past.activities:
-            if each.kind == "waited":
-                self._waits[each.actor].append(each)
-        self._work = {each.actor: each for each in past.activities if each.kind == "worked"}
+        for activity in past.activities:
+            if activity.kind == "waited":
+                self._waits[activity.actor].append(activity)
+        self._work = {activity.actor: activity for activity in past.activities if activity.kind == "worked"}
         self._holds = past.holds
-        self._least_ms = LEAST_SHARE * (self._until(run.end_ms) - run.start_ms)
+        self._min_wait_ms = LEAST_SHARE * (self._end_or_now(run.end_ms) - run.start_ms)
 
-    def _until(self, end_ms: int | None) -> int:
+    def _end_or_now(self, end_ms: int | None) -> int:
         return self._now_ms if end_ms is None else end_ms
 
     def links(self) -> Iterator[PathStep]:
-        """Yield the links."""
+        """Yield the steps of the path, until an activity has no predecessor or repeats."""
         seen: set[int] = set()
-        each: Activity | None = self._last()
-        while each and id(each) not in seen and len(seen) < LINKS_MOST:
-            seen.add(id(each))
-            self._refs.add(each.ref)
-            was_last = len(seen) == 1 and each.kind != "waited" and each.end_ms is not None
-            yield PathStep(each, f"{'was the last: it ' if was_last else ''}{activity_text(self._graph, each)}")
-            each = self._before(each)
+        activity: Activity | None = self._start()
+        while activity and id(activity) not in seen and len(seen) < LINKS_MOST:
+            seen.add(id(activity))
+            self._objects_on_path.add(activity.ref)
+            was_last = len(seen) == 1 and activity.kind != "waited" and activity.end_ms is not None
+            yield PathStep(activity, f"{'was the last: it ' if was_last else ''}{activity_text(self._graph, activity)}")
+            activity = self._predecessor(activity)
 
-    def _before(self, each: Activity) -> Activity | None:
+    def _predecessor(self, activity: Activity) -> Activity | None:
         """Return the wait or work that decided when an activity ended, or None at the beginning."""
-        if each.kind == "worked":  # its end is rounded down to seconds
-            return self._last_wait(each.actor, self._until(each.end_ms) + SECOND)
-        if each.kind != "waited":
-            return self._last_wait(each.actor, self._until(end_of(each)))
-        if each.is_condition and each.ref.kind not in set(Kind):
-            return self._of_workload(each)
-        if each.end_ms is None:
-            return self._last_wait(self._blocker(each), self._now_ms)
-        if each.cause is None:
+        if activity.kind == "worked":  # its end is rounded down to seconds
+            return self._last_wait(activity.actor, self._end_or_now(activity.end_ms) + SECOND)
+        if activity.kind != "waited":
+            return self._last_wait(activity.actor, self._end_or_now(end_of(activity)))
+        if activity.is_condition and activity.ref.kind not in set(Kind):
+            return self._of_workload(activity)
+        if activity.end_ms is None:
+            return self._last_wait(self._blocker(activity), self._now_ms)
+        if activity.cause is None:
             return None
-        actor, at_ms = each.cause.actor or self._opener(each), each.cause.at_ms
+        actor, at_ms = activity.cause.actor or self._opener(activity), activity.cause.at_ms
         wait, work = self._last_wait(actor, at_ms), self._work.get(actor)
         is_working = work and work.start_ms < at_ms and not (wait and wait.start_ms > work.start_ms)
         return work if is_working else wait
 
-    def _last(self) -> Activity:
-        """Return what ended last. Of a run that has not ended, return the longest wait, else the longest lease."""
-        jobs = of_jobs(self._run.activities, self._graph.origins)
+    def _start(self) -> Activity:
+        """Return what ended last. If the run has not ended, return the longest wait, else the longest lease or work."""
+        activities = of_jobs(self._run.activities, self._graph.origins)
         if self._run.end_ms is None:
             return min(
-                (each for each in jobs if end_of(each) is None), key=lambda each: (each.kind != "waited", each.start_ms)
+                (activity for activity in activities if end_of(activity) is None),
+                key=lambda activity: (activity.kind != "waited", activity.start_ms),
             )
-        jobs = [each for each in jobs if each.actor not in self._holds] or jobs  # a hold ends after its last step
-        return max(jobs, key=lambda each: (end_of(each) or 0, each.start_ms))
+        activities = [
+            activity for activity in activities if activity.actor not in self._holds
+        ] or activities  # a hold ends after its last step
+        return max(activities, key=lambda activity: (end_of(activity) or 0, activity.start_ms))
 
     def _holds_of(self, actor: str) -> Iterator[str]:
         """Yield the holds that have waited on behalf of a pod or a step. Other runs may have steps of the same name."""
@@ -109,61 +126,77 @@ class _Search:
                 yield holder
 
     def _last_wait(self, actor: str, at_ms: int) -> Activity | None:
-        """Return the last wait of an actor that ended by then, or lasts still. Of several, the last cause counts."""
-        ended = [
-            each
+        """Return the last wait of an actor or its holds that ended by `at_ms`. An ongoing wait counts as ending now.
+
+        Waits that ended before the run, or were very short, are ignored. Of waits that ended together, the one with the
+        latest cause counts.
+        """
+        waits = [
+            wait
             for name in (actor, *self._holds_of(actor))
-            for each in self._waits.get(name, ())
-            if self._run.start_ms < self._until(each.end_ms) <= at_ms
-            and (each.end_ms is None or each.end_ms - each.start_ms >= self._least_ms)
+            for wait in self._waits.get(name, ())
+            if self._run.start_ms < self._end_or_now(wait.end_ms) <= at_ms
+            and (wait.end_ms is None or wait.end_ms - wait.start_ms >= self._min_wait_ms)
         ]
         return max(
-            ended,
-            key=lambda each: (self._until(each.end_ms), each.cause.at_ms if each.cause else 0, -each.start_ms),
+            waits,
+            key=lambda wait: (self._end_or_now(wait.end_ms), wait.cause.at_ms if wait.cause else 0, -wait.start_ms),
             default=None,
         )
 
     # ------------------------------------------------------------------- the reason
 
     def _blocker(self, wait: Activity) -> str:
-        """Return an actor for which a wait lasts still, one that waits itself if there is one; else nothing."""
-        active = [each for each in self._all if each.end_ms is None]
+        """Return an actor that keeps an ongoing wait from ending, preferably one that waits itself; or ""."""
+        ongoing = [other for other in self._activities if other.end_ms is None]
         status = self._graph.statuses.get(wait.ref)
-        blocking = {each.actor for each in active if each.kind == "held" and each.ref == wait.ref}
+        blocking = {other.actor for other in ongoing if other.kind == "held" and other.ref == wait.ref}
         if isinstance(status, BarrierStatus):
-            absent, here = Absent(status, self._graph.origins), {each.actor for each in active if each.ref == wait.ref}
+            absent, at_barrier = (
+                Absent(status, self._graph.origins),
+                {other.actor for other in ongoing if other.ref == wait.ref},
+            )
             # What waits for the next objects of a pipeline will not arrive at this one.
-            later = {each.actor for each in active if each.kind == "waited" and each.ref in self._refs}
-            blocking = {each.actor for each in active if absent.has(each.actor)} - here - later
-        waiting = {each.actor for each in active if each.kind == "waited"}
+            downstream = {
+                other.actor for other in ongoing if other.kind == "waited" and other.ref in self._objects_on_path
+            }
+            blocking = {other.actor for other in ongoing if absent.has(other.actor)} - at_barrier - downstream
+        waiting = {other.actor for other in ongoing if other.kind == "waited"}
         return min(blocking, key=lambda actor: (actor not in waiting, actor), default="")
 
     def _of_workload(self, wait: Activity) -> Activity | None:
         """Return the last work or wait of the Job or other workload for which a pod has waited."""
-        origins, until_ms = self._graph.origins, self._until(wait.end_ms)
-        found = []
-        for each in self._all if wait.outcome != "cancelled" else ():
-            origin = origins.pods.get(each.actor)
+        origins, until_ms = self._graph.origins, self._end_or_now(wait.end_ms)
+        candidates = []
+        for activity in self._activities if wait.outcome != "cancelled" else ():
+            origin = origins.pods.get(activity.actor)
             is_awaited = origin and ((origin.kind, origin.name) == ("Job", wait.job) or wait.ref.id in origin.owners)
-            is_during = each.start_ms <= until_ms and self._until(each.end_ms) + SECOND >= wait.start_ms
-            if is_awaited and is_during and each.kind in {"worked", "waited"}:
-                found.append(each)
+            is_during = activity.start_ms <= until_ms and self._end_or_now(activity.end_ms) + SECOND >= wait.start_ms
+            if is_awaited and is_during and activity.kind in {"worked", "waited"}:
+                candidates.append(activity)
         # A pod works after its waits, although the rounded end of its work may seem earlier.
-        return max(found, key=lambda each: self._until(each.end_ms) + SECOND * (each.kind == "worked"), default=None)
+        return max(
+            candidates,
+            key=lambda activity: self._end_or_now(activity.end_ms) + SECOND * (activity.kind == "worked"),
+            default=None,
+        )
 
     def _opener(self, wait: Activity) -> str:
-        """Return the actor that has met the last condition of a gate, or a condition of `wait-for`; or nothing."""
-        status, at_ms = self._graph.statuses.get(wait.ref), self._until(wait.end_ms)
+        """Return the actor that has met the last condition of a gate, or a condition of `wait-for`; or ""."""
+        status, at_ms = self._graph.statuses.get(wait.ref), self._end_or_now(wait.end_ms)
         if isinstance(status, GateStatus):
-            refs = {each.ref for each in status.checks}
+            refs = {check.ref for check in status.checks}
         else:
             refs = {wait.ref} if wait.is_condition else set()
         origin_of = self._graph.origins.of
         names = {ref.name for ref in refs if ref.kind in WORKLOADS}
-        found = [
-            each
-            for each in self._all
-            if self._until(end_of(each)) <= at_ms
-            and ((each.ref in refs and each.kind != "waited") or names & {each.actor, origin_of(each.actor).name})
+        candidates = [
+            activity
+            for activity in self._activities
+            if self._end_or_now(end_of(activity)) <= at_ms
+            and (
+                (activity.ref in refs and activity.kind != "waited")
+                or names & {activity.actor, origin_of(activity.actor).name}
+            )
         ]
-        return max(found, key=lambda each: self._until(end_of(each))).actor if found else ""
+        return max(candidates, key=lambda activity: self._end_or_now(end_of(activity))).actor if candidates else ""

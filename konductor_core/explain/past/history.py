@@ -1,7 +1,11 @@
-"""The past of a namespace: what each pod waited for and held, and where it arrived. Pure.
+"""Answers "what did each pod of this namespace wait for and hold, and where did it arrive?" Does no I/O.
 
-It is made from the histories of objects. Redis keeps some 500 events of each, so that a history may have lost its
-beginning. Leases and waits from before are those of the present snapshots, or begin with the history.
+The method replays the events of each object as *activities*, and then names the *actor* of each: its pod, if that is
+known. So a lease of the holder `load-x7k9q/3f2a9c01de` and an arrival of the Job `load` both belong to the pod
+`load-x7k9q`.
+
+Redis keeps some 500 events of each object, so a history may have lost its beginning. Leases and waits from before then
+are taken from the present statuses, or else begin with the first event.
 """
 
 from __future__ import annotations
@@ -27,29 +31,30 @@ if TYPE_CHECKING:
 __all__ = ["BY_JOB", "History", "history"]
 
 BY_JOB: Final = frozenset({"arrived", "failed"})
-"""The activities that histories have under the name of a Job."""
+"""The kinds of activity whose events name a Job, rather than a holder."""
 
-_REQUEST: Final = re.compile(r"(?!@[^/]+/[^/]+$)(.+)/[0-9a-f]{10}")
+_HOLDER_WITH_SUFFIX: Final = re.compile(r"(?!@[^/]+/[^/]+$)(.+)/[0-9a-f]{10}")
 """A holder's name with the suffix that the library gives each request."""
 
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """All activities in the order of their start, and the times of resets.
-
-    `arriving` are the times from the first arrival to the opening, of objects without a key. `actors` maps the names of
-    holders and arrivals to their pods. `now_ms` is the present. `expected` has name and key of participants that
-    are still missing. `holds` has the records of holds by the actor that waits and holds for them.
-    """
+    """The past of one namespace."""
 
     activities: tuple[Activity, ...]
+    """All activities, in the order of their start."""
     resets: tuple[int, ...]
+    """The times at which objects were reset."""
     arriving: tuple[tuple[int, int], ...]
+    """The periods from the first arrival to the opening, of barriers and wait groups without a key."""
     actors: Mapping[str, str]
+    """The actor for the name of each holder and arrival."""
     now_ms: int
     origins: Origins
     expected: tuple[tuple[str, str], ...] = ()
+    """The name of each participant that has yet to arrive at a keyed object, with the key."""
     holds: Mapping[str, Hold] = field(default_factory=dict)
+    """The record of each hold, which is a lock of a whole Job or pipeline run, by its actor."""
 
     def names(self) -> set[str]:
         """Return all names that have activities: pods, holders, arrivals, and the workloads of pods."""
@@ -57,10 +62,10 @@ class History:
         return {*self.actors, *pods, *(name for pod in pods for name in self.origins.names(pod))}
 
     def of(self, name: str) -> list[Activity]:
-        """Return the activities under such a name."""
+        """Return the activities of a pod, holder, arrival or workload."""
         pods = {pod for pod in self.actors.values() if pod == name or name in self.origins.names(pod)}
         pods.add(self.actors.get(name, name))
-        return [each for each in self.activities if each.actor in pods]
+        return [activity for activity in self.activities if activity.actor in pods]
 
 
 def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> History:
@@ -69,7 +74,7 @@ def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> Hi
     refs = {*events, *awaited, *(held.ref for held in graph.leases())}
     replays = [Replay(ref, events.get(ref, ()), graph) for ref in refs]
     activities = [*(each for replay in replays for each in replay.found), *activities_of_conditions(graph)]
-    actors = _Actors(activities, replays, graph)
+    actors = _ActorResolver(activities, replays, graph)
     found = [(each.actor, actors.named(each)) for each in activities]
     resets = sorted(at_ms for replay in replays for at_ms in replay.resets)
     arriving = tuple(span for replay in replays if not replay.ref.key for span in replay.arriving)
@@ -86,46 +91,55 @@ def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> Hi
     )
 
 
-def _order(each: Activity) -> tuple[int, str, str]:
-    return each.start_ms, each.actor, each.ref.id
+def _order(activity: Activity) -> tuple[int, str, str]:
+    return activity.start_ms, activity.actor, activity.ref.id
 
 
-class _Actors:
-    """Names actors: the pod where it is known. Arrivals are named by their Job, of which the pod may be known."""
+class _ActorResolver:
+    """Replaces the names of holders and arrivals with those of their pods, where these are known."""
 
     def __init__(self, activities: Iterable[Activity], replays: Iterable[Replay], graph: WaitGraph) -> None:
         self._pods = {wait.holder: wait.actor for wait in graph.waits() if wait.pod}
         self._pods |= {held.holder: held.actor for held in graph.leases() if held.lease.pod}
         for replay in replays:
             self._pods |= replay.pods
-        began: dict[str, int] = {}
-        for each in activities:
-            if each.kind not in BY_JOB:
-                actor = self._pod(each.actor)
-                began[actor] = min(each.start_ms, began.get(actor, each.start_ms))
-        self._known = began.keys()
+        first_start_ms: dict[str, int] = {}
+        for activity in activities:
+            if activity.kind not in BY_JOB:
+                actor = self._pod(activity.actor)
+                first_start_ms[actor] = min(activity.start_ms, first_start_ms.get(actor, activity.start_ms))
+        self._known = first_start_ms.keys()
         self._jobs: dict[str, list[tuple[int, str]]] = defaultdict(list)
-        for actor, start_ms in sorted(began.items(), key=lambda item: item[1]):
+        """By Job or index: its pods, each after the start of its first activity, the oldest first."""
+        for actor, start_ms in sorted(first_start_ms.items(), key=lambda item: item[1]):
             self._jobs[graph.origins.of(actor).work].append((start_ms, actor))
 
     def _pod(self, holder: str) -> str:
+        """Return the pod of a holder, or else the holder's name without the suffix of its request."""
         if pod := self._pods.get(holder):
             return pod
-        match = _REQUEST.fullmatch(holder)
+        match = _HOLDER_WITH_SUFFIX.fullmatch(holder)
         return match[1] if match else holder
 
-    def _arrived(self, name: str, at_ms: int) -> str:
-        """Return the pod of a Job that was active last before a moment, else the name itself."""
+    def _pod_of_arrival(self, name: str, at_ms: int) -> str:
+        """Return the pod that has arrived under a Job's name: the last one to become active by `at_ms`, else the first.
+
+        If the name is itself an actor's, or the Job has no known pods, it is treated as a holder's name.
+        """
         pods = self._jobs.get(name)
         if name in self._known or not pods:
             return self._pod(name)
-        return pods[max(0, bisect_right(pods, at_ms, key=lambda each: each[0]) - 1)][1]
+        return pods[max(0, bisect_right(pods, at_ms, key=lambda entry: entry[0]) - 1)][1]
 
-    def named(self, each: Activity) -> Activity:
+    def named(self, activity: Activity) -> Activity:
         """Return an activity with the names of actors in place of holders and arrivals."""
-        cause = each.cause
+        cause = activity.cause
         if cause and cause.actor:
-            name = self._arrived(cause.actor, cause.at_ms) if cause.event in ARRIVALS else self._pod(cause.actor)
+            name = self._pod_of_arrival(cause.actor, cause.at_ms) if cause.event in ARRIVALS else self._pod(cause.actor)
             cause = replace(cause, actor=name)
-        actor = self._arrived(each.actor, each.start_ms) if each.kind in BY_JOB else self._pod(each.actor)
-        return replace(each, actor=actor, cause=cause)
+        actor = (
+            self._pod_of_arrival(activity.actor, activity.start_ms)
+            if activity.kind in BY_JOB
+            else self._pod(activity.actor)
+        )
+        return replace(activity, actor=actor, cause=cause)

@@ -1,4 +1,12 @@
-"""The leases of one object within a period, with their Jobs and a summary. `koncli history` and its page show them."""
+"""Answers "who has held this lock, for how long, and with which result?" for `koncli history` and the web UI.
+
+The method pairs each grant in the object's events with its end, and adds the present holders whose grants Redis has
+forgotten. Each *lease*, which is one granted lock or permit, is then matched with the *origins* of its pods: the
+controller's records of their Job and result. So `granted load-x7k9q` at 1:00 and `released load-x7k9q` at 1:05 become a
+lease of five minutes, of Job `load`, with the result of that pod.
+
+A *hold* is a lease of a whole Job or pipeline run. A *key* is one of the independent copies of a keyed object.
+"""
 
 from __future__ import annotations
 
@@ -38,6 +46,7 @@ if TYPE_CHECKING:
 __all__ = ["LeaseHistory", "LeaseUsers", "Percentiles", "lease_history", "read_lease_history"]
 
 HOLDERS_READ: Final = 5_000
+"""The most holders that are read of one object or key."""
 SHUTDOWN_MS: Final = 60_000
 """A pod that ends later than this after its release has done other work, so its result is not that of the lease."""
 CLOCKS_DIFFER_MS: Final = 2_000
@@ -53,7 +62,7 @@ class Percentiles(NamedTuple):
 
     @classmethod
     def of(cls, times: Iterable[int | None]) -> Percentiles | None:
-        """Return the spread of the times that are known; None if none is."""
+        """Return the percentiles of the times that are not None, or None if there are none."""
         known = sorted(ms for ms in times if ms is not None)
         if not known:
             return None
@@ -70,19 +79,20 @@ class LeaseUsers(NamedTuple):
 
 @dataclass(frozen=True)
 class LeaseHistory:
-    """The leases that were held between `start_ms` and `now_ms`, the oldest first.
-
-    With `is_cut`, an earlier time was asked for, of which Redis has no events. `full_ms` is the time since
-    `measured_ms` in which all permits were in use: of a keyed object, those of at least one key.
-    """
+    """The leases of one object that were held within a period, and their statistics."""
 
     ref: ObjectRef
     leases: Sequence[PastLease]
+    """The leases, the oldest first."""
     start_ms: int
+    """The start of the period, which ends at `now_ms`."""
     now_ms: int
     is_cut: bool
+    """True if an earlier start was asked for, from which Redis no longer has the events."""
     full_ms: int
+    """For how long all permits were in use; of a keyed object, those of at least one key."""
     measured_ms: int
+    """The moment from which `full_ms` is counted."""
     origins: Mapping[str, Origin]
 
     @property
@@ -134,6 +144,7 @@ class LeaseHistory:
         return result if has_ended_with_job else Result()
 
     def _result_of_pods(self, lease: PastLease) -> Result:
+        """Return the worst result of a lease's pods. Of each Job or index, only the pod that ended last counts."""
         pods = [pod for pod in self.work_of(lease).pods if pod in self.origins]
         last_attempts = {}
         for pod in sorted(pods, key=lambda pod: self.origins[pod].ended_ms):
@@ -146,6 +157,7 @@ class LeaseHistory:
         return Result()
 
     def _result_of_pod(self, pod: str, lease: PastLease) -> Result:
+        """Return a pod's result if it says something about this lease, or else an empty result."""
         origin, ended_ms = self.origins[pod], lease.ended_ms or lease.seen_ms
         # A program may take many leases before it crashes, and a later pod may have the same name.
         if self._last_leases[pod, lease.key] is not lease or origin.created_ms > ended_ms + CLOCKS_DIFFER_MS:
@@ -157,6 +169,7 @@ class LeaseHistory:
 
     @cached_property
     def _last_leases(self) -> dict[tuple[str, str], PastLease]:
+        """The last lease of each pod, by pod and key."""
         return {(pod, lease.key): lease for lease in self.leases for pod in self.work_of(lease).pods}
 
 
@@ -165,14 +178,14 @@ def read_lease_history(ref: ObjectRef, span_ms: int | None) -> Flow[LeaseHistory
     kind = Kind(ref.kind)
     keys = ObjectKeys(ref.namespace, kind, ref.name)
     statuses = [(yield from read_permits(keys, HOLDERS_READ, 0))]
-    is_keyed, in_use = statuses[0].spec.keyed, [ref.key] if ref.key else []
-    if is_keyed and not ref.key:
+    is_keyed, keys_in_use = statuses[0].spec.keyed, [ref.key] if ref.key else []
+    if is_keyed and not ref.key:  # find the keys that may have holders now
         log = LeaseLog()
         for event in (yield from lease_events(keys, is_keyed=True)):
             log.play(event)
         busy = yield from read_keys(keys, KEYS_READ, items=0)
-        in_use = sorted({key for key, _ in log.open if key} | {status.key for status in busy.statuses})
-    for key in in_use:
+        keys_in_use = sorted({key for key, _ in log.open if key} | {status.key for status in busy.statuses})
+    for key in keys_in_use:
         with suppress(NotFound):
             statuses.append((yield from read_permits(ObjectKeys(ref.namespace, kind, ref.name, key), HOLDERS_READ, 0)))
     # The events come last, because reading a status records the expiries that are due.
@@ -207,7 +220,7 @@ def lease_history(
 
 
 def _is_whole(events: Iterable[Event]) -> bool:
-    """Tell if the events go back to the object's creation. Requests may have waited for that."""
+    """Return whether the events go back to the object's creation. Waits for a missing object may come before that."""
     for event in events:
         if event.type != "queued" and event.type not in WAIT_ENDS:
             return event.type == "created"
@@ -223,11 +236,12 @@ def _leases(statuses: Sequence[PermitStatus], events: Iterable[Event]) -> list[P
         leases |= dict.fromkeys(log.play(event))
     if window_ms is not None:
         return list(leases)
-    over = {(lease.key, lease.token) for lease in leases.keys() - log.open.values()}
+    ended_leases = {(lease.key, lease.token) for lease in leases.keys() - log.open.values()}
     for status in statuses:
         for held in status.holders:
-            if (status.key, held.token) not in over:
+            if (status.key, held.token) not in ended_leases:
                 leases[log.adopt(status.key, held)] = None
+    # A lease with no recorded end that no status lists is still held only if the status is too old or too short.
     by_key = {status.key: status for status in statuses}
     for lease in log.open.values():
         status = by_key.get(lease.key, statuses[0])
@@ -238,7 +252,10 @@ def _leases(statuses: Sequence[PermitStatus], events: Iterable[Event]) -> list[P
 
 
 def _limits(statuses: Sequence[PermitStatus], events: Iterable[Event]) -> list[tuple[int, str, int]]:
-    """Return from when on which key had how many permits. Without a recorded number, the present one is in force."""
+    """Return the time, key and number of permits of each change of a limit.
+
+    The key "" stands for the object itself. A key with no recorded limit has had its present one all the time.
+    """
     limits = []
     for event in events:
         if event.key and event.limit is not None:

@@ -1,4 +1,7 @@
-"""Pairs the grants in an object's events with their ends: one record for each lease. Pure.
+"""Pairs the grants in an object's events with their ends, to make one record for each lease. Does no I/O.
+
+A *lease* is any granted lock or permit. The events `queued a` at 1:00, `granted a` at 1:02 and `released a` at 1:05
+give one lease, with a wait of two minutes and a hold time of three. A *hold* is a lease of a whole Job or pipeline run.
 
 Unlike `activities`, this takes events one at a time and needs no snapshot of the namespace, so the controller can
 follow an object with it.
@@ -17,36 +20,40 @@ if TYPE_CHECKING:
 
 __all__ = ["LeaseLog", "PastLease"]
 
-_OF_ONCE: Final = {"completed": Result(SUCCEEDED), "failed": Result(FAILED)}
-_OF_HOLD: Final = {
+_RESULT_OF_ONCE: Final = {"completed": Result(SUCCEEDED), "failed": Result(FAILED)}
+_RESULT_OF_HOLD: Final = {
     "Opened": Result(SUCCEEDED),
     "Failed": Result(FAILED, reason="its barrier has failed"),
     "Deleted": Result(STOPPED, reason="its barrier was deleted"),
 }
+"""The result of a hold, by the detail of its `hold-ended` event."""
 
 
 @dataclass(slots=True, eq=False)
 class PastLease:
-    """One lease. A time is None if the events do not have it; `seen_ms` is the first moment that they know of it.
-
-    `end` is the type of the event that ended it, or `held`, `started` or `unknown`. `stop` is the event that had asked
-    its holder to stop. `sizes` has the permits from each moment on. `result` is what the events say of the work.
-    """
+    """One lease. A time is None if the events do not have it."""
 
     holder: str
     key: str
+    """The key of a keyed object, or ""."""
     seen_ms: int
+    """The first moment at which the lease is known to have existed."""
     token: int | None = None
+    """The fencing token, which tells the leases of one holder apart."""
     granted_ms: int | None = None
     waited_ms: int | None = None
     ended_ms: int | None = None
     end: str = "unknown"
+    """The type of the event that ended it, or `held`, `unknown`, or `started` for a semaphore with a window."""
     detail: str = ""
     stop: Event | None = None
+    """The event that asked the holder to stop: `superseded` or `overdue`."""
     slots: tuple[str, ...] = ()
     sizes: list[tuple[int, int]] = field(default_factory=list)
+    """The time of the grant and of each resize, with the number of permits from then on."""
     pods: list[str] = field(default_factory=list)
     result: Result | None = None
+    """The result of the work, if the events have it."""
 
     @property
     def permits(self) -> int | None:
@@ -72,15 +79,17 @@ class PastLease:
 
 
 class LeaseLog:
-    """Plays the events of an object, or of all its keys. Any order is accepted: users can write histories.
+    """Replays the events of an object, or of all its keys. `window_ms` is that of a semaphore that limits starts.
 
-    `open` has the leases that may still be held, by key and holder. An object with a `window_ms` counts starts.
+    Any order of events is accepted, because users with access to Redis can write any history.
     """
 
     def __init__(self, window_ms: int | None = None) -> None:
         self.open: dict[tuple[str, str], PastLease] = {}
+        """The leases that may still be held, by key and holder."""
         self._window_ms = window_ms
         self._queued: dict[str, int] = {}
+        """When each waiter joined the queue."""
 
     def play(self, event: Event) -> list[PastLease]:
         """Return the leases that the event has begun, changed or ended."""
@@ -99,7 +108,7 @@ class LeaseLog:
         return []
 
     def adopt(self, key: str, held: Holder) -> PastLease:
-        """Return the record of a lease that a status lists, with what the events lack."""
+        """Return the record of a lease that is held now, completed from its entry in the object's status."""
         lease = self._find(key, held.holder, held.token, held.since_ms)
         if lease.granted_ms is None:
             lease.granted_ms = lease.seen_ms = held.since_ms
@@ -109,7 +118,7 @@ class LeaseLog:
         return lease
 
     def trim(self, limit: int) -> None:
-        """Forget the oldest leases and waits beyond a limit. A follower that has missed their ends would keep them."""
+        """Forget the oldest leases and waits beyond a limit. If their ends were missed, they would stay for ever."""
         for name in list(self.open)[:-limit]:
             del self.open[name]
         for holder in list(self._queued)[:-limit]:
@@ -135,11 +144,12 @@ class LeaseLog:
         return lease
 
     def _change(self, event: Event, holder: str) -> PastLease:
+        """Apply an event that changes a lease without ending it, and return the lease."""
         lease = self._find(event.key or "", holder, event.token, event.at_ms)
         if event.type == "resized":
             lease.sizes.append((event.at_ms, event.permits or 1))
         elif event.type == "hold-ended":
-            lease.result = _OF_HOLD.get(event.detail or "")
+            lease.result = _RESULT_OF_HOLD.get(event.detail or "")
         elif event.type != "joined":
             lease.stop = lease.stop or event
         elif event.detail and event.detail not in lease.pods:
@@ -148,18 +158,22 @@ class LeaseLog:
         return lease
 
     def _end(self, event: Event, holder: str) -> PastLease:
-        if self._window_ms is not None and event.type == "lapsed":  # it lists each request under a name of its own
+        if self._window_ms is not None and event.type == "lapsed":  # such a request is called `HOLDER#SUFFIX`
             holder = holder.rpartition("#")[0] or holder
         lease = self._find(event.key or "", holder, event.token, ended_at(event))
         del self.open[lease.key, holder]
         lease.end, lease.ended_ms = event.type, ended_at(event)
-        if lease.result is None:  # the last command of a hold does not speak for the hold
-            lease.result = Result(event.result, event.exit_code) if event.result else _OF_ONCE.get(event.type)
+        if lease.result is None:  # a hold's own result counts, not the exit code of its last command
+            lease.result = Result(event.result, event.exit_code) if event.result else _RESULT_OF_ONCE.get(event.type)
         lease.detail = "" if event.type in {"expired", "lapsed", "completed"} else event.detail or ""
         return lease
 
     def _end_all(self, event: Event) -> list[PastLease]:
-        """End the leases of a key or of the whole object. Only a reset is final: a successor may take them over."""
+        """End the leases of a key or of the whole object, and return them.
+
+        Only a reset is final. After a deletion or replacement they stay in `open`, as the next object may take them
+        over.
+        """
         if event.type == "deleted":
             self._queued.clear()
         ended = []

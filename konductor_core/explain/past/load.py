@@ -1,4 +1,8 @@
-"""The load of a semaphore over time: how many permits were in use, and how many requests waited. Pure."""
+"""Answers "how busy was this semaphore?": how many permits were in use, and how many requests waited, over time.
+
+Each lease and wait adds to a counter at its start, and subtracts at its end. Leases from 1:00 to 3:00 and from 2:00 to
+4:00 give 1, 2, 1 and 0 permits in use, from 1:00, 2:00, 3:00 and 4:00 on. Does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -20,18 +24,19 @@ __all__ = ["Load", "load"]
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """The load from a moment until the next one. `permits` is the limit then, None where the history does not say."""
+    """The load from one moment until the next change."""
 
     at_ms: int
     in_use: int
     waiting: int
     permits: int | None
+    """The limit at that time. None if the history does not have it."""
 
 
 def load(ref: ObjectRef, events: Sequence[Event], graph: WaitGraph) -> list[Load]:
-    """Return the steps of an object that grants permits, the oldest first; nothing if it was never used.
+    """Return each change in the load of an object that grants permits, the oldest first.
 
-    `events` are its history, oldest first. Where that has lost its beginning, the first steps may be too low.
+    `events` are its history, oldest first. If that has lost its beginning, the first values may be too low.
     """
     replay = Replay(ref, events, graph)
     steps: dict[int, list[int]] = defaultdict(lambda: [0, 0])

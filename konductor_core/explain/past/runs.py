@@ -1,7 +1,11 @@
-"""Runs: the activities that belong together, such as those of one night. Pure.
+"""Answers "which activities belong to the same *run*, or execution of a pipeline?" Does no I/O.
 
-Where objects that open have keys, a key is a run. So is the `run` of a pod with `wait-for`. Else a run begins after a
-pause, or after a reset.
+An *activity* is a wait, a lease, an arrival or work, and its *actor* is the pod, Job or holder that did it. There are
+two methods:
+
+1. By name. The key of a keyed barrier, wait group, gate or Once names a run, and so does the `run` of a pod with
+   `wait-for`. If `load` arrives at `barrier/loaded/monday`, its wait for `mutex/db` belongs to the run `monday` too.
+2. By time, for all other activities. A new run begins after a pause of more than five minutes, or after a reset.
 """
 
 from __future__ import annotations
@@ -31,15 +35,15 @@ PAUSE: Final = 5 * MINUTE
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """One run. Its name is the key, else the time of its start. An `end_ms` of None: it has not ended yet.
-
-    `actors` have their activities, in the order of the first one.
-    """
+    """One execution of a pipeline."""
 
     name: str
+    """Its key, or else the time of its start."""
     start_ms: int
     end_ms: int | None
+    """None if it has not ended yet."""
     actors: Mapping[str, tuple[Activity, ...]]
+    """The activities of each actor. The actors are in the order of their first activity."""
     is_keyed: bool = False
 
     @property
@@ -54,111 +58,129 @@ def runs(past: History) -> list[Run]:
     A pod belongs to the run in which it arrived, else to that for which it waited. An activity of another run's pod
     belongs to this one, too, if it is about an object of this run.
     """
-    homes, keyed, rest = _Homes(past), defaultdict[str, list["Activity"]](list), []
-    for each in past.activities:
-        keys = {_key_of(each), homes.key_of(each)} - {""}
+    finder, keyed, unkeyed = _RunFinder(past), defaultdict[str, list["Activity"]](list), []
+    for activity in past.activities:
+        keys = {_key_of(activity), finder.key_of(activity)} - {""}
         for key in keys:
-            keyed[key].append(each)
+            keyed[key].append(activity)
         if not keys:
-            rest.append(each)
-    found = [_run(key, members, past.origins) for key, members in keyed.items()]
-    found += [_run("", members, past.origins) for members in _sessions(rest, past)]
-    return sorted(found, key=lambda run: (run.start_ms, run.name), reverse=True)
+            unkeyed.append(activity)
+    all_runs = [_run(key, members, past.origins) for key, members in keyed.items()]
+    all_runs += [_run("", members, past.origins) for members in _split_by_time(unkeyed, past)]
+    return sorted(all_runs, key=lambda run: (run.start_ms, run.name), reverse=True)
 
 
 def end_of(each: Activity) -> int | None:
-    """Return when an actor was done with an activity. The start of a request takes no time, although it counts on."""
+    """Return when an actor was done with an activity, or None if it is not.
+
+    A start that a semaphore with a window has allowed takes no time, although the semaphore counts it for longer.
+    """
     return each.start_ms if each.kind == "started" else each.end_ms
 
 
 def of_jobs(found: Sequence[Activity], origins: Origins) -> Sequence[Activity]:
-    """Return activities without the locks of Deployments, which hold and wait all the time, and end no run."""
+    """Return the activities without the locks of Deployments, which hold and wait all the time, and so end no run.
+
+    If nothing would be left, return all.
+    """
     return [
-        each for each in found if each.is_at_latch or each.is_condition or origins.of(each.actor).kind != "Deployment"
+        activity
+        for activity in found
+        if activity.is_at_latch or activity.is_condition or origins.of(activity.actor).kind != "Deployment"
     ] or found
 
 
-def _key_of(each: Activity) -> str:
-    return each.ref.key if each.is_at_latch else ""
+def _key_of(activity: Activity) -> str:
+    """Return the run that an activity's object names, or "". The key of a lock, such as a table, is no run."""
+    return activity.ref.key if activity.is_at_latch else ""
 
 
 def _run(key: str, members: Sequence[Activity], origins: Origins) -> Run:
     jobs = of_jobs(members, origins)
-    start_ms, ends = jobs[0].start_ms, [end_of(each) for each in jobs]
+    start_ms, ends = jobs[0].start_ms, [end_of(activity) for activity in jobs]
     actors = defaultdict(list)
-    for each in members:
-        actors[each.actor].append(each)
+    for activity in members:
+        actors[activity.actor].append(activity)
     return Run(
         name=key or date_time(start_ms),
         start_ms=start_ms,
         end_ms=None if None in ends else max(end for end in ends if end is not None),
-        actors={actor: tuple(found) for actor, found in actors.items()},
+        actors={actor: tuple(activities) for actor, activities in actors.items()},
         is_keyed=bool(key),
     )
 
 
-class _Homes:
-    """The run to which an actor belongs at a time: that of its nearest arrival, else of its nearest wait.
+class _RunFinder:
+    """Finds the run to which an actor belongs at a time: that of its nearest arrival, else of its nearest wait.
 
     A pod that has done neither, because it failed, still works or found its barrier open, belongs to the run that is
-    recorded for the pod, else to the run of its Job. A hold belongs to the run in its record.
+    recorded for the pod, else to the run of its Job. A hold, which is a lock of a whole run, has the run in its record.
     """
 
     def __init__(self, past: History) -> None:
         waits, arrivals = defaultdict[str, list[tuple[int, str]]](list), defaultdict[str, list[tuple[int, str]]](list)
         self._origins = past.origins
-        self._of_jobs = defaultdict[str, list[tuple[int, str]]](list)
-        for each in past.activities:
-            if key := _key_of(each):
-                (arrivals if each.kind in BY_JOB else waits)[each.actor].append((each.start_ms, key))
-                self._of_jobs[self._origins.of(each.actor).work].append((each.start_ms, key))
+        self._runs_by_job = defaultdict[str, list[tuple[int, str]]](list)
+        """By Job or index: the time and the run of each of its waits and arrivals at keyed objects."""
+        for activity in past.activities:
+            if key := _key_of(activity):
+                (arrivals if activity.kind in BY_JOB else waits)[activity.actor].append((activity.start_ms, key))
+                self._runs_by_job[self._origins.of(activity.actor).work].append((activity.start_ms, key))
         for name, key in past.expected:
-            self._of_jobs[self._origins.of(name).work].append((past.now_ms, key))
-        keys = {key for moments in self._of_jobs.values() for _, key in moments}
+            self._runs_by_job[self._origins.of(name).work].append((past.now_ms, key))
+        keys = {key for moments in self._runs_by_job.values() for _, key in moments}
         keys.update(origin.run for origin in self._origins.pods.values() if origin.awaits and origin.run)
         holds = {actor: [(hold.since_ms, hold.run)] for actor, hold in past.holds.items() if hold.run in keys}
         recorded = {actor: self._origins.run_of(actor) for actor in past.actors.values()}
         pods = {actor: [(0, run)] for actor, run in recorded.items() if run in keys}
-        self._known = {**pods, **holds, **waits, **arrivals}
+        # The later sources override the earlier ones. Each has a list of (time, run) for an actor.
+        self._runs_by_actor = {**pods, **holds, **waits, **arrivals}
 
-    def key_of(self, each: Activity) -> str:
+    def key_of(self, activity: Activity) -> str:
         """Return the key of the run to which an activity belongs because of its actor, or nothing."""
-        known = self._known.get(each.actor) or self._of_jobs.get(self._origins.of(each.actor).work)
-        if not known:
+        timed_runs = self._runs_by_actor.get(activity.actor) or self._runs_by_job.get(
+            self._origins.of(activity.actor).work
+        )
+        if not timed_runs:
             return ""
-        after = bisect_left(known, (each.start_ms, ""))
-        return min(known[max(0, after - 1) : after + 1], key=lambda near: abs(near[0] - each.start_ms))[1]
+        after = bisect_left(timed_runs, (activity.start_ms, ""))
+        return min(timed_runs[max(0, after - 1) : after + 1], key=lambda near: abs(near[0] - activity.start_ms))[1]
 
 
-def _sessions(found: Sequence[Activity], past: History) -> list[list[Activity]]:
+def _split_by_time(activities: Sequence[Activity], past: History) -> list[list[Activity]]:
     """Split activities at pauses and resets. Those of Deployments belong to each run in which they take place."""
-    jobs = of_jobs(found, past.origins)
-    spans: list[tuple[int, int, Activity | None]] = [(each.start_ms, _until(each, past), each) for each in jobs]
-    # While some have arrived, the others are on their way.
+    jobs = of_jobs(activities, past.origins)
+    spans: list[tuple[int, int, Activity | None]] = [
+        (activity.start_ms, _end_or_now(activity, past), activity) for activity in jobs
+    ]
+    # The time between the first arrival at a barrier and its opening is no pause: the other Jobs are at work.
     spans += [(start_ms, end_ms, None) for start_ms, end_ms in past.arriving]
     sessions: list[list[Activity]] = []
     last_ms = -inf
-    for start_ms, end_ms, each in sorted(spans, key=lambda span: span[:2]):
+    for start_ms, end_ms, activity in sorted(spans, key=lambda span: span[:2]):
         if start_ms > last_ms + PAUSE or _has_reset(past, last_ms, start_ms):
             sessions.append([])
         last_ms = max(last_ms, end_ms)
-        sessions[-1] += [each] if each else []
+        sessions[-1] += [activity] if activity else []
     sessions = [session for session in sessions if session]
-    if len(jobs) < len(found):
-        known = {id(each) for each in jobs}
-        services = [each for each in found if id(each) not in known]
-        sessions = [_with(services, session, past) for session in sessions]
+    if len(jobs) < len(activities):
+        job_activity_ids = {id(activity) for activity in jobs}
+        services = [activity for activity in activities if id(activity) not in job_activity_ids]
+        sessions = [_with_overlapping(services, session, past) for session in sessions]
     return sessions
 
 
-def _with(services: Sequence[Activity], session: list[Activity], past: History) -> list[Activity]:
-    start_ms, end_ms = session[0].start_ms, max(_until(each, past) for each in session)
-    during = [each for each in services if each.start_ms <= end_ms and _until(each, past) >= start_ms]
-    return sorted([*session, *during], key=lambda each: each.start_ms)
+def _with_overlapping(services: Sequence[Activity], session: list[Activity], past: History) -> list[Activity]:
+    """Return the activities of a run, with those of `services` that overlap it in time."""
+    start_ms, end_ms = session[0].start_ms, max(_end_or_now(activity, past) for activity in session)
+    during = [
+        activity for activity in services if activity.start_ms <= end_ms and _end_or_now(activity, past) >= start_ms
+    ]
+    return sorted([*session, *during], key=lambda activity: activity.start_ms)
 
 
-def _until(each: Activity, past: History) -> int:
-    end_ms = end_of(each)
+def _end_or_now(activity: Activity, past: History) -> int:
+    end_ms = end_of(activity)
     return past.now_ms if end_ms is None else end_ms
 
 

@@ -1,4 +1,8 @@
-"""The activities of `wait-for`, which no object's history has: the waits of pods, and the work on both sides. Pure."""
+"""Finds the waits of `wait-for` for a timeline, and the work of the Jobs on both sides. Does no I/O.
+
+If `report` waits for `job/load`, no object of Konductor has an event about that. So ended waits come from the pods'
+*origins*, which are the controller's records of them, and ongoing waits from the wait graph.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +61,10 @@ def _work(namespace: str, pod: str, origin: Origin) -> Activity:
 
 
 def _ref_of(target: str, namespace: str) -> ObjectRef:
-    """Return the reference whose `id` is the target. As in the graph, another namespace is a part of the kind."""
+    """Parse the target of a condition, such as `job/load` or `job[app=etl]`, into a reference with that `id`.
+
+    As in the wait graph, another namespace becomes part of the kind: `team-b/job`.
+    """
     if (ours := named_object(target, namespace)) and ours.namespace == namespace:
         return ours
     kind, bracket, labels = target.partition("[")
@@ -68,4 +75,5 @@ def _ref_of(target: str, namespace: str) -> ObjectRef:
 
 
 def _job_of(ref: ObjectRef) -> str:
+    """Return the name of the Job that a reference names, or "" for a selector or another kind."""
     return ref.name if ref.kind.lower() == "job" and not is_selector(ref.name) else ""

@@ -1,4 +1,9 @@
-"""When the pods of a run have worked: while their apps ran and did not wait. Pure."""
+"""Answers "when did the pods of a run work?" A *run* is one execution of a pipeline. Does no I/O.
+
+A pod works while its app runs and does not wait. So the method takes the app's start and end from the pod's *origin*,
+which is the controller's record of it, and cuts out the waits. An app that ran from 1:00 to 1:10, and waited for a
+mutex from 1:02 to 1:05, has two spans of work. An *actor* is the pod, or else the Job or holder, that a timeline shows.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +26,14 @@ __all__ = ["WorkSpan", "start_of_work", "work_of"]
 
 
 class WorkSpan(NamedTuple):
-    """A time in which a pod has worked, and the result of that pod. A pod that `is_job` has worked for one run only."""
+    """A time in which a pod has worked without waiting."""
 
     start_ms: int
     end_ms: int
     result: Result
+    """How the pod has ended."""
     is_job: bool
+    """True if the pod is a Job's, and has worked for this run only."""
 
 
 def work_of(run: Run, past: History) -> dict[str, list[WorkSpan]]:
@@ -43,19 +50,20 @@ def work_of(run: Run, past: History) -> dict[str, list[WorkSpan]]:
             continue
         end_ms = origin.ended_ms or (run_end_ms if origin.result.state else open_end_ms)
         actor = pod if pod in activities or origin.work not in run.actors else origin.work  # a Job arrives for its pods
-        own = run.actors.get(actor, ())
+        run_activities = run.actors.get(actor, ())
+        # Decide whether the pod belongs to the run: by its own activities, by its Job's, or else by its origin.
         if pod in activities:
-            belongs = bool(own) and origin.created_ms <= run_end_ms  # a later pod may have the same name
-        elif own:
+            belongs = bool(run_activities) and origin.created_ms <= run_end_ms  # a later pod may have the same name
+        elif run_activities:
             # Redis may still have the pods of a night whose arrivals it has forgotten.
-            belongs = _next_activity(activities[actor], origin) in own and end_ms + PAUSE >= run.start_ms
+            belongs = _next_activity(activities[actor], origin) in run_activities and end_ms + PAUSE >= run.start_ms
         else:
             is_during = origin.started_ms <= run_end_ms and end_ms >= run.start_ms
             belongs = origin.kind == "Job" and (
                 origin.run == run.name if origin.run else is_during and not run.is_keyed
             )
         if belongs:
-            is_job = origin.kind == "Job" and (actor != pod or len(own) == len(activities.get(pod, ())))
+            is_job = origin.kind == "Job" and (actor != pod or len(run_activities) == len(activities.get(pod, ())))
             span = WorkSpan(origin.started_ms, max(origin.started_ms, end_ms), origin.result, is_job)
             work[actor] += _without_waits(span, activities.get(actor, ()))
     return work
@@ -67,6 +75,7 @@ def _next_activity(activities: Iterable[Activity], origin: Origin) -> Activity |
 
 
 def _without_waits(span: WorkSpan, activities: Iterable[Activity]) -> list[WorkSpan]:
+    """Return the pieces of a span that remain when the waits among `activities` are cut out."""
     spans, start_ms = [], span.start_ms
     for wait in activities:
         if wait.kind != "waited" or wait.start_ms > span.end_ms:
