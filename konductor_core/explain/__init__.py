@@ -1,1 +1,1 @@
-"""Explains waits: `live` those of the present, and `past` those in the histories of objects. Pure."""
+"""Explains why pods wait: `live` covers the present, and `past` the recorded histories of objects. Does no I/O."""

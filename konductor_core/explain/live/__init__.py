@@ -1,7 +1,8 @@
-"""What waits now: snapshots become a wait graph, and that becomes causes with their remedies.
+"""Explains what waits now. A snapshot of a namespace becomes a wait graph, and that becomes causes with remedies.
 
-`graph` has the wait graph, made of `waits` and `statuses`. `caps` has the cap of each namespace in it, and `deadlock`
-searches it. `blockers` follows waits to their roots, `causes` describes those with their `remedies`, and `chain` has
-a sentence for each step on the way.
-`explanation` combines them for one name, and `overview` for a namespace.
+1. `graph` indexes who holds and who waits, with the help of `waits`, `statuses` and `caps`.
+2. `deadlock` searches the graph for waits that can never end.
+3. `blockers` follows each wait to its root, such as a failed Job.
+4. `causes` describes each root, with its `remedies`. `chain` has a sentence for each step on the way there.
+5. `explanation` combines these for one name, and `overview` for a whole namespace.
 """

@@ -1,4 +1,8 @@
-"""Follows a condition on a Job, a workload or a Service to the pod that matters."""
+"""Finds the pod that keeps an awaited Job, workload or Service from meeting a condition.
+
+If `web` waits for `service/db`, the useful answer is that the pod `db-0` crashes. koncli reads the pods of the objects
+that `targets_with_pods` names, and `pod_in_the_way` picks the one with the worst problem.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +22,11 @@ if TYPE_CHECKING:
 __all__ = ["WITH_PODS", "own_waits", "pod_in_the_way", "targets_with_pods"]
 
 WITH_PODS: Final = WORKLOADS | {"Service"}
+"""The kinds whose state depends on pods."""
 
 
 def targets_with_pods(snapshot: NamespaceSnapshot) -> list[ObjectRef]:
-    """Return the objects whose pods may explain a wait, of `wait-for` or for a gate."""
+    """Return the objects whose pods may explain an unmet condition of a `wait-for` or a gate."""
     conditions = [condition for pod in snapshot.notes.gated for condition in pod.unmet]
     for gate in snapshot.statuses:
         if isinstance(gate, GateStatus) and gate.phase == "Waiting" and gate.waiting:
@@ -30,6 +35,7 @@ def targets_with_pods(snapshot: NamespaceSnapshot) -> list[ObjectRef]:
 
 
 def _targets(condition: Unmet) -> list[ObjectRef]:
+    """Return the objects of a condition if their pods may explain why it is unmet."""
     # The pods of another run's Job explain nothing, and neither do the failed attempts of a Job that has succeeded.
     is_up_to_pods = condition.outlook == "pending" or condition.summary == "Failed"
     if condition.check.type in WITH_PODS and is_up_to_pods and not condition.check.remedy:

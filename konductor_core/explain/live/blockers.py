@@ -1,6 +1,15 @@
-"""Follows waits to their ends: through holders, missing arrivals, failed waits and shared namespaces.
+"""Answers "what is at the bottom of this wait?", so that twenty waiting pods can lead to one failed Job.
 
-Each node depends on other nodes, and those that depend on nothing are `Root`s. `causes` describes them.
+The method is a search in a dependency graph. It starts with the waits and failures of a namespace, and asks of each
+node what that node needs. A node that needs nothing is a `Root`, and a cycle gets a root of its own. `causes` describes
+the roots. For example, `report` waits for a mutex whose holder `load` waits at a barrier:
+
+    Wait(report) → Closed(mutex/db) → Wait(load) → Closed(barrier/extracted) → FailedWork(extract) → Root("failed")
+
+A *hold* is a lock that belongs to a whole Job or pipeline run, whose Jobs are its *steps*. A *guest* namespace uses the
+locks of a *host*. A *latch* is an object that opens, such as a barrier, and a *participant* is a Job, index or pod that
+it counts. *Superseded* work was skipped or cancelled because of a mutex's `onConflict`. An *obstacle* keeps a pod from
+being created or started. A *key* is one of the independent copies of a keyed object.
 """
 
 from __future__ import annotations
@@ -69,7 +78,7 @@ RootType = Literal[
 ]
 """The types of causes, the worst first. Those after `superseded` may end by themselves."""
 
-_OF_TROUBLE: Final[Mapping[PodProblem, RootType]] = {
+_ROOT_TYPE_BY_POD_PROBLEM: Final[Mapping[PodProblem, RootType]] = {
     "stuck": "start",
     "crashing": "start",
     "failed": "retry",
@@ -77,30 +86,34 @@ _OF_TROUBLE: Final[Mapping[PodProblem, RootType]] = {
     "gated": "running",
     "missing": "absent",
 }
-"""The type of a cause by its pod, while the awaited object itself has not failed."""
+"""The type of root for each problem of an awaited pod, while the pod's Job or workload has not failed."""
 
 
 class Closed(NamedTuple):
-    """An object that is waited for. `at_cap` is the guest whose own cap blocks it; empty for the host."""
+    """An object that does not let its waiters proceed: a lock that is taken, or a barrier that is not open."""
 
     ref: ObjectRef
     at_cap: str | None = None
+    """The namespace whose `maxPerNamespace` blocks the wait: a guest, or "" for the host. None if no cap blocks it."""
 
 
 class FailedWork(NamedTuple):
-    """A pod or Job that has failed, perhaps in a wait. A `failure` is known of those that arrive at `ref`."""
+    """A pod or Job that has failed, perhaps while it waited."""
 
     ref: ObjectRef
+    """The object that reports the failure, or in whose wait the pod has failed."""
     name: str
     failure: Failure | None = None
+    """The report of a barrier or wait group. None if only the failed wait is known."""
 
 
 class Root(NamedTuple):
-    """The end of a wait. `name` tells roots of one type apart: a Job, a pod, or an object."""
+    """A root cause: a node that depends on nothing else."""
 
     type: RootType
     namespace: str
     name: str
+    """What tells the roots of one type apart, such as the name of a Job, a pod or an object."""
 
 
 Node: TypeAlias = "Wait | Closed | FailedWork | LastPod | Held | Obstacle | Root"
@@ -111,7 +124,7 @@ Evidence: TypeAlias = (
 
 
 class Blockers:
-    """The dependencies of all waits and failures in a namespace. `evidence` has what was found of each root."""
+    """The dependency graph of all waits and failures in a namespace, `home`, and of its waits in hosts."""
 
     def __init__(self, home: WaitGraph) -> None:
         self.graphs = {graph.namespace: graph for graph in (home, *home.hosts)}
@@ -120,49 +133,58 @@ class Blockers:
             Root("controller", home.namespace, home.missing_controller) if home.missing_controller else None
         )
         self.needs: dict[Node, list[Node]] = {}
+        """The edges from each node to the nodes that it depends on."""
         self.blocks: defaultdict[Node, list[Node]] = defaultdict(list)
+        """The edges of `needs`, reversed."""
         self.evidence: defaultdict[Root, list[Evidence]] = defaultdict(list)
-        self._named: defaultdict[tuple[str, str], list[Wait]] = defaultdict(list)
-        self._aliased: defaultdict[tuple[str, str], list[Wait]] = defaultdict(list)
+        """What was found out about each root. `causes` makes its text and remedies from that."""
+        self._waits_by_name: defaultdict[tuple[str, str], list[Wait]] = defaultdict(list)
+        """The waits by namespace and name of their holder, pod, or enclosing `koncli exec`."""
+        self._waits_by_alias: defaultdict[tuple[str, str], list[Wait]] = defaultdict(list)
+        """The waits by namespace and each name under which a barrier may count the waiter, such as its Job's."""
         self._obstacles: defaultdict[tuple[str, str], list[tuple[str, Obstacle]]] = defaultdict(list)
+        """The obstacles by namespace and name, each with the namespace of the graph that lists it."""
         self._deadlocked: dict[Wait, Root] = {}
         self._without_room: dict[tuple[str, str], Root] = {}
-        """By namespace and name: of holds, and of their Jobs and pods."""
+        """The roots of holds whose next pod finds no node or quota, by namespace and name of the hold, Job or pod."""
         for graph in self.graphs.values():
             self._index(graph)
-        waits = [wait for graph in home.hosts for wait in graph.waits() if wait.namespace == home.namespace]
+
+        # Collect the nodes at which the search starts. A failed run is left out once a later run has succeeded.
+        waits_in_hosts = [wait for graph in home.hosts for wait in graph.waits() if wait.namespace == home.namespace]
         failed = [FailedWork(ref, pod) for pod, ref in home.failed_waits.items()]
         holds = [held for graph in self.graphs.values() for name in graph.shortages for held in graph.held_by(name)]
         holds = [held for held in holds if home.namespace in {held.ref.namespace, held.lease.namespace}]
         broken = [Closed(ref) for ref, status in home.statuses.items() if needs_repair(status)]
-        past = set(past_failures(home))
-        self._past_victims = [work for work in failed if work.ref in past]
-        failed = [work for work in failed if work.ref not in past]
-        broken = [closed for closed in broken if closed.ref not in past]
-        refused = [obstacle for obstacle in home.obstacles.values() if obstacle.webhook]
+        past_failure_refs = set(past_failures(home))
+        self._past_victims = [work for work in failed if work.ref in past_failure_refs]
+        failed = [work for work in failed if work.ref not in past_failure_refs]
+        broken = [closed for closed in broken if closed.ref not in past_failure_refs]
+        webhook_refusals = [obstacle for obstacle in home.obstacles.values() if obstacle.webhook]
         self._expired = ExpiredWaits(home)
         expired = [victim for victim in self._expired.victims.values() if not self._expired.is_past(victim)]
         crashed = map(Closed, home.crashed_runners)
-        self.add([*home.waits(), *waits, *failed, *holds, *broken, *crashed, *refused, *expired])
+        self.add([*home.waits(), *waits_in_hosts, *failed, *holds, *broken, *crashed, *webhook_refusals, *expired])
 
     def _index(self, graph: WaitGraph) -> None:
+        """Index the waits, obstacles, deadlocks and shortages of room of one namespace."""
         for wait in graph.waits():
             for name in {wait.holder, wait.root, wait.actor}:
-                self._named[_located(graph.namespace, name)].append(wait)
+                self._waits_by_name[_namespace_and_name(graph.namespace, name)].append(wait)
             for name in graph.origins.aliases(wait.holder, wait.actor):
-                self._aliased[_located(graph.namespace, name)].append(wait)
+                self._waits_by_alias[_namespace_and_name(graph.namespace, name)].append(wait)
         for obstacle in graph.obstacles.values():
             # Participants have the name of their Job, without its kind.
             names = {obstacle.who.removeprefix("job/")} if obstacle.is_workload else graph.origins.aliases(obstacle.who)
             for name in names:
-                self._obstacles[_located(graph.namespace, name)].append((graph.namespace, obstacle))
-        deadlocks = {}
+                self._obstacles[_namespace_and_name(graph.namespace, name)].append((graph.namespace, obstacle))
+        deadlock_by_shortage = {}
         for deadlock in find_deadlocks(graph):
-            root = deadlocks[deadlock.steps[0].shortage] = self._deadlock(deadlock)
+            root = deadlock_by_shortage[deadlock.steps[0].shortage] = self._deadlock_root(deadlock)
             self._deadlocked |= dict.fromkeys((step.wait for step in deadlock.steps), root)
         for shortage in graph.shortages.values():
-            namespace, holder = _located(graph.namespace, shortage.holder)
-            root = deadlocks.get(shortage) or self._root("room", namespace, holder, shortage)
+            namespace, holder = _namespace_and_name(graph.namespace, shortage.holder)
+            root = deadlock_by_shortage.get(shortage) or self._root("room", namespace, holder, shortage)
             origin = self.graphs.get(namespace, graph).origins.of(shortage.name)
             for name in (holder, shortage.name, origin.work, *origin.arrivals):
                 self._without_room[namespace, name] = root
@@ -172,35 +194,39 @@ class Blockers:
         return self.graphs[ref.namespace].statuses.get(ref)
 
     def add(self, nodes: Iterable[Node]) -> None:
-        """Add nodes and all that they need. Those that reach no root are in a cycle, which becomes one."""
+        """Add nodes, and all that they need. If a node then reaches no root, its cycle gets one."""
         todo, added = list(nodes), []
         for node in todo:
             if node not in self.needs:
                 added.append(node)
-                self._link(node, dict.fromkeys(self._needed(node)))
+                self._link(node, dict.fromkeys(self._needs_of(node)))
                 todo += self.needs[node]
                 if isinstance(node, Closed):  # a past failure counts only if something leads to it
                     todo += [work for work in self._past_victims if work.ref == node.ref]
         for node in added:
             if isinstance(node, Closed):
                 self._add_working_holds(node)
+        # A node that reaches no root leads into a cycle, so following the first need of each node finds one.
         rooted = set(distances([node for node in self.needs if not self.needs[node]], self.blocks))
         for start in added:
             if cycle := cycle_from(start, lambda node, _: None if node in rooted else self.needs[node][0]):
-                root = self._cycle(cycle)
+                root = self._cycle_root(cycle)
                 self._link(root, ())
                 self._link(cycle[0], [root])
                 rooted.update(distances([root], self.blocks))
 
     def _add_working_holds(self, lock: Closed) -> None:
-        """Make holds with running pods a cause if their barriers lead only to unused keys, which list no work."""
+        """Make the holds of a lock a root if their pods run, and the lock leads only to keys that nothing has used.
+
+        Such a key lists no participants, so the search would not find the work that is in progress.
+        """
         leases = self.graphs[lock.ref.namespace].held.get(lock.ref, ())
         working = [held for held in leases if held.lease.hold and held.lease.members]
         if not working:
             return
         roots = [node for node in distances([lock], self.needs) if isinstance(node, Root)]
         if roots and all(map(self._is_unused_key, roots)):
-            root = self._at("held", lock, *working)
+            root = self._root_at("held", lock, *working)
             self._link(root, ())
             self._link(lock, [root])
 
@@ -214,42 +240,47 @@ class Blockers:
             self.blocks[other].append(node)
 
     def _root(self, kind: RootType, namespace: str, name: str, evidence: Evidence) -> Root:
+        """Return a root, and record evidence for it. A missing controller replaces the roots that it may explain."""
         root = Root(kind, namespace, name)
         if self.missing_controller and kind in {"running", "unknown", "absent"}:
-            root = self.missing_controller  # that work may be done, and that resource applied, without Redis' knowledge
+            # The Job may have finished, or the resource been applied, with no controller to write that to Redis.
+            root = self.missing_controller
         self.evidence[root].append(evidence)
         return root
 
-    def _at(self, kind: RootType, closed: Closed, *evidence: Evidence) -> Root:
+    def _root_at(self, kind: RootType, closed: Closed, *evidence: Evidence) -> Root:
+        """Return a root that is the state of an object. Its first evidence is `closed`."""
         root = self._root(kind, closed.ref.namespace, f"{closed.ref.id} {closed.at_cap}", closed)
         self.evidence[root] += evidence
         return root
 
-    def _deadlock(self, deadlock: Deadlock) -> Root:
+    def _deadlock_root(self, deadlock: Deadlock) -> Root:
         wait = deadlock.steps[0].wait
         return self._root("deadlock", wait.ref.namespace, f"{wait.request} {deadlock.steps[0].blocker}", deadlock)
 
-    def _cycle(self, nodes: list[Node]) -> Root:
-        """Return the root of a cycle that graph reduction does not see: of barriers, or across namespaces."""
+    def _cycle_root(self, nodes: list[Node]) -> Root:
+        """Return the root of a cycle that `find_deadlocks` has not reported, such as one across namespaces."""
         waits = [node for node in nodes if isinstance(node, Wait)]
         objects = [node for node in nodes if isinstance(node, Closed)]
         is_local = len({node.ref.namespace for node in objects}) == 1
         leases = [self.graphs[node.ref.namespace].held.get(node.ref) for node in objects]
-        # The reduction has found that one holder can proceed, unless a holder waits for a Job, which it cannot follow.
-        is_reduced = is_local and all(leases) and not any(wait.ref.kind in WITH_PODS for wait in waits)
-        if leases and leases[0] and (not waits or is_reduced):
-            return self._at("held", objects[0], *leases[0])
+        # `find_deadlocks` has examined a cycle of one namespace's locks, and found that a holder can proceed. That
+        # result does not count if a holder waits for a Job or another workload, because it cannot follow such a wait.
+        is_known_to_resolve = is_local and all(leases) and not any(wait.ref.kind in WITH_PODS for wait in waits)
+        if leases and leases[0] and (not waits or is_known_to_resolve):
+            return self._root_at("held", objects[0], *leases[0])
         if not waits:
-            return self._at("superseded" if is_superseded(self.status(objects[0].ref)) else "stopped", objects[0])
+            return self._root_at("superseded" if is_superseded(self.status(objects[0].ref)) else "stopped", objects[0])
         steps = []
         for wait, blocker in zip(waits, [*waits[1:], waits[0]], strict=True):
             held = self.graphs[wait.ref.namespace].held.get(wait.ref)
             steps.append(Step(wait, blocker.root, "holds" if held else "missing", wait.ref, held[0] if held else None))
-        return self._deadlock(Deadlock(tuple(steps), certain=False, inside=True))
+        return self._deadlock_root(Deadlock(tuple(steps), certain=False, inside=True))
 
     # --------------------------------------------------------------- what a node needs
 
-    def _needed(self, node: Node) -> Iterable[Node]:
+    def _needs_of(self, node: Node) -> Iterable[Node]:
+        """Return the nodes on which a node depends directly. Each `_of_…` method answers that for one case."""
         match node:
             case Wait():
                 return self._of_wait(node)
@@ -258,22 +289,23 @@ class Blockers:
             case LastPod():
                 return [*self._of_expired_wait(node)]
             case Closed() if is_superseded(self.status(node.ref)):
-                return [*self._of_superseded(node)] or [self._at("superseded", node)]
+                return [*self._of_superseded(node)] or [self._root_at("superseded", node)]
             case Closed():
                 return [*self._of_object(node)]
             case Held():
                 return self._of_holder(self.graphs[node.ref.namespace], node)
             case Obstacle():
-                return [self._hindered(self._home, node)]
+                return [self._obstacle_root(self._home, node)]
         return ()
 
     def _of_wait(self, wait: Wait) -> list[Node]:
+        """Return what a wait needs: its deadlock, the cause of its unmet condition, or the objects that block it."""
         if wait in self._deadlocked:
             return [self._deadlocked[wait]]
         if wait.condition:
             return self._of_unmet(wait.ref, wait.condition)
         graph = self.graphs[wait.ref.namespace]
-        parts = [part for part in graph.together(wait) if _lacks(graph, part)] or [wait]
+        parts = [part for part in graph.together(wait) if _is_blocked(graph, part)] or [wait]
         return [Closed(part.ref, part.namespace if graph.is_passed(part) else None) for part in parts]
 
     def _of_unmet(self, target: ObjectRef, condition: Unmet) -> list[Node]:
@@ -282,13 +314,13 @@ class Blockers:
         if target in graph.statuses and check.state in PENDING_STATES and self._is_closed(target):
             return [Closed(target)]
         if refused := graph.refused_for(target):
-            return [self._hindered(graph.namespace, obstacle) for obstacle in refused]
+            return [self._obstacle_root(graph.namespace, obstacle) for obstacle in refused]
         for work in condition.jobs or (target.name,):
             if target.kind == "Job" and condition.outlook == "failed" and (reports := graph.failures_of(work)):
                 return [FailedWork(ref, failure.shown, failure) for ref, failure in reports]
             if target.kind in WORKLOADS and condition.outlook == "pending":
                 if target.kind == "Job" and (job := graph.suspended.get(work)):
-                    return [self._suspended(graph.namespace, job)]
+                    return [self._suspended_root(graph.namespace, job)]
                 if blockers := self._of_work(graph.namespace, work, target.id):
                     return _one_root_of_each_type(blockers)
         if condition.outlook == "pending" and (blockers := self._of_pods(graph, condition)):
@@ -306,14 +338,16 @@ class Blockers:
         if waits := own_waits(graph, condition, pod):
             return [*waits]
         if condition.check.namespace == graph.namespace and (obstacle := graph.obstacles.get(pod.name)):
-            return [self._hindered(graph.namespace, obstacle)]
+            return [self._obstacle_root(graph.namespace, obstacle)]
         name = f"{condition.check.namespace} {pod.name or condition.check.name}"
-        return [self._root(_OF_TROUBLE[pod.problem], graph.namespace, name, condition)]
+        return [self._root(_ROOT_TYPE_BY_POD_PROBLEM[pod.problem], graph.namespace, name, condition)]
 
     def _of_failed(self, work: FailedWork) -> list[Node]:
+        """Return why a pod or Job has failed: an object that it waited for, an earlier failure, or else itself."""
         ref, name, failure = work
         awaited = [*filter(self._is_closed, self._awaited_by(work))]
-        if failure and not failure.needs_action:  # neither the winner nor other work is to blame
+        # The work was superseded, or ended because of superseded work. The Job that has won is not its cause.
+        if failure and not failure.needs_action:
             latches = [latch for latch in awaited if latch != ref and is_superseded(self.status(latch))]
             if latches and not failure.is_superseded:
                 return [*map(Closed, latches)]
@@ -321,7 +355,8 @@ class Blockers:
         if failure:
             awaited = [latch for latch in awaited if not is_superseded(self.status(latch))]
         if failure and (hold := self.graphs[ref.namespace].interruption_of(failure)) and hold.state != "waiting":
-            awaited = [latch for latch in awaited if Kind(latch.kind).opens]  # a free lock would have refused it, too
+            # Its hold was interrupted, so a busy lock is not the cause: a free lock would have refused the pod, too.
+            awaited = [latch for latch in awaited if Kind(latch.kind).opens]
         if awaited:
             return [*map(Closed, awaited)]
         if failure is None:
@@ -331,6 +366,7 @@ class Blockers:
         return [self._root("retry" if failure.has_tries_left else "failed", ref.namespace, failure.job or name, work)]
 
     def _of_expired_wait(self, victim: LastPod) -> Iterator[Node]:
+        """Yield the failed Jobs because of which the last pod of a Job has failed in its `wait-for`."""
         for pod in self._expired.causes(victim):
             if reports := self.graphs[self._home].failures_of(pod.origin.name):
                 yield from (FailedWork(ref, failure.shown, failure) for ref, failure in reports)
@@ -339,6 +375,7 @@ class Blockers:
 
     def _failed_before(self, graph: WaitGraph, victim: Failure) -> Iterator[Node]:
         """Yield the failures that have kept a pod from starting: of the Jobs in its `wait-for`, and of its hold."""
+        # A step that fails in one of Konductor's own containers has not run its app, so the cause lies earlier.
         is_refused = bool(victim.hold) and is_own_container(victim.container)
         for ref in graph.failed if is_refused or victim.waited_for else ():
             for failure in failures(graph.statuses[ref]):
@@ -361,7 +398,7 @@ class Blockers:
                     yield ref
 
     def _is_closed(self, ref: ObjectRef) -> bool:
-        """Tell if a wait for an object would not end now."""
+        """Return whether a new wait for an object would block. That includes an object that does not exist."""
         status = self.status(ref)
         if status is None or (status.spec.keyed and not ref.key):
             return status is None
@@ -370,34 +407,38 @@ class Blockers:
         return status.phase not in {"Open", "Done"}
 
     def _of_object(self, closed: Closed) -> Iterator[Node]:
+        """Yield what keeps an object from granting a permit, or from opening."""
         graph, status = self.graphs[closed.ref.namespace], self.status(closed.ref)
         for obstacle in graph.refused_for(closed.ref):
-            yield self._hindered(graph.namespace, obstacle)
-        suspended = [self._suspended(graph.namespace, job) for job in graph.suspended_for(closed.ref)]
+            yield self._obstacle_root(graph.namespace, obstacle)
+        suspended = [self._suspended_root(graph.namespace, job) for job in graph.suspended_for(closed.ref)]
         match status:
             case None if graph.is_unused_key(closed.ref):
-                yield from suspended or [self._at("unknown", closed)]
+                yield from suspended or [self._root_at("unknown", closed)]
             case None:
-                yield self._at("absent", closed)
+                yield self._root_at("absent", closed)
             case PermitStatus() if is_paused(status):
                 is_of_all_keys = status.pauses and not any(pause.key for pause in status.pauses)
                 paused = closed.ref.parent if is_of_all_keys else closed.ref
                 yield self._root("paused", graph.namespace, paused.id, closed)
             case SemaphoreStatus() if status.spec.window_ms is not None:
-                yield self._at("rate", closed)
+                yield self._root_at("rate", closed)
             case PermitStatus():
                 yield from self._of_leases(graph, closed)
             case BarrierStatus() | WaitGroupStatus():
-                yield from [*self._of_participants(closed, status), *suspended] or [self._at(_idle(status), closed)]
+                yield from [*self._of_participants(closed, status), *suspended] or [
+                    self._root_at(_root_type_without_work(status), closed)
+                ]
             case GateStatus():
                 yield from self._of_conditions(closed, status)
 
     def _of_leases(self, graph: WaitGraph, closed: Closed) -> Iterator[Node]:
+        """Yield what keeps the holders of a lock from releasing it. A holder that simply works is a root."""
         leases = graph.held[closed.ref] if closed.at_cap is None else graph.held_in(closed.ref, closed.at_cap)
         for held in leases:
-            yield from self._of_holder(graph, held) or [self._at("held", closed, held)]
+            yield from self._of_holder(graph, held) or [self._root_at("held", closed, held)]
         if not leases:
-            yield self._at("stopped" if closed.ref in graph.crashed_runners else "unknown", closed)
+            yield self._root_at("stopped" if closed.ref in graph.crashed_runners else "unknown", closed)
 
     def _of_superseded(self, closed: Closed) -> Iterator[Node]:
         """Yield what has ended at a superseded object. Work that still runs cannot open it, and is no cause."""
@@ -408,36 +449,44 @@ class Blockers:
                 yield from self._of_superseded_condition(closed, condition.ref)
 
     def _of_superseded_condition(self, gate: Closed, target: ObjectRef) -> list[Node]:
+        """Return the superseded object or Job, `target`, that a condition of a gate names."""
         graph = self.graphs[gate.ref.namespace]
         if is_superseded(graph.statuses.get(target)):
             return [Closed(target)]
         reports = graph.failures_of(target.name) if (target.kind, target.namespace) == ("Job", graph.namespace) else []
-        return [FailedWork(ref, failure.shown, failure) for ref, failure in reports] or [self._at("superseded", gate)]
+        return [FailedWork(ref, failure.shown, failure) for ref, failure in reports] or [
+            self._root_at("superseded", gate)
+        ]
 
     def _of_holder(self, graph: WaitGraph, held: Held) -> list[Node]:
-        """Return what keeps a holder from its work; nothing if it works."""
-        if root := self._without_room.get(_located(graph.namespace, held.holder)):
+        """Return what keeps a holder from working, or an empty list if it works."""
+        if root := self._without_room.get(_namespace_and_name(graph.namespace, held.holder)):
             return [root]
         if vanished := graph.vanished(held):
             return [self._root("vanished", graph.namespace, f"{held.ref.id} {held.holder}", vanished)]
         pods = graph.members_of(held) if held.lease.hold else []
-        names = [_located(graph.namespace, name) for name in {held.holder, held.root, held.actor, *held.pods, *pods}]
-        obstacles = [self._hindered(*found) for name in names for found in self._obstacles.get(name, ())]
-        waits = [wait for name in sorted(names) for wait in self._named.get(name, ()) if wait.ref != held.ref]
+        names = [
+            _namespace_and_name(graph.namespace, name)
+            for name in {held.holder, held.root, held.actor, *held.pods, *pods}
+        ]
+        obstacles = [self._obstacle_root(*found) for name in names for found in self._obstacles.get(name, ())]
+        waits = [wait for name in sorted(names) for wait in self._waits_by_name.get(name, ()) if wait.ref != held.ref]
         return [*obstacles] or [*waits, *self._of_hold(held)]
 
     def _of_hold(self, held: Held) -> list[Node]:
-        """Return the failed steps of a hold, and its barrier unless a step that fails or works says more.
+        """Return what keeps a hold from ending: its failed steps, and the barrier that ends it.
 
-        A lease that no barrier keeps ends with its pods, so for that, return those that only helpers keep alive.
+        The barrier is left out if it names no missing or failed participant, while a step has failed or works. A lease
+        that waits for no barrier ends with its pods. For such a lease, return the pods whose main containers have
+        ended, and that only their helper containers keep alive.
         """
         graph = self.graphs[held.ref.namespace]
         finished = graph.finished_in(held)
-        namespace, holder = _located(held.ref.namespace, held.holder)
+        namespace, holder = _namespace_and_name(held.ref.namespace, held.holder)
         home = self.graphs.get(namespace)
         barrier = home.barrier_of(held) if home else None
         if home is None or barrier is None or held.lease.superseded_by or home.superseded_record(holder):
-            return [self._finished(graph.namespace, pod) for pod in finished]
+            return [self._finished_root(graph.namespace, pod) for pod in finished]
         is_working = bool(held.lease.members) and not finished
         nodes: list[Node] = []
         for ref in () if is_working else home.failed:
@@ -448,85 +497,88 @@ class Blockers:
         return nodes
 
     def _of_work(self, namespace: str, *names: str) -> list[Node]:
-        """Return what keeps a Job, an index or a pod from its work; nothing if it works."""
-        found = [self._hindered(*found) for name in names for found in self._obstacles.get((namespace, name), ())]
+        """Return what keeps a Job, an index or a pod from working, or an empty list if it works."""
+        found = [self._obstacle_root(*found) for name in names for found in self._obstacles.get((namespace, name), ())]
         found += filter(None, (self._without_room.get((namespace, name)) for name in names))
-        return [*found] or [wait for name in names for wait in self._aliased.get((namespace, name), ())]
+        return [*found] or [wait for name in names for wait in self._waits_by_alias.get((namespace, name), ())]
 
-    def _suspended(self, namespace: str, job: SuspendedJob) -> Root:
+    def _suspended_root(self, namespace: str, job: SuspendedJob) -> Root:
         return self._root("suspended", namespace, job.name, job)
 
-    def _finished(self, namespace: str, pod: FinishedPod) -> Root:
-        return self._root("finished", *_located(namespace, pod.name), pod)
+    def _finished_root(self, namespace: str, pod: FinishedPod) -> Root:
+        return self._root("finished", *_namespace_and_name(namespace, pod.name), pod)
 
-    def _hindered(self, namespace: str, obstacle: Obstacle) -> Root:
+    def _obstacle_root(self, namespace: str, obstacle: Obstacle) -> Root:
         kind: RootType = "node" if obstacle.node else "quota" if obstacle.is_quota else "start"
         if obstacle.webhook:
             kind = "webhook"
-        return self._root(kind, *_located(namespace, obstacle.who), obstacle)
+        return self._root(kind, *_namespace_and_name(namespace, obstacle.who), obstacle)
 
     def _of_participants(self, closed: Closed, status: BarrierStatus | WaitGroupStatus) -> Iterator[Node]:
-        failed = {failure.id for failure in failures(status)}
-        at_work = [participant for participant in outstanding(status) if participant.id not in failed]
-        if not isinstance(status, BarrierStatus) or status.remaining > len(at_work):  # else a quorum does without them
+        """Yield the failed participants of a barrier or wait group, and what keeps the others from arriving."""
+        failed_ids = {failure.id for failure in failures(status)}
+        at_work = [participant for participant in outstanding(status) if participant.id not in failed_ids]
+        # The failures are no cause if the participants that still work suffice for the barrier's quorum.
+        if not isinstance(status, BarrierStatus) or status.remaining > len(at_work):
             yield from (FailedWork(closed.ref, failure.shown, failure) for failure in failures(status))
         if status.phase == "Failed" and not any(failure.needs_rerun for failure in failures(status)):
-            yield self._at("stopped", closed)
+            yield self._root_at("stopped", closed)
         graph = self.graphs[status.namespace]
-        suspended = {job.name for job in graph.suspended_for(closed.ref)}
+        suspended_jobs = {job.name for job in graph.suspended_for(closed.ref)}
         for participant in at_work:
-            if suspended & {participant.shown, graph.origins.of(participant.shown).name}:
+            if suspended_jobs & {participant.shown, graph.origins.of(participant.shown).name}:
                 continue
             blockers = self._of_work(status.namespace, *sorted(counted_as(closed.ref, [participant])))
             yield from blockers
             if not blockers:
-                yield self._at("running", closed, participant.shown)
+                yield self._root_at("running", closed, participant.shown)
                 # Another pod of its Job may have arrived at its start, and keep this one's place on the node.
                 workload = status.namespace, graph.origins.of(participant.shown).name
-                yield from (self._hindered(*sibling) for sibling in self._obstacles.get(workload, ())[:1])
+                yield from (self._obstacle_root(*sibling) for sibling in self._obstacles.get(workload, ())[:1])
 
     def _of_conditions(self, closed: Closed, gate: GateStatus) -> Iterator[Node]:
+        """Yield what keeps each unmet condition of a gate from being met, or else the gate's own state."""
         is_evaluated = gate.phase == "Waiting" and gate.override != "Closed" and not gate.unattended
         conditions = unmet(gate) if is_evaluated else []
         for condition in conditions:
             target, is_here = condition.ref, condition.namespace == gate.namespace
-            failed = self.graphs[gate.namespace].failures_of(target.name) if is_here else []
+            reports = self.graphs[gate.namespace].failures_of(target.name) if is_here else []
             if condition.is_superseded:
                 yield from self._of_superseded_condition(closed, target)
             elif is_here and target.kind in set(Kind) and condition.state in PENDING_STATES and self._is_closed(target):
                 yield Closed(target)
-            elif target.kind == "Job" and failed:
-                yield from (FailedWork(ref, failure.shown, failure) for ref, failure in failed)
+            elif target.kind == "Job" and reports:
+                yield from (FailedWork(ref, failure.shown, failure) for ref, failure in reports)
             elif is_here and target.kind == "Job" and (job := self.graphs[gate.namespace].suspended.get(target.name)):
-                yield self._suspended(gate.namespace, job)
+                yield self._suspended_root(gate.namespace, job)
             else:
                 blockers = self._of_work(target.namespace, target.name, target.id) if target.kind in WORKLOADS else []
                 blockers = blockers or self._of_pods(self.graphs[gate.namespace], Unmet(condition, "pending"))
-                yield from blockers or [self._at("unknown", closed)]
+                yield from blockers or [self._root_at("unknown", closed)]
         if not conditions:
-            yield self._at("unknown" if gate.phase == "Open" else "stopped", closed)
+            yield self._root_at("unknown" if gate.phase == "Open" else "stopped", closed)
 
 
 def distances(starts: Iterable[Node], edges: Mapping[Node, list[Node]]) -> dict[Node, int]:
-    """Return the nodes that are reached from some, nearest first, with the number of steps."""
-    found = dict.fromkeys(starts, 0)
-    todo = [*found]
+    """Return each node that can be reached from `starts`, with its number of steps, the nearest first."""
+    steps_to = dict.fromkeys(starts, 0)
+    todo = [*steps_to]
     for node in todo:
         for other in edges.get(node, ()):
-            if other not in found:
-                found[other] = found[node] + 1
+            if other not in steps_to:
+                steps_to[other] = steps_to[node] + 1
                 todo.append(other)
-    return found
+    return steps_to
 
 
-def _located(namespace: str, name: str) -> tuple[str, str]:
-    """Return the namespace and the own name of a pod or holder that is called so in `namespace`."""
+def _namespace_and_name(namespace: str, name: str) -> tuple[str, str]:
+    """Split a name as `namespace` knows it: `@team-a/load` is `load` of `team-a`, and `load` is of `namespace`."""
     guest, own = split_guest(name)
     return guest or namespace, own
 
 
 def _one_root_of_each_type(nodes: list[Node]) -> list[Node]:
-    """Keep the first of the replicas that cannot start: one repair helps them all."""
+    """Drop all but the first root of each type. If many replicas cannot start, one repair helps them all."""
     firsts: dict[object, Node] = {}
     for node in nodes:
         firsts.setdefault(node.type if isinstance(node, Root) else node, node)
@@ -534,21 +586,22 @@ def _one_root_of_each_type(nodes: list[Node]) -> list[Node]:
 
 
 def _root_type(condition: Unmet) -> RootType:
+    """Return the type of root for a condition of `wait-for` whose cause cannot be followed any further."""
     if condition.check.is_superseded:
         return "superseded"
     if condition.outlook == "pending":
         return "stopped" if condition.check.remedy else "running"
-    if condition.outlook == "failed" and condition.may_stay_unmet:  # the failure that the pod handles has not come
+    if condition.outlook == "failed" and condition.may_stay_unmet:  # such as `=Failed` of a Job that has succeeded
         return "finished"
     return condition.outlook
 
 
-def _idle(status: BarrierStatus | WaitGroupStatus) -> RootType:
+def _root_type_without_work(status: BarrierStatus | WaitGroupStatus) -> RootType:
     return "stopped" if status.phase == "Failed" else "unknown"
 
 
-def _lacks(graph: WaitGraph, wait: Wait) -> bool:
-    """Tell if an object blocks a request. One request may name several, of which some are free."""
+def _is_blocked(graph: WaitGraph, wait: Wait) -> bool:
+    """Return whether the object of a wait blocks it. One request may name several objects, of which some are free."""
     status = graph.statuses.get(wait.ref)
     if wait.place is None or not isinstance(status, PermitStatus) or status.pauses or graph.is_passed(wait):
         return True

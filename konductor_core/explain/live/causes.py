@@ -1,6 +1,12 @@
-"""The diagnosis as data: each root cause, the Jobs that it blocks, and its remedies in order.
+"""Answers "what is wrong, what does it block, and what should I do?" with one `Cause` for each root of the waits.
 
-`koncli explain`, `koncli top`, the page and the Events of long waits all show these.
+`blockers` finds the roots, by following each wait to something that depends on nothing else. This module walks back
+from each root to collect what it blocks, adds a sentence and remedies, and sorts the worst cause first. If Job
+`extract` has failed, `load` waits for it, and `report` waits for `load`, there is one cause. It blocks `load → report`,
+and its remedies are to read the log of `extract` and to run that Job again.
+
+`koncli explain`, `koncli top`, the web UI and the Events of long waits all show these causes. *Superseded* work was
+skipped or cancelled because of a mutex's `onConflict`. A *host* is a namespace that shares its locks with this one.
 """
 
 from __future__ import annotations
@@ -45,7 +51,8 @@ __all__ = ["Cause", "Diagnosis", "Victim", "without_repeats"]
 
 CAUSES_MOST: Final = 50
 COMMANDS_SHOWN: Final = 2
-_TYPES: Final = get_args(RootType)
+"""The number of remedies in the short form of a cause."""
+_TYPES_WORST_FIRST: Final = get_args(RootType)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,7 +76,7 @@ class Victim(Model):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cause(Model):
-    """The end of some waits. Remedies that only look come first, and those that override a guarantee last."""
+    """One root cause of waits. Remedies that only inspect come first, and those that override a guarantee last."""
 
     type: RootType = field(metadata=text_shape("The type of the cause."))
     text: str = field(metadata=text_shape("The cause in a sentence."))
@@ -103,7 +110,7 @@ class Cause(Model):
         return line + ("" if self.deadline_ms is None else f"; times out in {about(max(0, self.deadline_ms - now_ms))}")
 
     def rows(self, now_ms: int, *, is_whole: bool = False) -> Iterator[tuple[str, str]]:
-        """Yield labels and texts: the cause, what it blocks, and two remedies unless it `is_whole`."""
+        """Yield label and text of each row: the cause, what it blocks, and two remedies, or all with `is_whole`."""
         yield "Cause", self.text
         if self.is_over:
             yield "Ended", f"{self.stages}; no action is needed"
@@ -119,7 +126,7 @@ class Cause(Model):
 
 
 def without_repeats(cards: Iterable[Iterable[tuple[str, str]]]) -> Iterator[list[tuple[str, str]]]:
-    """Yield the `rows` of several causes. A remedy or advice stands only at the first cause that has it."""
+    """Yield the `rows` of several causes. A remedy or advice is shown only with the first cause that has it."""
     shown: set[tuple[str, str]] = set()
     for rows in cards:
         card, is_repeat = [], False
@@ -154,6 +161,7 @@ class Diagnosis:
         return max(0, len(self._roots(nodes)) - CAUSES_MOST)
 
     def _roots(self, nodes: Iterable[Node] | None) -> list[Root]:
+        """Return the roots that some nodes lead to; by default, all except superseded work for which nothing waits."""
         blockers = self._blockers
         starts = [*blockers.needs] if nodes is None else [*nodes]
         if blockers.missing_controller:  # even if nothing is known to wait: only the controller sees gated pods
@@ -166,21 +174,29 @@ class Diagnosis:
         return roots
 
     def _rank(self, cause: Cause) -> tuple[bool, bool, int, int]:
-        return cause.is_over, not cause.needs_action, _TYPES.index(cause.type), cause.since_ms or self._graph.now_ms
+        """Return the sort key by which causes are shown."""
+        return (
+            cause.is_over,
+            not cause.needs_action,
+            _TYPES_WORST_FIRST.index(cause.type),
+            cause.since_ms or self._graph.now_ms,
+        )
 
     def _is_over(self, root: Root) -> bool:
+        """Return whether a root is superseded work for which nothing waits."""
         if root.type != "superseded":
             return False
         return not any(isinstance(node, Wait) for node in distances([root], self._blockers.blocks))
 
     def _urgency(self, root: Root) -> tuple[bool, int, int, int]:
+        """Return the sort key that decides which roots are within `CAUSES_MOST`. It looks at the nearest waits only."""
         blocks = self._blockers.blocks
         waits = (wait for node in blocks[root] for wait in blocks[node] if isinstance(wait, Wait))
         since_ms = min((wait.since_ms for wait in waits), default=0)
         failed = [work.failure for work in blocks[root] if isinstance(work, FailedWork) and work.failure]
         failed_ms = min((failure.at_ms for failure in failed), default=0)
         # Superseded work comes last, so that no number of losers displaces a cause.
-        return root.type == "superseded", _TYPES.index(root.type), since_ms, failed_ms
+        return root.type == "superseded", _TYPES_WORST_FIRST.index(root.type), since_ms, failed_ms
 
     def _cause(self, root: Root) -> Cause:
         blockers, home = self._blockers, self._graph.namespace
@@ -199,7 +215,9 @@ class Diagnosis:
             remedies = [*ending_waits(graph, self._stranded(root))]
         else:
             is_timed = root.type == "paused" and resumes_by_itself(statuses[0])
-            needs_action = (_TYPES.index(root.type) <= _TYPES.index("stopped") and not is_timed) or bool(failed)
+            needs_action = (
+                _TYPES_WORST_FIRST.index(root.type) <= _TYPES_WORST_FIRST.index("stopped") and not is_timed
+            ) or bool(failed)
             if isinstance(evidence[0], Unmet):
                 remedies = [*meeting(graph, evidence[0])]
             else:
@@ -210,7 +228,7 @@ class Diagnosis:
                 remedies = [*map(without_waiters, remedies)]
         if self._graph.is_local:
             remedies = [*for_local_run(remedies)]
-        line = _described(graph, root, evidence)
+        line = _describe_root(graph, root, evidence)
         return Cause(
             type=root.type,
             text=line if root.namespace == home else sentences.elsewhere(root.namespace, line),
@@ -228,7 +246,10 @@ class Diagnosis:
         )
 
     def _stranded(self, root: Root) -> list[Node]:
-        """Return what needs superseded work itself. A waiter for a lock goes on once the holder has ended."""
+        """Return the nodes that can never proceed because of superseded work.
+
+        The search stops at locks, because a waiter for a lock proceeds once the holder has ended.
+        """
         blocks = self._blockers.blocks
         edges = {}
         for node in distances([root], blocks):
@@ -237,48 +258,53 @@ class Diagnosis:
         return [*distances([root], edges)]
 
     def _victims(self, root: Root, behind: dict[Node, int]) -> tuple[Victim, ...]:
-        """Count by Job. A pod that has failed in its wait may be known twice: by the wait, and as a participant."""
-        pods: defaultdict[str, dict[str, bool]] = defaultdict(dict)
-        steps: dict[str, int] = {}
-        reported = {self._group(node) for node in behind if isinstance(node, FailedWork) and node.failure}
+        """Group the blocked pods by Job, and number the stages. `behind` has each node's distance from the root.
+
+        A pod that has failed in its wait may be known twice: by the wait, and by a barrier's report. The report counts.
+        """
+        pods: defaultdict[str, dict[str, bool]] = defaultdict(dict)  # Job → pod → whether the pod has failed
+        distance_by_job: dict[str, int] = {}
+        reported_jobs = {self._group_name(node) for node in behind if isinstance(node, FailedWork) and node.failure}
         for node, distance in behind.items():
             if isinstance(node, Wait):
                 guest, pod = split_guest(node.actor)
                 pod = holder_in(self._graph.namespace, guest or node.ref.namespace, pod)
                 name = self._graph.origins.of(pod).group
-            elif isinstance(node, FailedWork) and (node.failure or self._group(node) not in reported):
-                pod, name = node.name, self._group(node)
+            elif isinstance(node, FailedWork) and (node.failure or self._group_name(node) not in reported_jobs):
+                pod, name = node.name, self._group_name(node)
             elif isinstance(node, LastPod):
                 pod, name = node.name, node.origin.group
             else:
                 continue
             pods[name][pod] = not isinstance(node, Wait)
-            steps.setdefault(name, distance)
-        stages = {distance: stage for stage, distance in enumerate(sorted(set(steps.values())), 1)}
+            distance_by_job.setdefault(name, distance)
+        stages = {distance: stage for stage, distance in enumerate(sorted(set(distance_by_job.values())), 1)}
         return tuple(
             Victim(
                 name=name,
-                pod=min(own),
-                pods=len(own),
-                stage=stages[steps[name]],
-                failed=all(own.values()),
+                pod=min(has_failed_by_pod),
+                pods=len(has_failed_by_pod),
+                stage=stages[distance_by_job[name]],
+                failed=all(has_failed_by_pod.values()),
                 is_superseded=root.type == "superseded",
             )
-            for name, own in pods.items()
+            for name, has_failed_by_pod in pods.items()
         )
 
-    def _group(self, work: FailedWork) -> str:
+    def _group_name(self, work: FailedWork) -> str:
+        """Return the name under which failed work is counted: that of its CronJob, else of its Job or workload."""
         if work.failure and work.failure.job:
             return Origin("Job", work.failure.job).group
         return self._graph.origins.of(work.name).group
 
 
 def _is_refusal(evidence: object) -> bool:
-    """Tell if a pod has failed in one of Konductor's containers. Any other failure of its Job says more."""
+    """Return whether a pod has failed in one of Konductor's containers. Any other failure of its Job says more."""
     return isinstance(evidence, FailedWork) and bool(evidence.failure and is_own_container(evidence.failure.container))
 
 
-def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  # noqa: PLR0911 - a table
+def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  # noqa: PLR0911 - a table
+    """Return the sentence of a cause. The class of the first evidence decides its form."""
     if root.type == "controller":
         return sentences.NO_CONTROLLER
     first, *others = evidence
@@ -303,10 +329,14 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  # noq
             return f"{text}: {pod.text}" if pod else text
         case Shortage():
             return f"the hold {root.name} keeps its locks and waits for room: {sentences.without_room(first)}"
-    return _described_object(graph, root, first, others)
+    return _describe_object(graph, root, first, others)
 
 
-def _described_object(graph: WaitGraph, root: Root, first: Closed, others: list[Any]) -> str:
+def _describe_object(graph: WaitGraph, root: Root, first: Closed, others: list[Any]) -> str:
+    """Return the sentence of a cause that is the state of an object.
+
+    `others` is the rest of the evidence: the names of participants for `running`, and the leases for `held`.
+    """
     ref = first.ref
     if root.type == "running":
         return f"{sentences.named(others)} {'have' if others[1:] else 'has'} not finished, so {ref.id} is not open yet"
@@ -331,5 +361,5 @@ def _described_object(graph: WaitGraph, root: Root, first: Closed, others: list[
             return f"{ref.id} has failed: {barrier.reason}; still missing: {sentences.named(absent)}"
     if root.type == "unknown" and ref in graph.statuses:  # the deadline has a line of its own
         return sentences.headline(graph, ref, ref.id, with_deadline=False) + sentences.lacking(graph.statuses[ref])
-    is_of_all_keys = root.name == ref.parent.id  # as a pause may be
+    is_of_all_keys = root.name == ref.parent.id  # a pause may apply to all keys of a keyed object
     return sentences.headline(graph, ref, root.name if is_of_all_keys else ref.id, with_deadline=True)

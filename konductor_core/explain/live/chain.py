@@ -1,4 +1,15 @@
-"""Follows a wait from object to holder to the next object, with a sentence for each step."""
+"""Answers "how does this wait lead to its cause?" with the indented sentences that `koncli explain NAME` prints.
+
+The method is a depth-first walk of the wait graph: from a wait to its object, to that object's holders or missing
+arrivals, and on to their own waits. Each holder and object is followed once, so cycles end. Shortened, a chain reads:
+
+    report has waited for mutex/db for 2m
+      load has held mutex/db for 5m
+        load has waited for barrier/extracted for 4m: 1 of 2 have arrived
+
+A *hold* is a lock that belongs to a whole Job or pipeline run. An *obstacle* keeps a pod from being created or started.
+A *cap* is a semaphore's `maxPerNamespace`.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +41,7 @@ __all__ = ["Chain", "Link"]
 LinkType = Literal["object", "wait", "ahead", "holder", "condition", "note"]
 
 LINKS_MOST: Final = 60
+"""The most links of a chain. A note replaces the rest."""
 HOLDERS_SHOWN: Final = 5
 WAITERS_SHOWN: Final = 5
 MISSING_FOLLOWED: Final = 2
@@ -51,7 +63,7 @@ class Link(Model):
 
 
 class Chain:
-    """The links followed so far. Each holder and each object is followed once."""
+    """Collects the `links` of a chain, starting from `holder` or `object`. Each private method adds some links."""
 
     def __init__(self, graph: WaitGraph) -> None:
         self.links: list[Link] = []
@@ -59,6 +71,7 @@ class Chain:
         """The objects whose use by namespace is shown."""
         self._graph = graph
         self._followed: set[object] = set()
+        """What was described already: names, objects, obstacles, conditions, and tuples for a part of an object."""
 
     def _add(self, depth: int, kind: LinkType, text: str, **about: Any) -> None:  # noqa: ANN401 - of a Link
         if len(self.links) < LINKS_MOST:
@@ -67,7 +80,8 @@ class Chain:
             more = "the chain is longer than is shown here: explain one of these by its name"
             self.links.append(Link(depth=0, type="note", text=more))
 
-    def _is_new(self, what: object) -> bool:
+    def _first_visit(self, what: object) -> bool:
+        """Mark something as followed, and return whether it was not marked before."""
         is_new = what not in self._followed
         self._followed.add(what)
         return is_new
@@ -76,7 +90,7 @@ class Chain:
 
     def holder(self, name: str) -> None:
         """Follow a holder's waits, and list its leases."""
-        if not self._is_new(name):
+        if not self._first_visit(name):
             return
         self._follow_waits(name, 0)
         pods = {name, *(held.actor for held in self._graph.held_by(name))}
@@ -84,15 +98,15 @@ class Chain:
             self._add(0, "note", f"{name} waits for nothing", holder=name)
         for held in self._graph.held_by(name):
             if (name, held.ref) not in self._followed:
-                self._holds(held, 1)
+                self._lease(held, 1)
 
     def obstacles(self, names: Iterable[str], depth: int) -> bool:
-        """Say why these pods or Jobs cannot start, each once. Return whether any of them cannot."""
-        found = [self._graph.obstacles[name] for name in sorted(names) if name in self._graph.obstacles]
-        for each in found[:HOLDERS_SHOWN]:
-            if self._is_new(each):
-                self._add(depth, "note", sentences.hindered(each), holder=each.who)
-        return bool(found)
+        """Say why these pods or Jobs cannot start, unless that was said before. Return whether any of them cannot."""
+        obstacles = [self._graph.obstacles[name] for name in sorted(names) if name in self._graph.obstacles]
+        for obstacle in obstacles[:HOLDERS_SHOWN]:
+            if self._first_visit(obstacle):
+                self._add(depth, "note", sentences.hindered(obstacle), holder=obstacle.who)
+        return bool(obstacles)
 
     def note(self, text: str, holder: str) -> None:
         """Add a sentence on a name that neither holds nor waits."""
@@ -104,7 +118,7 @@ class Chain:
         waits = self._graph.waiting_for(ref)
         self._reasons(ref, 1)
         for wait in waits[:WAITERS_SHOWN]:
-            if self._is_new(wait.holder):
+            if self._first_visit(wait.holder):
                 self._wait(wait, 1, described=ref)
         if not waits:
             self._add(1, "note", f"nothing waits for {ref.id}", object=ref.id)
@@ -115,38 +129,42 @@ class Chain:
     # ------------------------------------------------------------------------ a wait
 
     def _wait(self, wait: Wait, depth: int, described: ObjectRef | None = None) -> None:
-        """Follow a wait. Those that stand in no queue have the same reason: the state of the object `described`."""
+        """Describe and follow a wait, and the others of its request.
+
+        `described` is an object whose state the chain has just given. A wait for it that is in no queue does not repeat
+        that state as its reason.
+        """
         parts = self._graph.together(wait)
         if len(parts) > 1:
-            text = f"{wait.holder} asks for {len(parts)} objects at once, all or none: {_names(parts)}"
+            text = f"{wait.holder} asks for {len(parts)} objects at once, all or none: {_object_names(parts)}"
             self._add(depth, "note", text, holder=wait.holder, since_ms=wait.since_ms)
             depth += 1
         for part in parts:
-            is_told = part.place is None and part.ref == described
-            if part.condition and not self._is_new(part.condition):  # all replicas of an app have the same reason
-                is_told = True
-            text = sentences.waiting(self._graph, part, with_reason=not is_told)
+            is_reason_known = part.place is None and part.ref == described
+            if part.condition and not self._first_visit(part.condition):  # all replicas of an app have the same reason
+                is_reason_known = True
+            text = sentences.waiting(self._graph, part, with_reason=not is_reason_known)
             self._add(depth, "wait", text, holder=part.holder, object=part.ref.id, since_ms=part.since_ms)
-            self._before(part, depth + 1)
+            self._waiter_ahead(part, depth + 1)
             if self._graph.is_capped(part):
-                self._at_cap(part, depth + 1)
+                self._holders_at_cap(part, depth + 1)
             else:
                 self._reasons(part.ref, depth + 1)
 
-    def _before(self, wait: Wait, depth: int) -> None:
+    def _waiter_ahead(self, wait: Wait, depth: int) -> None:
         """Name the waiter at the head of the queue, if it blocks this one."""
         for first in self._graph.ahead_of(wait):
             # A wait at the cap of its namespace would not end without the waiters of other namespaces either.
             if wait.place and (first.namespace == wait.namespace or not self._graph.is_passed(wait)):
                 text = sentences.ahead(self._graph, first, wait.place.priority)
                 self._add(depth, "ahead", text, holder=first.holder, object=first.ref.id, since_ms=first.since_ms)
-                if self._is_new(first.holder):
+                if self._first_visit(first.holder):
                     self._follow_waits(first.holder, depth + 1, but=first.request)
                 return
 
-    def _at_cap(self, wait: Wait, depth: int) -> None:
+    def _holders_at_cap(self, wait: Wait, depth: int) -> None:
         """List the holders of the waiter's own namespace, unless those of the object were listed."""
-        if wait.ref not in self._followed and self._is_new((wait.ref, wait.namespace)):
+        if wait.ref not in self._followed and self._first_visit((wait.ref, wait.namespace)):
             held = self._graph.held_in(wait.ref, wait.namespace)
             self._holders(wait.ref, depth, held, len(held))
 
@@ -161,11 +179,11 @@ class Chain:
     def _reasons(self, ref: ObjectRef, depth: int) -> None:
         """List what keeps an object from being free, or from opening."""
         status = self._graph.statuses.get(ref)
-        if (condition := self._graph.condition_on(ref)) and self._is_new(ref):
+        if (condition := self._graph.condition_on(ref)) and self._first_visit(ref):
             self._behind_condition(ref, condition, depth)
-        if status is None or not self._is_new(ref):
+        if status is None or not self._first_visit(ref):
             return
-        self.obstacles(self._hindered(status), depth)
+        self.obstacles(self._unable_to_start(status), depth)
         for job in self._graph.suspended_for(ref)[:HOLDERS_SHOWN]:
             self._add(depth, "note", sentences.idle(job), holder=job.name)
         match status:
@@ -191,38 +209,42 @@ class Chain:
                 self._follow(wait.holder, depth)
 
     def _follow_workload(self, name: str, depth: int) -> None:
+        """Follow the first few pods of a Job or other workload that wait themselves."""
         holders = sorted(self._graph.names().get(name, ()))
         for holder in [holder for holder in holders if self._graph.waits_of(holder)][:MISSING_FOLLOWED]:
             self._follow(holder, depth)
 
-    def _hindered(self, status: Status) -> set[str]:
+    def _unable_to_start(self, status: Status) -> set[str]:
         """Return the pods and Jobs that an object may be waiting for, and that cannot start."""
         graph = self._graph
         missing = counted_as(status.ref, outstanding(status))
         names = {who for who in graph.obstacles if missing & graph.origins.aliases(who, graph.origins.of(who).work)}
+        # If the barrier cannot name all missing arrivals, any refused Job that names no arrival may be one of them.
         if isinstance(status, BarrierStatus) and status.phase == "Waiting" and status.remaining > len(status.missing):
             names |= {
-                each.who
-                for each in graph.obstacles.values()
-                if each.who.startswith("job/") and not each.pending_arrivals
+                obstacle.who
+                for obstacle in graph.obstacles.values()
+                if obstacle.who.startswith("job/") and not obstacle.pending_arrivals
             }
-        return names | {each.who for each in graph.refused_for(status.ref)}
+        return names | {obstacle.who for obstacle in graph.refused_for(status.ref)}
 
-    def _holders(self, ref: ObjectRef, depth: int, held: list[Held], total: int) -> None:
+    def _holders(self, ref: ObjectRef, depth: int, leases: list[Held], total: int) -> None:
+        """Describe and follow the first few leases of an object. `total` also counts those that were not read."""
         status = self._graph.statuses[ref]
-        if isinstance(status, PermitStatus) and status.namespaces and self._is_new((ref,)):
+        if isinstance(status, PermitStatus) and status.namespaces and self._first_visit((ref,)):
             self.shared.append(status)
             self._add(depth, "note", f"in use by namespace: {sentences.by_namespace(status)}", object=ref.id)
         # Holders that wait themselves come first: they are the reason. The others are in order of expiry.
-        held = sorted(held, key=lambda each: not self._graph.waits_of(each.holder))
-        for each in held[:HOLDERS_SHOWN]:
-            self._holds(each, depth)
-            self._follow(each.holder, depth + 1)
+        leases = sorted(leases, key=lambda held: not self._graph.waits_of(held.holder))
+        for held in leases[:HOLDERS_SHOWN]:
+            self._lease(held, depth)
+            self._follow(held.holder, depth + 1)
         if total > HOLDERS_SHOWN:
             more = total - HOLDERS_SHOWN
             self._add(depth, "note", f"{more} more {'holds' if more == 1 else 'hold'} {ref.id}", object=ref.id)
 
-    def _holds(self, held: Held, depth: int) -> None:
+    def _lease(self, held: Held, depth: int) -> None:
+        """Describe a lease, and what keeps it from ending: its pods' obstacles and waits, and the barrier of a hold."""
         lease = held.lease
         self._followed.add((held.holder, held.ref))
         self._add(
@@ -237,7 +259,7 @@ class Chain:
         self.obstacles([held.actor, *held.pods], depth + 1)
         for finished in self._graph.finished_in(held)[:HOLDERS_SHOWN]:
             self._add(depth + 1, "note", sentences.idle(finished), holder=held.holder)
-        self._record(held, depth + 1)
+        self._hold_record(held, depth + 1)
         if shortage := self._graph.shortages.get(held.holder):
             self._add(depth + 1, "note", sentences.without_room(shortage), holder=held.holder)
         if barrier := self._graph.barrier_of(held):
@@ -247,7 +269,7 @@ class Chain:
         for pod in [pod for pod in self._graph.members_of(held) if self._graph.waits_of(pod)][:HOLDERS_SHOWN]:
             self._follow(pod, depth + 1)
 
-    def _record(self, held: Held, depth: int) -> None:
+    def _hold_record(self, held: Held, depth: int) -> None:
         """Name the run and the steps of a hold, and the pods that wait to replace others."""
         for hold in self._graph.holds if held.lease.hold else ():
             if (hold.holder, hold.lock) != (held.holder, held.ref.id):
@@ -260,10 +282,10 @@ class Chain:
 
     def _follow(self, name: str, depth: int) -> None:
         """Follow the waits of a name. If it was followed before, only mention them."""
-        if self._is_new(name):
+        if self._first_visit(name):
             self._follow_waits(name, depth)
         elif waits := self._graph.waits_of(name):
-            self._add(depth, "note", f"{name} itself waits for {_names(waits)}, as said above", holder=name)
+            self._add(depth, "note", f"{name} itself waits for {_object_names(waits)}, as said above", holder=name)
 
     def _missing_arrivals(self, status: BarrierStatus, depth: int) -> None:
         """Name the holders and waiters of the namespace that have not arrived: they may be the missing ones."""
@@ -277,6 +299,7 @@ class Chain:
             self._follow(name, depth + is_guess)
 
     def _conditions(self, status: GateStatus, depth: int) -> None:
+        """Describe and follow each unmet condition of a waiting gate."""
         for check in unmet(status) if status.phase == "Waiting" else ():
             what = check.ref.id
             wanted = f"at least {check.value}" if check.value else check.state
@@ -285,5 +308,5 @@ class Chain:
             self._reasons(check.ref, depth + 1)
 
 
-def _names(waits: list[Wait]) -> str:
+def _object_names(waits: list[Wait]) -> str:
     return sentences.named([wait.ref.id for wait in waits])

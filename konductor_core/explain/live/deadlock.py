@@ -1,13 +1,19 @@
-"""Deadlock detection by graph reduction: remove waiters that can proceed; those that remain are deadlocked.
+"""Answers "which waits can never end, because the waiters block each other?" for one namespace.
 
-An actor without a wait proceeds, and so releases what it holds. A waiter proceeds when the others that do release
-enough, and when no deadlocked waiter stands before it. A search for dependency cycles alone would report deadlocks
-that are none, because a semaphore's waiter needs only some of its holders.
+The method is graph reduction. An *actor* is a program that holds or waits. An actor that waits for nothing is assumed
+to finish, and to release what it holds. A waiter proceeds if that frees enough permits, and no deadlocked waiter is
+ahead of it in the queue. It then releases its own locks, and so on. The actors that remain are deadlocked.
 
-A deadlock of leases and places in queues is certain. It is likely if it assumes that a pod is one program, that a
-waiter is the arrival a barrier misses, that a waiter is the wait group's member of the same name, or that nothing but
-the waiting pods could free a ResourceQuota or a node. The pods of a shared lease count as one program then, and a
-hold as a waiter at its barrier.
+For example, `a` holds `mutex/x` and waits for `semaphore/s`, while `b` holds a permit of `s` and waits for `x`. If `s`
+has one permit, neither can proceed. If it has a second one, whose holder waits for nothing, `a` gets that permit, and
+both proceed. A search for cycles would report both cases.
+
+A deadlock of leases and places in queues is *certain*. It is only *likely* if it rests on one of these assumptions:
+
+- A pod is one program, and so are the pods that share a lease.
+- A waiter is the arrival that a barrier misses, or the wait group's member of the same name.
+- A *hold*, which is a lock that a pipeline keeps until a barrier opens, counts as a waiter at that barrier.
+- Nothing but the waiting pods could free a ResourceQuota or a node.
 """
 
 from __future__ import annotations
@@ -46,7 +52,7 @@ __all__ = [
 ]
 
 WAITS_CHECKED: Final = 50
-"""Limit of the waits for one object that are searched for a deadlock."""
+"""The most waits or deadlocked actors from which a cycle is searched."""
 
 PENDING_STATES: Final = {"Ready", "Available", "Unlocked", "Done", "Open"}
 """States of a gate's condition that a deadlock can prevent. The others may be reached at any time."""
@@ -54,6 +60,8 @@ PENDING_STATES: Final = {"Ready", "Available", "Unlocked", "Done", "Open"}
 
 T = TypeVar("T")
 How = Literal["holds", "ahead", "missing", "member", "quota", "room"]
+"""What a blocker does: it `holds` the lock, is `ahead` in the queue, is `missing` at the barrier, is a `member` of the
+wait group, is a Job that lacks the `quota` for its pods, or is a hold that lacks `room`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,9 +81,9 @@ class Step:
     detail: str = ""
     """The refusal of a quota."""
     at_cap: bool = False
-    """True if the blocker holds what the cap allows the namespace of both."""
+    """True if the waiter and the blocker are of one namespace, which has used up its `maxPerNamespace`."""
     shortage: Shortage | None = None
-    """Set if the blocker is a hold, and the waiter has the room that the hold needs."""
+    """Set if the blocker is a hold, and the waiter takes up the node or quota that the hold's next pod needs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,33 +100,33 @@ class Deadlock:
 
 def find_deadlock(graph: WaitGraph, asked: Iterable[Wait]) -> Deadlock | None:
     """Return a deadlock that one of these waits is part of or stands behind. A certain one is preferred."""
-    first = list(dict.fromkeys(asked))[:WAITS_CHECKED]
+    waits = list(dict.fromkeys(asked))[:WAITS_CHECKED]
     for certain in (True, False):
         reduction = Reduction(graph, certain=certain)
-        found = None
-        for actor in dict.fromkeys(reduction.actor(wait) for wait in first):
+        deadlock_ahead = None
+        for actor in dict.fromkeys(reduction.actor(wait) for wait in waits):
             if cycle := reduction.cycle(actor):
-                found = found or Deadlock(cycle, certain, inside=False)
+                deadlock_ahead = deadlock_ahead or Deadlock(cycle, certain, inside=False)
                 if reduction.actor(cycle[0].wait) == actor:
                     return Deadlock(cycle, certain, inside=True)
-        if found:
-            return found
-    return next(iter(quota_deadlocks(graph, first)), None)
+        if deadlock_ahead:
+            return deadlock_ahead
+    return next(iter(quota_deadlocks(graph, waits)), None)
 
 
 def find_deadlocks(graph: WaitGraph) -> list[Deadlock]:
     """Return the deadlocks of a namespace, certain ones first. Each wait is part of one at most."""
-    found: list[Deadlock] = []
-    known: set[Wait] = set()
+    deadlocks: list[Deadlock] = []
+    reported_waits: set[Wait] = set()
     for certain in (True, False):
         reduction = Reduction(graph, certain=certain)
         for actor in reduction.deadlocked[:WAITS_CHECKED]:
             steps = reduction.cycle(actor)
-            if steps and known.isdisjoint(step.wait for step in steps):
-                known |= {step.wait for step in steps}
-                found.append(Deadlock(steps, certain, inside=True))
-    found += [deadlock for deadlock in room_deadlocks(graph) if deadlock.steps[0].wait not in known]
-    return found + quota_deadlocks(graph, [wait for wait in graph.waits() if wait not in known])
+            if steps and reported_waits.isdisjoint(step.wait for step in steps):
+                reported_waits |= {step.wait for step in steps}
+                deadlocks.append(Deadlock(steps, certain, inside=True))
+    deadlocks += [deadlock for deadlock in room_deadlocks(graph) if deadlock.steps[0].wait not in reported_waits]
+    return deadlocks + quota_deadlocks(graph, [wait for wait in graph.waits() if wait not in reported_waits])
 
 
 def room_deadlocks(graph: WaitGraph) -> list[Deadlock]:
@@ -150,26 +158,34 @@ def quota_deadlocks(graph: WaitGraph, waits: Iterable[Wait]) -> list[Deadlock]:
 
 
 class Reduction:
-    """The deadlocked actors of a graph: holders or, if `certain` is false, the pods they run in."""
+    """Reduces a wait graph when it is created. `deadlocked` and `cycle` then give the result.
+
+    With `certain`, the actors are holders. Otherwise they are pods, and the assumptions of a likely deadlock apply.
+    """
 
     def __init__(self, graph: WaitGraph, *, certain: bool) -> None:
         self.graph = graph
         self.certain = certain
         self._waits: dict[str, list[Wait]] = defaultdict(list)
-        self._holds = {
+        """The waits of each actor."""
+        self._hold_waits = {
             Wait(barrier.ref, held.holder, "", 0, f"hold {held.holder}")
             for held in graph.leases()
             if not certain and (barrier := graph.barrier_of(held))
         }
-        for wait in (*graph.waits(), *sorted(self._holds, key=lambda each: each.holder)):
+        """An invented wait for each hold, at the barrier that ends the hold."""
+        for wait in (*graph.waits(), *sorted(self._hold_waits, key=lambda hold: hold.holder)):
             self._waits[self.actor(wait)].append(wait)
-        self._ending: set[tuple[ObjectRef, str]] = set()
-        self._missing: dict[tuple[ObjectRef, ObjectRef, bool], list[Wait]] = {}
+        self._ending_waits: set[tuple[ObjectRef, str]] = set()
+        """The object and the request ID of each wait that is known to end."""
+        self._missing_cache: dict[tuple[ObjectRef, ObjectRef, bool], list[Wait]] = {}
         self._deadlocked = set(self._waits)
-        self._to_serve: list[ObjectRef] = []
-        self._queues_behind: dict[str, list[ObjectRef]] = defaultdict(list)
+        """The actors that are not known to proceed. At first, these are all that wait."""
+        self._queues_to_serve: list[ObjectRef] = []
+        self._queues_by_holder: dict[str, list[ObjectRef]] = defaultdict(list)
+        """By actor: the objects that it holds and that have a queue. They are served again once the actor proceeds."""
         for held in graph.leases():
-            self._queues_behind[self.actor(held)] += [held.ref] * (held.ref in graph.queues)
+            self._queues_by_holder[self.actor(held)] += [held.ref] * (held.ref in graph.queues)
         while self._reduce():
             pass
 
@@ -185,33 +201,34 @@ class Reduction:
     # ------------------------------------------------------------------ the reduction
 
     def _reduce(self) -> bool:
-        """Remove the actors that can proceed now; true if there were any."""
+        """Remove the actors that can proceed now from the deadlocked ones. Return whether there were any."""
         before = len(self._deadlocked)
-        self._to_serve = [*self.graph.queues]
-        while self._to_serve:
-            self._serve(self._to_serve.pop())
-        for listeners in (*self.graph.listeners.values(), self._holds):
+        self._queues_to_serve = [*self.graph.queues]
+        while self._queues_to_serve:
+            self._serve(self._queues_to_serve.pop())
+        for listeners in (*self.graph.listeners.values(), self._hold_waits):
             for wait in listeners:
-                if not self._ends(wait) and not any(self._latch_blockers(wait, wait.ref, set())):
-                    self._end(wait)
+                if not self._will_end(wait) and not any(self._latch_blockers(wait, wait.ref, set())):
+                    self._mark_ending(wait)
         return len(self._deadlocked) < before
 
-    def _ends(self, wait: Wait) -> bool:
-        return (wait.ref, wait.request) in self._ending
+    def _will_end(self, wait: Wait) -> bool:
+        return (wait.ref, wait.request) in self._ending_waits
 
-    def _end(self, wait: Wait) -> None:
-        self._ending.add((wait.ref, wait.request))
+    def _mark_ending(self, wait: Wait) -> None:
+        """Record that a wait will end. If that is true of all waits of its actor, the actor proceeds and releases."""
+        self._ending_waits.add((wait.ref, wait.request))
         actor = self.actor(wait)
-        if all(map(self._ends, self._waits[actor])):
+        if all(map(self._will_end, self._waits[actor])):
             self._deadlocked.discard(actor)
-            self._to_serve += self._queues_behind.pop(actor, ())
+            self._queues_to_serve += self._queues_by_holder.pop(actor, ())
 
     def _serve(self, ref: ObjectRef) -> None:
         """Grant along a queue, up to the first deadlocked waiter that no other may pass."""
         status = self.graph.statuses.get(ref)
         if not isinstance(status, PermitStatus):
             for wait in self.graph.queues[ref]:
-                self._end(wait)
+                self._mark_ending(wait)
             return
         held: dict[str, int] = defaultdict(int)
         kept_by: Counter[str] = Counter()
@@ -226,7 +243,7 @@ class Reduction:
                 continue
             own = held[actor]
             if not _is_short(wait, status, kept - own) and not self._is_at_cap(wait, kept_by[wait.namespace] - own):
-                self._end(wait)
+                self._mark_ending(wait)
             if actor not in self._deadlocked:
                 kept -= own
                 kept_by[wait.namespace] -= own
@@ -236,22 +253,22 @@ class Reduction:
                 stopped.add(wait.namespace)
 
     def _is_at_cap(self, wait: Wait, kept: int) -> bool:
-        """True if the permits that deadlocked actors of its namespace keep leave too few of the cap for a wait."""
+        """Return whether `maxPerNamespace` blocks a wait, if deadlocked actors of its namespace keep `kept` permits."""
         cap = self.graph.caps.get(wait.ref)
         return cap is not None and wait.place is not None and cap.permits - kept < wait.place.permits <= cap.permits
 
     # ------------------------------------------------------------------ what blocks a wait
 
     def blockers(self, wait: Wait) -> list[Step]:
-        """Return the deadlocked actors that block a wait."""
+        """Return a step for each deadlocked actor that blocks a wait: holders, and the first waiter ahead of it."""
         status = self.graph.statuses.get(wait.ref)
         if wait.place is None or not isinstance(status, PermitStatus):
             return list(self._latch_blockers(wait, wait.ref, set()))
         holders = self._blocking_holders(wait, wait.ref)
-        own = [step for step in holders if step.held and step.held.lease.namespace == wait.namespace]
-        if self._is_at_cap(wait, _permits(own)):
-            holders = [replace(step, at_cap=True) for step in own]
-        elif not _is_short(wait, status, _permits(holders)):
+        same_namespace = [step for step in holders if step.held and step.held.lease.namespace == wait.namespace]
+        if self._is_at_cap(wait, _held_permits(same_namespace)):
+            holders = [replace(step, at_cap=True) for step in same_namespace]
+        elif not _is_short(wait, status, _held_permits(holders)):
             holders = []
         for earlier in self.graph.ahead_of(wait):
             if self.actor(earlier) in self._deadlocked:
@@ -263,13 +280,16 @@ class Reduction:
 
     def _blocking_holders(self, wait: Wait, ref: ObjectRef) -> list[Step]:
         return [
-            Step(wait, self.actor(each), "holds", ref, each)
-            for each in self.graph.held[ref]
-            if self._blocks(wait, self.actor(each))
+            Step(wait, self.actor(held), "holds", ref, held)
+            for held in self.graph.held[ref]
+            if self._blocks(wait, self.actor(held))
         ]
 
     def _latch_blockers(self, wait: Wait, ref: ObjectRef, seen: set[ObjectRef]) -> Iterator[Step]:
-        """Yield the actors that keep an object from opening for a listener; `seen` ends dependency cycles of gates."""
+        """Yield a step for each deadlocked actor that keeps an object from opening, for a wait that is in no queue.
+
+        A gate is followed to the objects of its conditions. `seen` ends that search if gates depend on each other.
+        """
         status = self.graph.statuses.get(ref)
         if status is None or ref in seen:
             return
@@ -279,32 +299,32 @@ class Reduction:
         match status:
             case PermitStatus():
                 steps = self._blocking_holders(wait, ref)
-                if ref.kind != Kind.SEMAPHORE or not fits(status, 1, _permits(steps)):
+                if ref.kind != Kind.SEMAPHORE or not fits(status, 1, _held_permits(steps)):
                     yield from steps
             case GateStatus():
                 for condition in unmet(status):
                     if condition.state in PENDING_STATES:
                         yield from self._latch_blockers(wait, condition.ref, seen)
             case _ if not self.certain:
-                yield from self._expected(wait, ref, status)
+                yield from self._missing_participants(wait, ref, status)
 
-    def _expected(self, wait: Wait, ref: ObjectRef, status: Status) -> Iterator[Step]:
-        """Yield the actors that a barrier or a wait group probably waits for."""
-        key = (ref, wait.ref, wait in self._holds)
-        if key not in self._missing:
-            if isinstance(status, BarrierStatus) and status.phase == "Waiting" and wait not in self._holds:
-                self._missing[key] = self._missing_arrivals(status, wait.ref)
+    def _missing_participants(self, wait: Wait, ref: ObjectRef, status: Status) -> Iterator[Step]:
+        """Yield a step for each deadlocked actor that a barrier or a wait group probably waits for."""
+        cache_key = (ref, wait.ref, wait in self._hold_waits)
+        if cache_key not in self._missing_cache:
+            if isinstance(status, BarrierStatus) and status.phase == "Waiting" and wait not in self._hold_waits:
+                self._missing_cache[cache_key] = self._missing_arrivals(status, wait.ref)
             else:  # others queue behind a hold as a matter of course, so only known participants count
-                self._missing[key] = self.graph.waits_of_outstanding(status)
-        for other in self._missing[key]:
+                self._missing_cache[cache_key] = self.graph.waits_of_outstanding(status)
+        for other in self._missing_cache[cache_key]:
             if self._blocks(wait, self.actor(other)):
                 yield Step(wait, self.actor(other), "missing" if ref.kind == Kind.BARRIER else "member", ref)
 
     def _missing_arrivals(self, status: BarrierStatus, waited_for: ObjectRef) -> list[Wait]:
-        """Return waits that may prevent arrivals: those blocked by the barrier's waiters, directly or not.
+        """Return the waits that may keep arrivals from a barrier: those that its waiters block, directly or not.
 
-        The barrier's waiters listen at the barrier itself, or at a gate that depends on it. Unless the missing
-        arrivals are known, any actor that has not arrived may be one.
+        The barrier's waiters wait for the barrier itself, or for a gate, `waited_for`, that depends on it. Unless the
+        missing arrivals are known, any actor that has not arrived may be one.
         """
         absent = Absent(status, self.graph.origins)
         waiters = {self.actor(wait) for ref in (status.ref, waited_for) for wait in self.graph.listeners.get(ref, ())}
@@ -312,12 +332,14 @@ class Reduction:
 
     def _queued_behind(self, actors: set[str]) -> Iterator[Wait]:
         """Yield the waits queued behind what these actors hold or wait for, and so on. Each queue is read once."""
+        # Each actor's foremost place in each queue, counted from 1. A holder has place 0, before all waiters.
         places: dict[str, dict[ObjectRef, int]] = defaultdict(dict)
         for ref, waits in self.graph.queues.items():
             for place, wait in reversed(list(enumerate(waits, 1))):
                 places[self.actor(wait)][ref] = place
             for held in self.graph.held.get(ref, ()):
                 places[self.actor(held)][ref] = 0
+        # The number of waits at the front of each queue that were not yielded yet.
         unread = {ref: len(waits) for ref, waits in self.graph.queues.items()}
         known, todo = set(actors), list(actors)
         while todo:
@@ -336,7 +358,7 @@ class Reduction:
         steps: dict[str, Step] = {}
 
         def blocker_of(waiter: str, path: dict[str, int]) -> str | None:
-            choices = [step for wait in self._waits[waiter] if not self._ends(wait) for step in self.blockers(wait)]
+            choices = [step for wait in self._waits[waiter] if not self._will_end(wait) for step in self.blockers(wait)]
             if not choices:
                 return None
             # The shortest cycle: back to the first actor if possible, else to any that is on the path.
@@ -358,14 +380,15 @@ def cycle_from(node: T | None, successor: Callable[[T, dict[T, int]], T | None])
     return [] if node is None else [*path][path[node] :]
 
 
-def _permits(steps: Iterable[Step]) -> int:
+def _held_permits(steps: Iterable[Step]) -> int:
     return sum(step.held.lease.permits for step in steps if step.held)
 
 
 def _is_short(wait: Wait, status: PermitStatus, kept: int) -> bool:
-    """True if the permits that deadlocked actors keep leave too few for a wait.
+    """Return whether too few permits are left for a wait because deadlocked actors keep `kept` of them.
 
-    A paused object, and a request above the limit, are no deadlock.
+    It is False for a request that would not fit even with all permits free: a paused object, and a request above the
+    limit, are no deadlock.
     """
     permits = wait.place.permits if wait.place else 1
     return fits(status, permits, 0) and not fits(status, permits, kept)

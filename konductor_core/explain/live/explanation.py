@@ -1,4 +1,13 @@
-"""The explanation of one name: the causes of its waits, and the chain of waits that leads to them."""
+"""Answers "why does this pod, Job or object wait?" for `koncli explain NAME`.
+
+It first finds what the name means: `job/load` stands for the holders in that Job's pods, here and in each *host*, a
+namespace that shares its locks with this one, its *guest*. It then combines the chain of their waits, a deadlock if
+there is one, and the root causes. For a name that neither holds nor waits, it reports what else is known, such as an
+arrival at a barrier or a failed wait.
+
+A *hold* is a lock that belongs to a whole Job or pipeline run. A *key* is one of the independent copies of a keyed
+object.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +58,7 @@ if TYPE_CHECKING:
 __all__ = ["Explanation", "bare_name", "explain", "explain_idle", "explain_in", "explainable", "ref_of"]
 
 _KIND_STARTS: Final = {"Job": "job", "Deployment": "deploy"}
-"""How each spelling of a kind begins."""
+"""The prefix that all spellings of a kind share: `deploy` for `deploy/web` and `deployments.apps/web`."""
 _SHORT_NAMES: Final = {
     "sts": "statefulset",
     "ds": "daemonset",
@@ -89,8 +98,8 @@ class Explanation:
     @property
     def remedies(self) -> tuple[Remedy, ...]:
         """The remedies of all causes in their order, except that overrides come last."""
-        found = dict.fromkeys(remedy for cause in self.causes for remedy in cause.remedies)
-        return tuple(sorted(found, key=lambda remedy: remedy.type == "override"))
+        remedies = dict.fromkeys(remedy for cause in self.causes for remedy in cause.remedies)
+        return tuple(sorted(remedies, key=lambda remedy: remedy.type == "override"))
 
     @property
     def summary(self) -> str:
@@ -144,7 +153,7 @@ def _usage(status: PermitStatus) -> dict[str, Any]:
         "object": status.ref.id,
         "namespace": status.namespace,
         **({"maxPerNamespace": cap} if (cap := cap_of(status)) else {}),
-        "namespaces": [each.to_dict() for each in status.namespaces],
+        "namespaces": [use.to_dict() for use in status.namespaces],
     }
 
 
@@ -158,8 +167,10 @@ def _known_id(graph: WaitGraph, what: str, owners: set[str]) -> str:
     spelled, _, name = what.partition("/")
     kind = spelled.lower().partition(".")[0]
     known = {*owners, *graph.obstacles, *(ref.id for ref in graph.listeners if graph.condition_on(ref))}
-    ids = (f"{each}/{name}" for each in (spelled, _SHORT_NAMES.get(kind, kind), kind.removesuffix("s")))
-    return next((each for each in ids if each in known), what)
+    candidates = (
+        f"{candidate}/{name}" for candidate in (spelled, _SHORT_NAMES.get(kind, kind), kind.removesuffix("s"))
+    )
+    return next((candidate for candidate in candidates if candidate in known), what)
 
 
 def ref_of(what: str, namespace: str) -> ObjectRef | None:
@@ -171,7 +182,7 @@ def ref_of(what: str, namespace: str) -> ObjectRef | None:
 def explainable(snapshot: NamespaceSnapshot) -> list[str]:
     """Return all names that can be explained: objects, then pods and holders."""
     graph = WaitGraph(snapshot)
-    jobs = {f"job/{each.job}" for status in snapshot.statuses for each in failures(status) if each.job}
+    jobs = {f"job/{failure.job}" for status in snapshot.statuses for failure in failures(status) if failure.job}
     return [*(ref.id for ref in graph.refs()), *sorted({*graph.names(), *jobs})]
 
 
@@ -203,7 +214,7 @@ def _refuse_other_kind(graph: WaitGraph, what: str, name: str) -> None:
 
 
 def explain_idle(what: str, namespace: str, now_ms: int) -> Explanation:
-    """Return the explanation of a workload that exists, and that Redis does not know."""
+    """Return the explanation of a workload that exists in the cluster, but of which Redis has no record."""
     chain = (Link(depth=0, type="note", holder=what, text=not_waiting(what)),)
     return Explanation(
         subject=what, namespace=namespace, waiting=False, chain=chain, deadlock=None, causes=(), now_ms=now_ms
@@ -216,9 +227,10 @@ def _named_by_condition(graph: WaitGraph, what: str) -> ObjectRef | None:
 
 
 def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Explanation:
-    """Explain as `explain` does, from a graph that exists. With `is_holder`, no object is meant that is called so.
+    """Explain as `explain` does, from a wait graph. With `is_holder`, the name is never taken for an object's.
 
-    The name is also looked up in the hosts, unless it is an object of the namespace. Where it waits comes first.
+    The name is also looked up in the hosts, unless it is an object of this namespace. The chain begins with a namespace
+    in which the name waits.
     """
     ref, found = None if is_holder else ref_of(what, graph.namespace), []
     if what not in graph.names():
@@ -241,7 +253,9 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
         subject=ref.id if ref else what,
         namespace=graph.namespace,
         waiting=found[0].is_waiting,
-        chain=tuple(_placed(link, s.graph.namespace) if is_shared else link for s in found for link in s.chain.links),
+        chain=tuple(
+            _with_namespace(link, s.graph.namespace) if is_shared else link for s in found for link in s.chain.links
+        ),
         deadlock=next(filter(None, deadlocks), None),
         causes=causes,
         omitted_causes=diagnosis.omitted(nodes),
@@ -252,12 +266,13 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
 
 
 class _Subject:
-    """What one namespace knows of a name: its `waits`, what has `failed`, and the chain. Raises `NotFound`."""
+    """What one namespace knows about a name. Raises `NotFound` if it knows nothing."""
 
     def __init__(self, graph: WaitGraph, what: str, ref: ObjectRef | None, *, may_be_guest: bool = False) -> None:
         self.graph, self.chain = graph, Chain(graph)
         self.waits: list[Wait] = []
         self.failed: list[Node] = []
+        """The nodes other than waits whose causes are shown too, such as the name's failures and holds."""
         self._is_replacing = False
         if ref is not None and ref in graph.refs():
             refs = [each for each in graph.refs() if ref in {each, each.parent}]
@@ -289,7 +304,7 @@ class _Subject:
 
     @property
     def is_waiting(self) -> bool:
-        """True if it has waits, or is a replacement, which stands in no queue."""
+        """True if it has waits, or is a pod that waits, outside the queue, for the pod that it replaces in a hold."""
         return bool(self.waits) or self._is_replacing
 
     def _note_failed_runs(self, holder: str) -> None:
@@ -300,7 +315,7 @@ class _Subject:
                 self.chain.note(f"{held.ref.id}: {standing(self.graph, held.ref)}", holder)
 
     def _note_holds(self, what: str) -> None:
-        """Note the holds whose records have a name that neither holds nor queues."""
+        """Note the holds whose records mention a name, for a name that neither holds nor queues."""
         for hold in self.graph.holds_with(what)[:HOLDERS_SHOWN]:
             leases = self.graph.held_by(hold.holder)
             pods = [pod for pod in hold.pods if (pod.name, pod.state) == (split_guest(what)[1], "replacing")]
@@ -323,7 +338,7 @@ class _Subject:
                 self.failed.append(victim)
                 return
             text = f"{what} is not known to wait for {named(graph.awaits[newest])} now"
-            self.chain.note(text + _look(graph, "what happened", "events", "--for", f"pod/{newest}"), what)
+            self.chain.note(text + _kubectl_hint(graph, "what happened", "events", "--for", f"pod/{newest}"), what)
             waiter = graph.origins.of(newest)
             if not waiter.started_ms:  # it may have waited until its deadline
                 for target in dict.fromkeys([*waiter.awaits, *(wait.subject for wait in waiter.waited)]):
@@ -340,61 +355,70 @@ class _Subject:
         is_of_another_run = origin.run and run and origin.run != run
         if is_of_another_run or not origin.result.is_bad:
             return
-        logs = "" if origin.gone_ms else _look(graph, "why", "logs", f"pod/{pod}")
+        logs = "" if origin.gone_ms else _kubectl_hint(graph, "why", "logs", f"pod/{pod}")
         self.chain.note(f"the last known pod of {job}: {origin.result}{logs}", what)
         remedy = rerun_of_job(graph, ObjectRef("Job", graph.namespace, origin.name))
         if origin.result.state == FAILED and remedy.is_rerun and not remedy.risk and not graph.is_local:
             self.chain.note(f"if {job} has no retries left, fix the cause, and then: {remedy.command}", what)
 
     def _note_parts(self, what: str, ref: ObjectRef | None) -> None:
-        """Note the parts of a name that neither holds nor waits. Raises `NotFound` if it has none."""
+        """Note what else is known of a name that neither holds nor waits. Raises `NotFound` if nothing is."""
         graph, parts = self.graph, self.graph.parts_of(what)
-        failed = {at: pod for pod, at in graph.failed_waits.items() if graph.origins.is_called(pod, what)}
-        hindered = [
-            who for who, each in graph.obstacles.items() if what in each.names or graph.origins.is_called(who, what)
+        failed_waits = {
+            awaited_ref: pod for pod, awaited_ref in graph.failed_waits.items() if graph.origins.is_called(pod, what)
+        }
+        unable_to_start = [
+            who
+            for who, obstacle in graph.obstacles.items()
+            if what in obstacle.names or graph.origins.is_called(who, what)
         ]
         if job := graph.suspended.get(what.removeprefix("job/")):
             self.chain.note(idle(job), what)
-        if not (parts or hindered):
+        if not (parts or unable_to_start):
             self._note_former_conditions(what)
         # The commands for a guest's Job would need its own namespace.
-        if not (parts or hindered or failed or self.chain.links or split_guest(what)[0]):
+        if not (parts or unable_to_start or failed_waits or self.chain.links or split_guest(what)[0]):
             self._note_failed_job(what, f"job/{what}")
-        if not self.chain.obstacles(hindered, 0) and not (parts or failed or self.chain.links):
+        # As a last resort, the name may be that of a running pod that has nothing to do with Konductor's objects.
+        if not self.chain.obstacles(unable_to_start, 0) and not (parts or failed_waits or self.chain.links):
             if not any(
                 origin.is_live and graph.origins.is_called(pod, what) for pod, origin in graph.origins.pods.items()
             ):
-                raise _unknown(graph, what, ref)
+                raise _not_found(graph, what, ref)
             self.chain.note(not_waiting(what), what)
-        for at, pod in sorted(failed.items()):
-            self.chain.note(f"{what} has waited for {at.id}, and {standing(graph, at)}", what)
-            self.failed.append(FailedWork(at, pod))
+        for awaited_ref, pod in sorted(failed_waits.items()):
+            self.chain.note(f"{what} has waited for {awaited_ref.id}, and {standing(graph, awaited_ref)}", what)
+            self.failed.append(FailedWork(awaited_ref, pod))
         if parts:
             self.chain.note(f"{what} waits for nothing and holds nothing; {'; '.join(map(taking_part, parts))}", what)
 
 
-def _look(graph: WaitGraph, what: str, *words: str) -> str:
-    """Return the end of a sentence with a kubectl command; nothing in a local run."""
+def _kubectl_hint(graph: WaitGraph, what: str, *words: str) -> str:
+    """Return `; to see WHAT: kubectl …` to end a sentence, or "" in a local run, which has no cluster."""
     return "" if graph.is_local else f"; to see {what}: {command_line('kubectl', '-n', graph.namespace, *words)}"
 
 
 def _is_in_use(graph: WaitGraph, ref: ObjectRef) -> bool:
+    """Return whether a key is worth showing: it has holders or waiters, has failed, or is paused."""
     is_busy = bool(graph.waiting(ref) or graph.held.get(ref))
     return is_busy or _has_ended_work(graph, ref) or is_paused(graph.statuses.get(ref))
 
 
 def _has_ended_work(graph: WaitGraph, ref: ObjectRef) -> bool:
+    """Return whether work at an object has failed or was superseded."""
     status = graph.statuses.get(ref)
     return has_failed(status) or is_superseded(status) or ref in graph.crashed_runners
 
 
-def _placed(link: Link, namespace: str) -> Link:
+def _with_namespace(link: Link, namespace: str) -> Link:
+    """Return a link that names its namespace. Only a link without indentation says so in its text."""
     return replace(link, namespace=namespace, text=link.text if link.depth else elsewhere(namespace, link.text))
 
 
-def _unknown(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:
-    refs, names = [each.id for each in graph.refs()], graph.names()
-    by_name = [each for each in refs if each.partition("/")[2] == what]
+def _not_found(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:
+    """Return the error for an unknown name, with the most helpful hint."""
+    refs, names = [candidate.id for candidate in graph.refs()], graph.names()
+    by_name = [candidate for candidate in refs if candidate.partition("/")[2] == what]
     guess = by_name[0] if by_name else did_you_mean(what, [*refs, *names])
     hint = f"did you mean {guess}?" if guess else "koncli top shows all objects, holders and waiters"
     if graph.missing_controller:
@@ -405,7 +429,9 @@ def _unknown(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:
             hint=hint,
         )
     text = f"no holder, waiter or arrival is called {quoted(what)} in namespace {graph.namespace}"
-    if not guess and (failed := [each.id for each in graph.failed if needs_repair(graph.statuses[each])]):
+    if not guess and (
+        failed := [candidate.id for candidate in graph.failed if needs_repair(graph.statuses[candidate])]
+    ):
         hint = f"it may have waited for what has failed: koncli explain {failed[0]} -n {graph.namespace}"
     elif not guess and not graph.is_local:
         hint += "; a pod that has made no request yet is unknown here, kubectl describe pod shows its state"

@@ -1,4 +1,15 @@
-"""The wait graph of a namespace: leases, waits, and the last known state of each object."""
+"""Answers "who holds what, and who waits for what?" in one namespace. All other modules of `explain` ask here.
+
+A snapshot lists holders and waiters by object. `WaitGraph` turns them into `Held` and `Wait` records, adds the pods
+that wait because of `wait-for`, and indexes the records by holder, pod and request. If `load` holds `mutex/db` and
+`report` queues for it, then `waits_of("report")` leads to `mutex/db`, and `held` leads from there to `load`.
+
+A *lease* is any granted lock or permit. A *hold* is a lease of a whole Job or pipeline run, whose Jobs are its *steps*.
+A *guest* namespace uses the locks of a *host*, where its pod `load` is called `@team-a/load`. A *participant* is a Job,
+index or pod that a barrier or wait group counts. A pod's *origin* is what the controller has recorded about it, such as
+its Job. *Superseded* work was skipped or cancelled because of a mutex's `onConflict`. A *key* is one of the independent
+copies of a keyed object, and a *cap* is a semaphore's `maxPerNamespace`.
+"""
 
 from __future__ import annotations
 
@@ -58,24 +69,31 @@ class WaitGraph:
     def __init__(self, snapshot: NamespaceSnapshot) -> None:
         self.namespace = snapshot.namespace
         self.unread = snapshot.unread
+        """The number of objects that were beyond the limit, and were not read."""
         self.missing_controller = snapshot.missing_controller
+        """The namespace of the controllers if none of them leads, else empty."""
         self.failed_waits = snapshot.failed_waits
+        """By pod or other waiter: the failed object that has ended its wait."""
         self.awaited_pods = snapshot.awaited_pods
         self.cluster_names = snapshot.cluster_names
         self.hosts = [WaitGraph(host) for host in snapshot.hosts]
         self._unknown_pods = snapshot.unknown_pods
-        self.obstacles = {each.who: each for each in snapshot.notes.obstacles}
+        self.obstacles = {obstacle.who: obstacle for obstacle in snapshot.notes.obstacles}
+        """Why pods cannot start, or workloads cannot create pods, by the pod's name or the workload's `KIND/NAME`."""
         self.suspended = {job.name: job for job in snapshot.notes.idle.jobs}
         self._finished = {pod.name: pod for pod in snapshot.notes.idle.pods}
-        self.statuses: dict[ObjectRef, Status] = {each.ref: each for each in snapshot.statuses}
-        self.now_ms = max([snapshot.notes.now_ms, *(each.now_ms for each in snapshot.statuses)])
+        self.statuses: dict[ObjectRef, Status] = {status.ref: status for status in snapshot.statuses}
+        self.now_ms = max([snapshot.notes.now_ms, *(status.now_ms for status in snapshot.statuses)])
         self.held: dict[ObjectRef, list[Held]] = {}
         self.queues: dict[ObjectRef, list[Wait]] = {}
+        """The waits for locks and permits, in the order of each object's queue."""
         self.listeners: dict[ObjectRef, list[Wait]] = {}
+        """The waits that stand in no queue: for an object to open, or for a condition of `wait-for`."""
         self.caps: dict[ObjectRef, Cap] = {}
         self.holds: list[Hold] = []
+        """The records of holds, one for each hold and lock. A record may outlast the hold's lease."""
         for ref, status in self.statuses.items():
-            self._add(ref, status)
+            self._add_status(ref, status)
         self._add_awaited(snapshot.notes)
         self._by_name: dict[str, list[Wait]] = defaultdict(list)
         self._by_request: dict[str, list[Wait]] = defaultdict(list)
@@ -86,9 +104,9 @@ class WaitGraph:
                 self._by_name[name].append(wait)
             self._by_request[wait.request].append(wait)
             self._by_pod[wait.actor].append(wait)
-        for each in self.leases():
-            for name in {each.holder, each.root}:
-                self._held_by[name].append(each)
+        for held in self.leases():
+            for name in {held.holder, held.root}:
+                self._held_by[name].append(held)
         self.origins = self._origins(snapshot)
         self.jobs = {pod: origin.name for pod, origin in snapshot.origins.items() if origin.kind == "Job"}
         """The Jobs that the controller has recorded for pods. Unlike `origins`, it has no guesses."""
@@ -97,12 +115,12 @@ class WaitGraph:
         newest = max(snapshot.origins.values(), key=lambda origin: origin.created_ms, default=None)
         self.is_local = bool(newest and newest.is_local)
         """True for the namespace of a local run. No remedy may send its user to a cluster."""
-        self.member_of = self._members()
+        self.member_of = self._holders_by_member()
         """The holder of each pod that shares a lease, or that waits while its Job has one."""
-        self.shortages = self._standing_still(snapshot.notes.shortages)
-        """What keeps each hold from going on that has a lease, lacks room, and has no pod at work."""
+        self.shortages = self._shortages_of_idle_holds(snapshot.notes.shortages)
+        """By holder: the holds that have a lease but no pod at work, because their next pod finds no node or quota."""
         self.crashed_runners = self._crashed_runners()
-        """By Once that is neither running nor done: the pod whose run failed last, while that pod cannot start."""
+        """For each Once that is neither running nor done: the pod whose run failed last, if that pod cannot start."""
 
     def _crashed_runners(self) -> dict[ObjectRef, str]:
         runners = {}
@@ -112,7 +130,8 @@ class WaitGraph:
                     runners[ref] = pod
         return runners
 
-    def _standing_still(self, shortages: Sequence[Shortage]) -> dict[str, Shortage]:
+    def _shortages_of_idle_holds(self, shortages: Sequence[Shortage]) -> dict[str, Shortage]:
+        """Return the first shortage of each hold that has a lease, and no member with a node."""
         # With `wait-mode: schedule`, a pod is a member before it has a node.
         unscheduled = {(shortage.holder, shortage.name) for shortage in shortages}
         by_holder: dict[str, Shortage] = {}
@@ -124,28 +143,28 @@ class WaitGraph:
         return by_holder
 
     def queued_behind(self, holder: str) -> list[Wait]:
-        """Return the waits for a hold's locks that the holds with `shortages` block, whatever other holders do."""
+        """Return the waits for a hold's locks that stay blocked as long as the holds in `shortages` do not release."""
         waits: list[Wait] = []
         for ref in sorted({held.ref for held in self.held_by(holder)}):
-            status, is_blocked = self.statuses[ref], False
-            kept = sum(held.lease.permits for held in self.held[ref] if held.holder in self.shortages)
+            status, is_queue_blocked = self.statuses[ref], False
+            kept_permits = sum(held.lease.permits for held in self.held[ref] if held.holder in self.shortages)
             for wait in self.queues.get(ref, ()):
                 if isinstance(status, PermitStatus) and wait.place and wait.holder != holder:
-                    is_short = not fits(status, wait.place.permits, kept)
-                    if is_short or is_blocked:
+                    is_short = not fits(status, wait.place.permits, kept_permits)
+                    if is_short or is_queue_blocked:
                         waits.append(wait)
-                    is_blocked |= is_short and not lets_pass(status, wait.since_ms)
+                    is_queue_blocked |= is_short and not lets_pass(status, wait.since_ms)
         return waits
 
     def _origins(self, snapshot: NamespaceSnapshot) -> Origins:
-        """Join the stored origins with what participants say of themselves, and with the names of pods in hosts."""
+        """Return the recorded origins, with those that the names of participants imply, and those that hosts have."""
         known = {}
         for part in self.parts():
-            who, index = part.who, part.who.id.rpartition("/")[2]
-            if index.isdecimal() and who.shown.endswith(f"-{index}"):  # see `participant_of`
-                known[who.shown] = Origin("Job", who.shown.removesuffix(f"-{index}"), index)
-            elif isinstance(who, Failure) and who.job == who.shown:
-                known[who.job] = Origin("Job", who.job)
+            participant, index = part.who, part.who.id.rpartition("/")[2]
+            if index.isdecimal() and participant.shown.endswith(f"-{index}"):  # see `participant_of`
+                known[participant.shown] = Origin("Job", participant.shown.removesuffix(f"-{index}"), index)
+            elif isinstance(participant, Failure) and participant.job == participant.shown:
+                known[participant.job] = Origin("Job", participant.job)
         for host in snapshot.hosts:
             for pod, origin in host.origins.items():
                 home = guest_of(pod, host.namespace) or host.namespace
@@ -157,7 +176,7 @@ class WaitGraph:
         names = counted_as(ref, [who]) | {self.origins.of(who.shown).name}
         return (names | {who.job, who.pod}) - {""} if isinstance(who, Failure) else names
 
-    def _members(self) -> dict[str, str]:
+    def _holders_by_member(self) -> dict[str, str]:
         ends = ((each, each.end) for each in self.leases())
         jobs = {qualified(each.lease.namespace, end.ref.name): each.holder for each, end in ends if end and end.uid}
         pods = {wait.actor for wait in self.waits() if wait.pod} if jobs else set()
@@ -165,12 +184,12 @@ class WaitGraph:
         return waiting | {pod: each.holder for each in self.leases() for pod in each.pods}
 
     def is_unused_key(self, ref: ObjectRef) -> bool:
-        """Tell if only the key is missing, of a keyed object that exists. Its first use will create it."""
+        """Return whether `ref` is a key that nothing has used yet, of a keyed object that exists."""
         parent = self.statuses.get(ref.parent)
         return parent is not None and parent.spec.keyed and ref not in self.statuses
 
     def barrier_of(self, held: Held) -> BarrierStatus | None:
-        """Return the barrier of this namespace that a hold waits for."""
+        """Return the barrier that ends a hold, if that barrier is of this namespace and still waiting."""
         end = held.end
         status = (self.statuses.get(end.ref) or self.statuses.get(end.ref.parent)) if end else None
         if isinstance(status, BarrierStatus) and status.phase == "Waiting" and status.spec.keyed == bool(status.key):
@@ -186,7 +205,7 @@ class WaitGraph:
         return records
 
     def interruption_of(self, failure: Failure) -> Hold | None:
-        """Return the record of a lock that the hold of a failure has lost, or that another holder has had since."""
+        """Return the record of a lock that a failed step's hold has lost, or that another holder has had in between."""
         records = self.records_of(failure.hold)
         overtaken = [hold for hold in records if hold.overtaken_by and hold.state != "superseded"]
         return next(iter(overtaken or [hold for hold in records if hold.state == "lost"]), None)
@@ -196,7 +215,7 @@ class WaitGraph:
         return next((hold for hold in self.records_of(holder) if hold.state == "superseded"), None)
 
     def holds_with(self, name: str) -> list[Hold]:
-        """Return the records in which a name is the holder, a step or a pod, except those of holds that are done."""
+        """Return the records of unfinished holds that have this name as their holder, a step or a pod."""
         records = []
         for hold in self.holds:
             guest, holder = split_guest(hold.holder)
@@ -205,42 +224,48 @@ class WaitGraph:
                 records.append(hold)
         return records
 
-    def _add(self, ref: ObjectRef, status: Status) -> None:
+    def _add_status(self, ref: ObjectRef, status: Status) -> None:
         if isinstance(status, PermitStatus):
             self.held[ref] = [
                 Held(ref, lease, any(user.uid in self._unknown_pods for user in lease.users))
                 for lease in status.holders
             ]
             self.holds += status.holds
-            self._queue(ref, status.waiters)
+            self._add_waiters(ref, status.waiters)
             if isinstance(status, SemaphoreStatus) and status.spec.permits and (cap := cap_of(status)):
                 self.caps[ref] = Cap(status, cap)
-            self._listen(ref, status.listeners if isinstance(status, OnceStatus) else ())
+            self._add_listeners(ref, status.listeners if isinstance(status, OnceStatus) else ())
         else:
-            self._listen(ref, getattr(status, "waiters", ()))
+            self._add_listeners(ref, getattr(status, "waiters", ()))
 
-    def _queue(self, ref: ObjectRef, waiters: Iterable[Waiter]) -> None:
-        for each in waiters:
-            wait = Wait(ref, each.holder, each.pod, each.since_ms, each.request, each, each.within, each.namespace)
+    def _add_waiters(self, ref: ObjectRef, waiters: Iterable[Waiter]) -> None:
+        for waiter in waiters:
+            wait = Wait(
+                ref, waiter.holder, waiter.pod, waiter.since_ms, waiter.request, waiter, waiter.within, waiter.namespace
+            )
             self.queues.setdefault(ref, []).append(wait)
 
-    def _listen(self, ref: ObjectRef, listeners: Iterable[Listener]) -> None:
-        for each in listeners:
-            guest = guest_of(each.holder, ref.namespace)
-            wait = Wait(ref, each.holder, each.pod, each.since_ms, each.request, None, each.within, guest)
+    def _add_listeners(self, ref: ObjectRef, listeners: Iterable[Listener]) -> None:
+        for listener in listeners:
+            guest = guest_of(listener.holder, ref.namespace)
+            wait = Wait(
+                ref, listener.holder, listener.pod, listener.since_ms, listener.request, None, listener.within, guest
+            )
             self.listeners.setdefault(ref, []).append(wait)
 
     def _add_awaited(self, awaited: WaitNotes) -> None:
+        """Add the waits that no status lists: those for objects that do not exist, and those of `wait-for`."""
         for ref, queue in awaited.waiters.items():
             if ref not in self.statuses:  # else it was created or deleted between two reads
-                self._queue(ref, queue)
+                self._add_waiters(ref, queue)
         for ref, listeners in awaited.listeners.items():
             if ref not in self.statuses:
-                self._listen(ref, listeners)
+                self._add_listeners(ref, listeners)
         for pod in awaited.gated:
             self._add_gated(pod)
 
     def _add_gated(self, pod: GatedPod) -> None:
+        """Add a wait for each unmet condition in a pod's `wait-for`."""
         for index, condition in enumerate(pod.unmet):
             ref = condition.check.ref
             if ref.namespace != self.namespace:
@@ -253,7 +278,7 @@ class WaitGraph:
 
     @property
     def awaited(self) -> set[ObjectRef]:
-        """Objects that are waited for. Only they are in `queues` and `listeners`."""
+        """The objects that are waited for."""
         return self.queues.keys() | self.listeners.keys()
 
     @property
@@ -262,7 +287,7 @@ class WaitGraph:
         return [ref for ref in self.awaited if ref not in self.statuses and not self.condition_on(ref)]
 
     def condition_on(self, ref: ObjectRef) -> Unmet | None:
-        """Return the state of an object of which only the conditions of `wait-for` tell, such as a Job."""
+        """Return the unmet condition on an object that has no status, and that only `wait-for` names, such as a Job."""
         waits = self.waiting_for(ref)
         if ref in self.statuses or not waits or not all(wait.condition for wait in waits):
             return None
@@ -283,9 +308,9 @@ class WaitGraph:
         return sorted(refs)
 
     def failures_of(self, name: str) -> list[tuple[ObjectRef, Failure]]:
-        """Return the failures of a Job, an index or a pod, each with its object."""
-        found = ((ref, failure) for ref in self.failed for failure in failures(self.statuses[ref]))
-        return [(ref, failure) for ref, failure in found if name in self._names_of(ref, failure)]
+        """Return the failures of a Job, an index or a pod, each with the barrier or wait group that reports it."""
+        reports = ((ref, failure) for ref in self.failed for failure in failures(self.statuses[ref]))
+        return [(ref, failure) for ref, failure in reports if name in self._names_of(ref, failure)]
 
     def waits(self) -> list[Wait]:
         """Return all waits, those of a queue in its order."""
@@ -293,7 +318,7 @@ class WaitGraph:
 
     def leases(self) -> list[Held]:
         """Return all leases."""
-        return [held for each in self.held.values() for held in each]
+        return [held for leases in self.held.values() for held in leases]
 
     def waiting_for(self, ref: ObjectRef) -> list[Wait]:
         """Return the waits for an object, queued ones first."""
@@ -306,7 +331,7 @@ class WaitGraph:
         return max(counted, len(self.waiting_for(ref)))
 
     def waits_of(self, holder: str) -> list[Wait]:
-        """Return a holder's waits, and those of commands that it runs."""
+        """Return a holder's waits, and those of the commands that it runs through `koncli exec`."""
         return self._by_name.get(holder, [])
 
     def waits_of_pod(self, pod: str) -> list[Wait]:
@@ -314,7 +339,7 @@ class WaitGraph:
         return self._by_pod.get(pod, [])
 
     def held_by(self, holder: str) -> list[Held]:
-        """Return a holder's leases, and those of commands that it runs."""
+        """Return a holder's leases, and those of the commands that it runs through `koncli exec`."""
         return self._held_by.get(holder, [])
 
     def together(self, wait: Wait) -> list[Wait]:
@@ -335,11 +360,11 @@ class WaitGraph:
         return sorted(filter(Absent(barrier, self.origins).has, others))
 
     def is_capped(self, wait: Wait) -> bool:
-        """True if the cap of its namespace leaves too few permits for a wait."""
+        """Return whether the cap of the waiter's namespace leaves too few permits for a wait."""
         return wait.ref in self.caps and wait.place is not None and self.caps[wait.ref].is_exceeded_by(wait.place)
 
     def is_passed(self, wait: Wait) -> bool:
-        """True if other namespaces pass a wait: it is capped, or stands behind one of its namespace that is."""
+        """Return whether other namespaces overtake a wait: it is capped, or behind a capped one of its namespace."""
         return wait.ref in self.caps and wait.place is not None and wait.place.position in self.caps[wait.ref].passed
 
     def ahead_of(self, wait: Wait) -> Iterator[Wait]:
@@ -353,22 +378,22 @@ class WaitGraph:
                 yield earlier
 
     def held_in(self, ref: ObjectRef, namespace: str) -> list[Held]:
-        """Return the leases that a guest has of an object; without a namespace, those of the object's own."""
-        return [each for each in self.held[ref] if each.lease.namespace == namespace]
+        """Return the leases that one namespace has of an object. `namespace` is a guest, or "" for the object's own."""
+        return [held for held in self.held[ref] if held.lease.namespace == namespace]
 
     def names(self) -> dict[str, set[str]]:
         """Map each name that can be explained to its holders: a holder with or without suffix, a pod, or a Job."""
-        found: dict[str, set[str]] = defaultdict(set)
-        known: list[Wait | Held] = [*self.waits(), *self.leases()]
-        for each in known:
-            own = {each.holder, each.root, each.actor, without_suffix(each.holder), *sharing_pods(each)}
-            for pod in (each.actor, *sharing_pods(each)):
+        holders_by_name: dict[str, set[str]] = defaultdict(set)
+        entries: list[Wait | Held] = [*self.waits(), *self.leases()]
+        for entry in entries:
+            own_names = {entry.holder, entry.root, entry.actor, without_suffix(entry.holder), *sharing_pods(entry)}
+            for pod in (entry.actor, *sharing_pods(entry)):
                 if self.origins.of(pod).kind != "Pod":
-                    own.update(self.origins.names(pod))
-                own.update(self.origins.owners(pod))
-            for name in own - {""}:
-                found[name].add(each.holder)
-        return found
+                    own_names.update(self.origins.names(pod))
+                own_names.update(self.origins.owners(pod))
+            for name in own_names - {""}:
+                holders_by_name[name].add(entry.holder)
+        return holders_by_name
 
     def guests_called(self, name: str) -> set[str]:
         """Return the holders of guests for a name such as `team-a/load`, or `load` for those of all namespaces."""
@@ -380,33 +405,39 @@ class WaitGraph:
         }
 
     def refused_for(self, ref: ObjectRef) -> list[Obstacle]:
-        """Return the workloads that an object needs to open or to be ready, and whose pods are refused."""
-        status, named = self.statuses.get(ref), {ref.id}
+        """Return the obstacles of the workloads that an object needs in order to open or to be ready."""
+        status, needed_ids = self.statuses.get(ref), {ref.id}
         if condition := self.condition_on(ref):
             if condition.outlook != "pending":
                 return []
-            named.update(f"job/{job}" for job in condition.jobs)
+            needed_ids.update(f"job/{job}" for job in condition.jobs)
         elif status is None or status.phase not in {"Waiting", "Idle", "Pending"}:
             return []
         elif isinstance(status, GateStatus):
-            named.update(check.ref.id for check in unmet(status) if check.namespace == self.namespace)
-        return [each for each in self.obstacles.values() if each.who in named or ref.parent.id in each.pending_arrivals]
+            needed_ids.update(check.ref.id for check in unmet(status) if check.namespace == self.namespace)
+        return [
+            obstacle
+            for obstacle in self.obstacles.values()
+            if obstacle.who in needed_ids or ref.parent.id in obstacle.pending_arrivals
+        ]
 
     def vanished(self, held: Held) -> Vanished | None:
-        """Return since when the pods of a lease are gone, if all of them are. A hold outlasts its pods."""
-        moments = []
+        """Return since when the pods of a lease are gone, if all are. None for a hold, which outlasts its pods."""
+        gone_times_ms = []
         for user in held.lease.users:
             origin = self.origins.pods.get(qualified(held.lease.namespace, user.pod))
             if origin is None or not origin.uid or not user.uid or held.is_of_unknown_pod:
                 return None
             if origin.uid == user.uid:
-                moments.append(origin.gone_ms)
-            else:  # a later pod has its name
-                moments.append(origin.created_ms if origin.created_ms > held.lease.since_ms else 0)
-        return Vanished(held, max(moments)) if moments and all(moments) and not held.lease.hold else None
+                gone_times_ms.append(origin.gone_ms)
+            else:  # another pod has the name, and has replaced the holder if it is newer; 0 means "not known"
+                gone_times_ms.append(origin.created_ms if origin.created_ms > held.lease.since_ms else 0)
+        return (
+            Vanished(held, max(gone_times_ms)) if gone_times_ms and all(gone_times_ms) and not held.lease.hold else None
+        )
 
     def awaits_readiness(self, held: Held) -> bool:
-        """Tell if a lease ends as soon as its pod is ready."""
+        """Return whether a lease ends as soon as its pod is ready."""
         origin = self.origins.pods.get(held.actor)
         if origin is None or origin.uid != held.lease.uid or not origin.is_live:
             return False
@@ -432,20 +463,21 @@ class WaitGraph:
         """Yield the participants of barriers and wait groups: failed ones, awaited ones, and arrivals."""
         for ref, status in self.statuses.items():
             yield from (
-                Participation(ref, each, has_arrived=False) for each in (*failures(status), *outstanding(status))
+                Participation(ref, participant, has_arrived=False)
+                for participant in (*failures(status), *outstanding(status))
             )
             if isinstance(status, BarrierStatus):
-                yield from (Participation(ref, each, has_arrived=True) for each in status.arrivals)
+                yield from (Participation(ref, participant, has_arrived=True) for participant in status.arrivals)
 
     def parts_of(self, name: str) -> list[Participation]:
-        """Return the parts that a name has, one for each object. A pod has those that its Job has yet to do."""
-        found: dict[ObjectRef, Participation] = {}
+        """Return where a name is a participant, once for each object. A pod also has its Job's outstanding arrivals."""
+        part_by_object: dict[ObjectRef, Participation] = {}
         origin = self.origins.of(name)
         for part in self.parts():
             names = {name} if part.has_arrived else {name, origin.work, *origin.arrivals}
             if names & self._names_of(part.ref, part.who):
-                found.setdefault(part.ref, part)
-        return list(found.values())
+                part_by_object.setdefault(part.ref, part)
+        return list(part_by_object.values())
 
     def waits_of_outstanding(self, status: Status) -> list[Wait]:
         """Return the waits of the known participants for which a barrier or a wait group waits."""

@@ -1,4 +1,12 @@
-"""Everything in a namespace that waits: deadlocks, then what cannot end by itself, then the longest waits."""
+"""Answers "what waits in this namespace?" for `koncli explain` without an argument.
+
+It makes one line for each deadlock, and one for each other object that is waited for or has failed. Deadlocks come
+first, then the waits that cannot end by themselves, then the longest waits. A line begins like
+`mutex/db: 2 waiting, longest for 5m: it is locked, by load`.
+
+A *guest* namespace uses the locks of a *host*. *Superseded* work was skipped or cancelled because of a mutex's
+`onConflict`.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +81,7 @@ class Overview:
             "namespace": self.namespace,
             "causes": [cause.to_dict() for cause in self.causes],
             **({"omittedCauses": self.omitted_causes} if self.omitted_causes else {}),
-            "stuck": [each.to_dict() for each in self.stuck],
+            "stuck": [line.to_dict() for line in self.stuck],
             "superseded": [*self.superseded],
             "pastFailures": [*self.past_failures],
             "unread": self.unread,
@@ -87,44 +95,45 @@ def overview(snapshot: NamespaceSnapshot) -> Overview:
 
 
 def overview_of(graph: WaitGraph) -> Overview:
-    """Return the overview of a graph that exists, with the waits for those objects of its hosts that it uses."""
+    """Return the overview of a wait graph, including the objects of its hosts that the namespace uses."""
     namespace = graph.namespace
-    stuck = [*_stuck(graph), *(each for host in graph.hosts for each in _concerning(host, namespace))]
+    stuck = [*_lines(graph), *(line for host in graph.hosts for line in _lines_for_guest(host, namespace))]
     pods = {wait.pod and wait.actor for wait in graph.waits()}
     pods |= {wait.pod for host in graph.hosts for wait in host.waits() if wait.namespace == namespace}
     diagnosis = Diagnosis(graph)
     return Overview(
         namespace=namespace,
-        stuck=tuple(sorted(stuck, key=lambda each: not each.deadlock)),
+        stuck=tuple(sorted(stuck, key=lambda line: not line.deadlock)),
         causes=diagnosis.causes(),
         omitted_causes=diagnosis.omitted(),
         pods=frozenset(pods),
         superseded=tuple(ref.id for ref in graph.superseded),
         past_failures=tuple(ref.id for ref in past_failures(graph)),
         now_ms=graph.now_ms,
-        unread=sum(each.unread for each in (graph, *graph.hosts)),
+        unread=sum(part.unread for part in (graph, *graph.hosts)),
     )
 
 
-def _concerning(host: WaitGraph, guest: str) -> Iterator[Stuck]:
+def _lines_for_guest(host: WaitGraph, guest: str) -> Iterator[Stuck]:
     """Yield the lines of a host's overview on the objects that a guest holds or waits for."""
     waiting: dict[str, list[str]] = {held.ref.id: [] for held in host.leases() if held.lease.namespace == guest}
     for wait in host.waits():
         if wait.namespace == guest:
             waiting.setdefault(wait.ref.id, []).append(wait.pod or wait.holder)
-    for each in _stuck(host):
-        if (pods := waiting.get(each.object)) is not None or guest in each.guests:
+    for line in _lines(host):
+        if (pods := waiting.get(line.object)) is not None or guest in line.guests:
             who = f"; waiting from {guest}: {named(pods)}" if pods else ""
-            yield replace(each, namespace=host.namespace, text=elsewhere(host.namespace, each.text + who))
+            yield replace(line, namespace=host.namespace, text=elsewhere(host.namespace, line.text + who))
 
 
-def _stuck(graph: WaitGraph) -> list[Stuck]:
-    found = []
-    inside: set[object] = set()
+def _lines(graph: WaitGraph) -> list[Stuck]:
+    """Return the lines of one namespace in their order. An object whose waits are all in deadlocks gets no line."""
+    deadlock_lines = []
+    deadlocked_waits: set[object] = set()
     for deadlock in find_deadlocks(graph):
         waits = [step.wait for step in deadlock.steps]
-        inside |= {*waits}
-        found.append(
+        deadlocked_waits |= {*waits}
+        deadlock_lines.append(
             Stuck(
                 object=waits[0].ref.id,
                 deadlock=True,
@@ -135,13 +144,14 @@ def _stuck(graph: WaitGraph) -> list[Stuck]:
                 guests=frozenset(wait.namespace for wait in waits),
             )
         )
-    others = [ref for ref in graph.awaited if not inside.issuperset(graph.waiting_for(ref))]
+    others = [ref for ref in graph.awaited if not deadlocked_waits.issuperset(graph.waiting_for(ref))]
     others += {*graph.failed, *graph.crashed_runners} - graph.awaited - {*graph.superseded, *past_failures(graph)}
-    rows = sorted((not _is_endless(graph, ref), _longest(graph, ref), ref) for ref in others)
-    return found + [_waits(graph, ref) for *_, ref in rows]
+    rows = sorted((not _is_endless(graph, ref), _oldest_wait_ms(graph, ref), ref) for ref in others)
+    return deadlock_lines + [_line_of_object(graph, ref) for *_, ref in rows]
 
 
-def _longest(graph: WaitGraph, ref: ObjectRef) -> int:
+def _oldest_wait_ms(graph: WaitGraph, ref: ObjectRef) -> int:
+    """Return when the longest wait for an object began, or the present time if nothing waits."""
     return min((wait.since_ms for wait in graph.waiting_for(ref)), default=graph.now_ms)
 
 
@@ -160,20 +170,22 @@ def _is_endless(graph: WaitGraph, ref: ObjectRef) -> bool:
             return bool(failures(status))
 
 
-def _waits(graph: WaitGraph, ref: ObjectRef) -> Stuck:
-    waiting, since_ms = graph.waiting(ref), _longest(graph, ref)
+def _line_of_object(graph: WaitGraph, ref: ObjectRef) -> Stuck:
+    waiting, since_ms = graph.waiting(ref), _oldest_wait_ms(graph, ref)
     age = about(max(0, graph.now_ms - since_ms))
-    many = f"{waiting} waiting{', longest' if waiting > 1 else ''} for {age}"
+    waiters_text = f"{waiting} waiting{', longest' if waiting > 1 else ''} for {age}"
     reason = standing(graph, ref)
     if isinstance(status := graph.statuses.get(ref), PermitStatus) and status.holders_total:
-        holders = named([each.holder for each in graph.held[ref]], status.holders_total)
+        holders = named([held.holder for held in graph.held[ref]], status.holders_total)
         reason += f"; held by {holders}" if is_paused(status) else f", by {holders}"
-        if endless := [held.holder for held in graph.held[ref] if held.is_of_unknown_pod and not held.lease.expires_ms]:
-            reason += f"; no TTL and no known pod of this cluster: {named(endless)}"
+        if never_expiring := [
+            held.holder for held in graph.held[ref] if held.is_of_unknown_pod and not held.lease.expires_ms
+        ]:
+            reason += f"; no TTL and no known pod of this cluster: {named(never_expiring)}"
     namespaces = status.namespaces if isinstance(status, PermitStatus) else ()
     if isinstance(status, PermitStatus) and namespaces:
         reason += f"; in use by namespace: {by_namespace(status)}"
-    line = f"{ref.id}: {many}: {reason}" if waiting else f"{ref.id}: {reason}"
+    line = f"{ref.id}: {waiters_text}: {reason}" if waiting else f"{ref.id}: {reason}"
     return Stuck(
         object=ref.id, failed=needs_repair(status), waiting=waiting, since_ms=since_ms, namespaces=namespaces, text=line
     )

@@ -1,4 +1,7 @@
-"""Matches holders and pods with the participants of barriers and wait groups."""
+"""Matches holders and pods with the *participants* of barriers and wait groups: the Jobs or pods that these count.
+
+The names differ: a barrier misses `load-2`, while the pod `load-2-x7k9q` is what waits for a mutex.
+"""
 
 from __future__ import annotations
 
@@ -18,17 +21,20 @@ __all__ = ["Absent", "counted_as"]
 
 
 class Absent:
-    """Tells which holders and pods may be the arrivals that a barrier still misses."""
+    """Decides which holders and pods may be among the arrivals that a barrier still misses."""
 
     def __init__(self, status: BarrierStatus, origins: Origins) -> None:
         self._origins = origins
         self._arrived = counted_as(status.ref, status.arrivals)
         known = counted_as(status.ref, status.missing)
-        # Others may be missing, too, unless all that are missing are known.
+        # The set is empty unless the barrier can name all missing arrivals. Then anyone may be missing.
         self._missing = known if len(status.missing) >= status.remaining else set[str]()
 
     def has(self, *names: str) -> bool:
-        """Return whether an actor with these names may be missing. Guests arrive in their own namespaces."""
+        """Return whether the holder or pod with these names may be missing.
+
+        A pod of another namespace arrives in its own, so it counts only if the barrier names it as missing.
+        """
         known = self._origins.aliases(*names)
         if any(split_guest(name)[0] for name in names) and known.isdisjoint(self._missing):
             return False
@@ -36,5 +42,5 @@ class Absent:
 
 
 def counted_as(ref: ObjectRef, participants: Iterable[Named]) -> set[str]:
-    """Return the names of an object's participants, as `Origins.aliases` has them."""
+    """Return all names of an object's participants, in the forms that `Origins.aliases` returns for a pod."""
     return {name for who in participants for name in (who.id, who.shown, arrival_at(ref.id, who.id))}

@@ -1,4 +1,8 @@
-"""Decides when a failed run stops raising alarms. The alerts, `kubectl get` and every diagnosis ask here."""
+"""Decides when a failed run stops raising alarms. The alerts, `kubectl get` and every diagnosis ask here.
+
+A *run* is one execution of a pipeline, and has its own key of a barrier, wait group or gate. Monday's failure becomes a
+*past failure* once Tuesday's run has succeeded, unless something still waits for Monday's.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ __all__ = ["awaited_through", "describe_past_failures", "is_past_failure", "past
 
 
 def is_past_failure(status: Status | None, awaited: Container[ObjectRef] = ()) -> bool:
-    """Tell if a run has failed, a later run has succeeded, and nothing waits for the failed one.
+    """Return whether a run has failed, a later run has succeeded, and nothing waits for the failed one.
 
     A status counts only its own waiters. `awaited` has what pods wait for through `wait-for` or a gate.
     """

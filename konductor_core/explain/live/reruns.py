@@ -1,7 +1,11 @@
-"""Decides whether work may run again. `koncli rerun` acts on the verdict, and `koncli explain` offers what it allows.
+"""Answers "may this failed Job run again, and how?" `koncli rerun` acts on the verdict, and `koncli explain` offers it.
 
-The two gather the facts differently: rerun from Jobs, and explain from the controller's reports. A fact that explain
-lacks keeps its default, so rerun may still refuse, and then says why.
+A *hold* is a lock that a pipeline keeps across its Jobs, which are its *steps*. Suppose that `deploy` has succeeded,
+`test` has failed, and another pipeline has had the lock since. Then `test` alone would test the wrong deployment, so
+the verdict is `from-start`. *Superseded* work has lost to another Job under a mutex's `onConflict`.
+
+`koncli rerun` fills in a `RerunTarget` from Jobs, and explain from the controller's reports. A field that explain does
+not know keeps its default, so rerun may still refuse, and then says why.
 """
 
 from __future__ import annotations
@@ -32,18 +36,19 @@ class RerunTarget:
     time_ms: int = 0
     """The time by which `onConflict` dates it, or 0 if it is created anew."""
     locks: Sequence[Status | None] = ()
+    """The statuses of the locks that it acquires."""
     hold: str = ""
-    """The holder of its hold until a barrier, as its own namespace knows it."""
+    """The holder name of its hold, if a barrier ends that hold. The name has no prefix for the namespace."""
     records: Sequence[Hold] = ()
     """That hold's record at each lock."""
     steps: Collection[str] = ()
     """The steps of the hold that would start."""
     whole_steps: Collection[str] = ()
-    """Those of the steps that would repeat all their work, and in their order."""
+    """The steps that would be repeated in full, with all indexes, and in their order."""
 
 
 def may_run_again(work: RerunTarget) -> Verdict:
-    """Return how work can run again. Superseded work cannot: a rerun is as old as the first attempt."""
+    """Return how work can run again. Superseded work cannot: `onConflict` dates a rerun as its first attempt."""
     if work.was_superseded or any(record.state == "superseded" for record in work.records):
         return "superseded"
     for lock in work.locks:
@@ -59,7 +64,7 @@ def may_run_again(work: RerunTarget) -> Verdict:
 
 
 def _relies_on_overtaken_steps(work: RerunTarget, record: Hold) -> bool:
-    """Tell if work would build on steps or indexes from before another holder had the lock."""
+    """Return whether work would build on steps or indexes from before another holder had the lock."""
     earlier = {step.name for step in record.steps}
     if not record.overtaken_by or earlier.issubset(work.whole_steps):
         return False

@@ -1,4 +1,9 @@
-"""Describes objects, leases and waits in sentences. Durations count from the moment of the snapshots."""
+"""Describes objects, leases and waits in the sentences of `koncli explain`. Durations end at the time of the snapshot.
+
+A *lease* is any granted lock or permit. A *hold* is a lease of a whole Job or pipeline run. A *guest* is a namespace
+that uses the locks of another, and a *cap* is a semaphore's `maxPerNamespace`. *Superseded* work was skipped or
+cancelled because of a mutex's `onConflict`. A *participant* is a Job, index or pod that a barrier or wait group counts.
+"""
 
 from __future__ import annotations
 
@@ -103,7 +108,7 @@ def elsewhere(namespace: str, text: str) -> str:
 
 
 def of_guest(lease: Holder) -> str:
-    """Return the words that follow the name of a guest's pod or Deployment; nothing for other holders."""
+    """Return ` of namespace team-a` for the lease of a guest, or "" for other leases."""
     return f" of namespace {lease.namespace}" if lease.namespace else ""
 
 
@@ -132,10 +137,11 @@ def reason(graph: WaitGraph, wait: Wait) -> str:
     if wait.condition:
         return f"it {not_met(wait.condition)}"
     is_queued = wait.place is not None and wait.ref in graph.statuses
-    return _asking(graph, wait) if is_queued else standing(graph, wait.ref)
+    return _queued_request(graph, wait) if is_queued else standing(graph, wait.ref)
 
 
-def _asking(graph: WaitGraph, wait: Wait) -> str:
+def _queued_request(graph: WaitGraph, wait: Wait) -> str:
+    """Describe a request in a queue: what it wants, what is free, and its place."""
     place, status = wait.place, graph.statuses[wait.ref]
     if place is None or not isinstance(status, PermitStatus):
         return ""
@@ -144,7 +150,7 @@ def _asking(graph: WaitGraph, wait: Wait) -> str:
     if status.pause:
         facts.append(f"the {wait.ref.kind.lower()} is {status.pause.describe(graph.now_ms)}")
     elif isinstance(status, SemaphoreStatus) and status.spec.permits and status.spec.window_ms is not None:
-        facts = [f"{facts[0]}; {_starts(status)}"]
+        facts = [f"{facts[0]}; {_rate_limit(status)}"]
     elif isinstance(status, SemaphoreStatus) and status.spec.permits:
         facts = [f"{facts[0]}, {status.available} of {status.spec.permits} {_are(status.available)} free"]
         draining = [slot for lease in status.holders for slot in lease.slots if slot not in status.spec.slots]
@@ -172,7 +178,7 @@ def _at_cap(graph: WaitGraph, wait: Wait) -> str:
     )
 
 
-def _starts(status: SemaphoreStatus) -> str:
+def _rate_limit(status: SemaphoreStatus) -> str:
     """Describe a semaphore that limits starts: `5 of 5 started within the last 1m; the next may start in 12s`."""
     started = f"{status.in_use} of {status.spec.permits} started within the last {about(status.spec.window_ms or 0)}"
     if status.next_start_ms is None:
@@ -218,10 +224,11 @@ def holding(graph: WaitGraph, held: Held) -> str:
     verb = "run" if held.ref.kind == Kind.ONCE else "held"
     if lease.due_ms and not lease.overdue_ms:
         age += f" (maxHold leaves it {about(max(0, lease.due_ms - graph.now_ms))})"
-    return f"{held.holder}{where} has {verb} {what} for {age}; {_until(graph, held)}"
+    return f"{held.holder}{where} has {verb} {what} for {age}; {_end_of_lease(graph, held)}"
 
 
-def _until(graph: WaitGraph, held: Held) -> str:
+def _end_of_lease(graph: WaitGraph, held: Held) -> str:
+    """Describe when or how a lease will end."""
     lease = held.lease
     if gone := graph.vanished(held):
         return f"its pod is gone, and {_free_again(graph, gone)}"
@@ -244,6 +251,7 @@ def vanished(graph: WaitGraph, gone: Vanished) -> str:
 
 
 def _free_again(graph: WaitGraph, gone: Vanished) -> str:
+    """Describe when the lease of a deleted pod ends."""
     lease = gone.held.lease
     if lease.grace_ms and is_bound(gone.held):
         left_ms = gone.gone_ms + lease.grace_ms - graph.now_ms
@@ -255,6 +263,7 @@ def _free_again(graph: WaitGraph, gone: Vanished) -> str:
 
 
 def _without_ttl(held: Held) -> str:
+    """Describe what ends a lease that does not expire."""
     lease = held.lease
     if is_bound(held):
         return "the lease lasts until Kubernetes reports that its pod has ended"
@@ -310,9 +319,14 @@ def without_room(shortage: Shortage) -> str:
 
 
 def failed(failures: Sequence[Failure], interruption: Hold | None = None) -> str:
-    """Describe the failures of one Job or pod: `Job extract, index 2, failed: container main exited with code 7`."""
+    """Describe the failures of one Job or pod: `Job extract, index 2, failed: container main exited with code 7`.
+
+    `interruption` is the record of its hold, if that has lost a lock or was superseded.
+    """
     first = failures[0]
-    indexes = sorted({each.shown.removeprefix(f"{first.job}-") for each in failures if each.shown != first.job})
+    indexes = sorted(
+        {failure.shown.removeprefix(f"{first.job}-") for failure in failures if failure.shown != first.job}
+    )
     who = f"Job {first.job}" if first.job else f"Pod {first.shown}"
     if first.job and indexes and all(map(str.isdecimal, indexes)):
         who += f", {'indexes' if indexes[1:] else 'index'} {named(sorted(indexes, key=int))},"
@@ -346,7 +360,7 @@ def superseded(objects: Sequence[str]) -> str:
 
 
 def lacking(status: Status) -> str:
-    """Return the clause on what an object lacks that no known Job or pod is about to give it."""
+    """Return a clause on what a gate or barrier lacks, for use when no known Job or pod is about to provide it."""
     if isinstance(status, GateStatus):
         needs = ""
         for check in unmet(status)[:3]:
@@ -386,19 +400,19 @@ def standing(graph: WaitGraph, ref: ObjectRef) -> str:
     """Describe the state of an object that the sentence has named: `it is locked`, `1 of 2 have arrived`."""
     status = graph.statuses.get(ref)
     predicate = _predicate(graph, ref)
-    return (f"it {predicate}" if predicate else _progress(status, with_deadline=True)) + _failed(status)
+    return (f"it {predicate}" if predicate else _progress(status, with_deadline=True)) + _failure_clauses(status)
 
 
 def headline(graph: WaitGraph, ref: ObjectRef, subject: str, *, with_deadline: bool) -> str:
     """Describe the state of an object under a name: `mutex/m is locked`, `barrier/b: 1 of 2 have arrived`."""
     status = graph.statuses.get(ref)
     if predicate := _predicate(graph, ref):
-        return f"{subject} {predicate}{_failed(status)}"
-    return f"{subject}: {_progress(status, with_deadline=with_deadline)}{_failed(status)}"
+        return f"{subject} {predicate}{_failure_clauses(status)}"
+    return f"{subject}: {_progress(status, with_deadline=with_deadline)}{_failure_clauses(status)}"
 
 
 def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911, PLR0912 - a table
-    """Return what an object is or has, without a subject; nothing if its `_progress` describes it."""
+    """Return an object's state without a subject, such as `is locked`; or "" if `_progress` describes it."""
     match status := graph.statuses.get(ref):
         case None if condition := graph.condition_on(ref):
             return not_met(condition)
@@ -429,12 +443,12 @@ def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911,
         case SemaphoreStatus():
             return "" if status.spec.permits else "is paused: it has no permits"
         case PermitStatus():
-            return f"is {_spaced(status.phase)}"
+            return f"is {_phase_in_words(status.phase)}"
     return ""
 
 
 def _verdict(gate: GateStatus) -> str:
-    """Describe the verdict of a gate with its age. The reason of a failure gives way to a newer state."""
+    """Describe that a gate is open or has failed, and since when. A newer state replaces the reason of a failure."""
     verdict = "is open" if gate.phase == "Open" else f"has failed: {gate.reason}"
     if gate.decided_ms is None:
         return verdict
@@ -448,6 +462,7 @@ def _verdict(gate: GateStatus) -> str:
 
 
 def _progress(status: Status | None, *, with_deadline: bool) -> str:
+    """Describe an object's state in a whole clause, such as `1 of 2 conditions met`. None stands for an unused key."""
     end = ""
     if with_deadline and isinstance(status, BarrierStatus | GateStatus) and status.deadline_ms is not None:
         end = f"; it fails in {about(max(0, status.deadline_ms - status.now_ms))}"
@@ -465,11 +480,11 @@ def _progress(status: Status | None, *, with_deadline: bool) -> str:
             in_use = f"{status.in_use} of {counted(status.spec.permits, 'permit')} in use"
             if status.paused_slots:
                 in_use = f"{describe_slots(status.paused_slots, status.now_ms)}; {in_use}"
-            return in_use if status.spec.window_ms is None else _starts(status)
+            return in_use if status.spec.window_ms is None else _rate_limit(status)
     return "nothing is known to use this key"
 
 
-def _failed(status: Status | None) -> str:
+def _failure_clauses(status: Status | None) -> str:
     """Return the clauses that name failed participants, unless the reason of the object's own failure does."""
     if isinstance(status, OnceStatus) and status.failures and status.phase != "Done":
         return f"; {counted(status.failures, 'run')} failed, the last by {status.failed_by}: {status.reason}"
@@ -483,22 +498,26 @@ def _failed(status: Status | None) -> str:
     return text
 
 
-def _spaced(phase: str) -> str:
+def _phase_in_words(phase: str) -> str:
     return {"ReadLocked": "locked to read", "WriteLocked": "locked to write"}.get(phase, phase.lower())
 
 
 def _barrier(status: BarrierStatus) -> str:
-    is_known = len(status.missing) >= status.remaining  # then the names of the others do not help
-    who = "" if is_known or not status.arrived else f" ({named([a.shown for a in status.arrivals], status.arrived)})"
+    is_known = len(status.missing) >= status.remaining  # all missing are named, so omit who has arrived
+    who = (
+        ""
+        if is_known or not status.arrived
+        else f" ({named([arrival.shown for arrival in status.arrivals], status.arrived)})"
+    )
     cycle = f" in cycle {status.cycle}" if status.cycle else ""
     missing = f"{status.remaining} {_are(status.remaining)} missing"
     if status.missing:
-        missing += f": {named([each.shown for each in status.missing], max(status.remaining, len(status.missing)))}"
+        missing += f": {named([absent.shown for absent in status.missing], max(status.remaining, len(status.missing)))}"
     return f"{status.arrived} of {status.spec.needed} have arrived{cycle}{who}, {missing}"
 
 
 def _waitgroup(status: WaitGroupStatus) -> str:
-    names = named([each.shown for each in status.members], status.members_total) if status.members_total else ""
+    names = named([member.shown for member in status.members], status.members_total) if status.members_total else ""
     unnamed = f"{status.anonymous} without a name" if status.anonymous else ""
     who = " and ".join(filter(None, (names, unnamed)))
     return f"{status.counter} of {counted(status.added, 'member')} {_are(status.counter)} not done: {who}"

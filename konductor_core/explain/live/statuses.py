@@ -1,4 +1,8 @@
-"""What the snapshot of one object says about its waiters: failures, pauses, room, and unmet conditions."""
+"""Answers simple questions about the status of one object, such as whether it has failed or is paused.
+
+A *participant* is a Job, index or pod that a barrier or wait group counts. *Superseded* work was skipped or cancelled
+because of a mutex's `onConflict`. A *slot* is a permit with a name.
+"""
 
 from __future__ import annotations
 
@@ -41,19 +45,19 @@ def failures(status: Status | None) -> Sequence[Failure]:
 
 
 def has_failed(status: Status | None) -> bool:
-    """Tell if an object, or one of its participants, has failed. Of a keyed object only the keys can."""
+    """Return whether an object or one of its participants has failed. A keyed object fails only in its keys."""
     if status is None or (status.spec.keyed and not status.key):
         return False
     return status.phase == "Failed" or bool(failures(status))
 
 
 def is_superseded(status: Status | None) -> bool:
-    """Tell if an object has failed, or cannot open, only because of superseded work."""
+    """Return whether an object has failed, or cannot open, only because of superseded work."""
     return isinstance(status, BarrierStatus | WaitGroupStatus | GateStatus) and status.is_superseded
 
 
 def needs_repair(status: Status | None) -> bool:
-    """Tell if an object, or one of its participants, has failed for another reason than superseded work."""
+    """Return whether an object, or one of its participants, has failed for another reason than superseded work."""
     if status is None or not has_failed(status):
         return False
     if status.phase == "Failed" and not is_superseded(status):
@@ -72,20 +76,20 @@ def outstanding(status: Status | None) -> Sequence[Named]:
 
 
 def is_paused(status: Status | None) -> bool:
-    """Tell if an object grants nothing on purpose: it has a pause, no permits, or too few slots without a pause."""
+    """Return whether an object grants nothing on purpose: it is paused, has no permits, or too many paused slots."""
     if isinstance(status, SemaphoreStatus) and _lacks_slots(status, len(status.paused_slots)):
         return True
     return isinstance(status, PermitStatus) and (bool(status.pauses) or not terms(status).permits)
 
 
 def _lacks_slots(status: SemaphoreStatus, paused: int) -> bool:
-    """Tell if so many paused slots leave too few for the next request, whatever the holders release."""
+    """Return whether `paused` slots leave too few for the next request, whatever the holders release."""
     wanted = status.waiters[0].permits if status.waiters else 1
     return paused > 0 and len(status.spec.slots) - paused < wanted
 
 
 def fits(status: PermitStatus, permits: int, in_use: int | None = None) -> bool:
-    """Tell if a request fits beside the permits `in_use`, by default those of all holders."""
+    """Return whether a request fits beside the permits `in_use`, by default those of all holders."""
     if in_use is None and isinstance(status, SemaphoreStatus) and status.paused_slots:
         return permits <= status.available
     if in_use is None:
@@ -94,7 +98,7 @@ def fits(status: PermitStatus, permits: int, in_use: int | None = None) -> bool:
 
 
 def resumes_by_itself(status: Status) -> bool:
-    """Tell if an object is paused, and grants again without help."""
+    """Return whether an object is paused, and grants again without help."""
     if not isinstance(status, PermitStatus) or not is_paused(status) or not terms(status).permits:
         return False
     if isinstance(status, SemaphoreStatus):
@@ -105,7 +109,7 @@ def resumes_by_itself(status: Status) -> bool:
 
 
 def is_lock(kind: str) -> bool:
-    """True if the kind has one permit, so that sentences need not count permits."""
+    """Return whether the kind has one permit, so that sentences need not count permits."""
     return kind in {Kind.LEASE, Kind.MUTEX, Kind.ONCE}
 
 

@@ -1,4 +1,8 @@
-"""The leases, waits and parts that make up a wait graph, and the names of those who have them."""
+"""The records of which a wait graph is made: leases, waits, and participants of barriers and wait groups.
+
+A *lease* is any granted lock or permit. A *hold* is a lease that lasts until a Job ends or a barrier opens. A *guest*
+is a namespace that uses the locks of another.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +42,7 @@ class Held:
 
     @property
     def root(self) -> str:
-        """The holder that has to wait until this one is done: that of the `koncli exec` around it, else itself."""
+        """The holder of the `koncli exec` inside which this holder runs, or else the holder itself."""
         return qualified(self.lease.namespace, self.lease.within) or self.lease.holder
 
     @property
@@ -49,7 +53,9 @@ class Held:
     @property
     def pods(self) -> list[str]:
         """The pods that are members of a shared lease."""
-        return [*dict.fromkeys(qualified(self.lease.namespace, each.pod) for each in self.lease.members if each.pod)]
+        return [
+            *dict.fromkeys(qualified(self.lease.namespace, member.pod) for member in self.lease.members if member.pod)
+        ]
 
     @property
     def end(self) -> HoldEnd | None:
@@ -67,7 +73,7 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class Vanished:
-    """A lease whose pods are gone since `gone_ms`."""
+    """A lease whose pods have all been deleted."""
 
     held: Held
     gone_ms: int
@@ -98,7 +104,7 @@ class Wait:
 
     @property
     def root(self) -> str:
-        """The holder that has to wait until this wait ends: that of the `koncli exec` around it, else itself."""
+        """The holder of the `koncli exec` inside which this waiter runs, or else the waiter itself."""
         return qualified(self.namespace, self.within) or self.holder
 
     @property
@@ -114,7 +120,7 @@ def qualified(guest: str, name: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Participation:
-    """The part that a pod, a Job or another name has in a barrier or a wait group."""
+    """One participant, such as a pod or a Job, of one barrier or wait group."""
 
     ref: ObjectRef
     who: Named
@@ -131,12 +137,15 @@ def sharing_pods(each: Wait | Held) -> list[str]:
 
 
 def without_suffix(holder: str) -> str:
-    """Return a holder's name up to its last slash, or nothing. That behind a guest's namespace does not count."""
+    """Return `load` for the holder `load/3f2a`, or "" if it has no suffix. The prefix of a guest is kept."""
     guest, name = split_guest(holder)
     return qualified(guest, name.rpartition("/")[0])
 
 
 def is_bound(held: Held) -> bool:
-    """Tell if the controller releases a lease in place of a TTL. It cannot for another cluster's pod."""
+    """Return whether a lease has no TTL because the controller releases it when its pod has ended.
+
+    The controller cannot do that for a pod of another cluster.
+    """
     # A shared lease keeps its grace period after the bound pod has left, and then expires again.
     return bool(held.lease.grace_ms) and held.lease.expires_ms is None and not held.is_of_unknown_pod

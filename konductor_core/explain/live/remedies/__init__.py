@@ -1,6 +1,9 @@
-"""The remedies of each cause. None arrives for work that is known to wait, run or have failed.
+"""The remedies that `koncli explain` offers for each cause: what to look at, and which command repairs it.
 
-`roots` chooses among those of `conditions`, `failed_work` and `locks`. `remedy` has the class, and builds commands.
+No remedy tells the user to arrive at a barrier in place of work that is known to wait, to run or to have failed.
+
+`roots` chooses among the remedies of `conditions`, `failed_work`, `locks` and `pods`. `remedy` has the class, and
+builds commands.
 """
 
 from konductor_core.explain.live.remedies.remedy import Remedy

@@ -1,4 +1,8 @@
-"""The steps towards the conditions of `wait-for` and of gates, and towards objects that do not exist."""
+"""The remedies for unmet conditions of `wait-for` and of gates, and for awaited objects that do not exist.
+
+A condition's `outlook` is `pending` if its object may yet meet it, and `absent` or `failed` if someone must create or
+replace the object. A *run* names one execution of a pipeline, such as tonight's date.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +33,9 @@ if TYPE_CHECKING:
 __all__ = ["advice_for", "meeting", "of_absent", "of_gate"]
 
 EARLY_START: Final = "the waiters start although that work may not be done"
-_SPEC: Final = {"Semaphore": ("--permits", "N"), "Barrier": ("--expected", "N")}
-"""Options that `create` requires."""
+"""The risk of letting waiters start by hand."""
+_REQUIRED_OPTIONS: Final = {"Semaphore": ("--permits", "N"), "Barrier": ("--expected", "N")}
+"""The options that `koncli KIND create` requires."""
 
 
 _IN_MANIFEST: Final = "change the manifest, and replace the waiting pods or their Job"
@@ -79,6 +84,7 @@ def _of_absent_target(graph: WaitGraph, target: ObjectRef) -> list[Remedy]:
 
 
 def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Iterator[Remedy]:
+    """Yield the steps for an awaited Job that cannot meet its condition: look at it, replace it, or run it again."""
     if pod := pod_in_the_way(graph, condition):
         yield look_at_pod(target.namespace, pod)
     else:
@@ -88,14 +94,14 @@ def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Ite
         text += ", or delete it if another selected Job does its work"
     elif any(_is_of_app(graph, wait) for wait in graph.waiting_for(target)):
         text += ", or roll out a release that waits for another Job"
-    again = rerun_of_job(graph, target) if condition.summary == "Failed" else None
+    job_rerun = rerun_of_job(graph, target) if condition.summary == "Failed" else None
     # Only the user knows which repair fits, and the short form of a cause has room for one.
-    if again and again.is_rerun and not again.risk and not graph.is_local:
-        yield Remedy(text, alternative=f"; to run it again unchanged: {again.command}")
+    if job_rerun and job_rerun.is_rerun and not job_rerun.risk and not graph.is_local:
+        yield Remedy(text, alternative=f"; to run it again unchanged: {job_rerun.command}")
     else:
         yield Remedy(text)
-    if again:
-        yield again
+    if job_rerun:
+        yield job_rerun
 
 
 def _is_of_app(graph: WaitGraph, wait: Wait) -> bool:
@@ -123,12 +129,14 @@ def advice_for(graph: WaitGraph, waits: Iterable[Wait]) -> str:
 def of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
     """Yield the steps that correct the name of a missing object, or create the object."""
     how = f": {_IN_MANIFEST}" if any(wait.pod for wait in graph.waiting_for(ref)) else ""
+    # `acquire-semaphore: semaphore/warehouse` names the key `warehouse` of a semaphore that is called `semaphore`.
     if ref.parent not in graph.statuses and (meant := behind_kind(ref)):
         # No command creates a semaphore named `semaphore`: its permits would add to the limit of the one that is meant.
         yield Remedy(kind_advice(ref) + how)
         if meant not in graph.statuses:
             yield Remedy(f"apply the manifest of {meant.id} too")
         return
+    # Offer both readings: the name is a mistake for that of a similar object, or the object has yet to be created.
     risk = ""
     if meant := similar_object(ref, graph.statuses):
         wrong = [
@@ -139,13 +147,13 @@ def of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
     elif Kind(ref.kind).opens and not ref.key:
         # A waiter's run is unknown until the object exists, so the command cannot choose.
         risk = "without --keyed, it opens for all runs at once"
-    options = (*_SPEC.get(ref.kind, ()), *["--keyed"] * bool(ref.key))
+    options = (*_REQUIRED_OPTIONS.get(ref.kind, ()), *["--keyed"] * bool(ref.key))
     command = command_line("koncli", ref.kind.lower(), "create", ref.name, *options, "-n", ref.namespace)
     yield Remedy(f"if the name is right, apply the manifest of {ref.parent.id}, or create it", command, risk=risk)
 
 
 def of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
-    """Yield the steps towards the first unmet condition of a gate, and those that open it by hand."""
+    """Yield the steps towards one unmet condition of a gate, a failed one if any, and those that open it by hand."""
     conditions = [] if gate.override else unmet(gate)
     failed = [check for check in conditions if observed_state(check.message) in {"Failed", "Stopped"}]
     yield from map(Remedy, dict.fromkeys(check.remedy for check in conditions if check.remedy))

@@ -1,4 +1,9 @@
-"""The repair of failed work: how it runs again, or how its waiters end."""
+"""The remedies for a failed Job or pod: how it can run again, or else how its waiters are ended.
+
+A *run* is one execution of a pipeline. A *hold* is a lock that a run keeps across its Jobs, which are its *steps*. It
+is *overtaken* if another holder has had the lock in between. *Superseded* work has lost to another Job under a mutex's
+`onConflict`, and cannot run again. A *task* is a pod without a Job.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +60,10 @@ def reopening(status: Status) -> Remedy:
 
 
 def ending_waits(graph: WaitGraph, stranded: Sequence[Node]) -> Iterator[Remedy]:
-    """Yield the steps that end the waits for superseded work, and the holds that wait for it."""
+    """Yield the steps that end the waits for superseded work, and the holds that wait for it.
+
+    `stranded` are the nodes of the dependency graph that can never proceed because of that work.
+    """
     if waits := [node for node in stranded if isinstance(node, Wait)]:
         jobs = {graph.jobs.get(wait.actor, "") for wait in waits}
         command = kubectl(graph.namespace, "delete", "job", *sorted(jobs)) if all(jobs) else ""
@@ -67,7 +75,7 @@ def ending_waits(graph: WaitGraph, stranded: Sequence[Node]) -> Iterator[Remedy]
 
 
 def without_waiters(remedy: Remedy) -> Remedy:
-    """Return a remedy of a cause for which nothing waits. Work that cannot run again then leaves nothing to repair."""
+    """Adapt a remedy to a cause for which nothing waits: advice to end the waiters would make no sense."""
     if remedy.is_giving_up:
         return Remedy("check the next run for the same fault: a newer run has taken over", type="inspect")
     return remedy
@@ -77,12 +85,12 @@ def of_failed_work(graph: WaitGraph, work: FailedWork | LastPod) -> Iterator[Rem
     """Yield the steps that show why work has failed, and start it again."""
     if isinstance(work, LastPod):
         job = ObjectRef("Job", graph.namespace, work.origin.name)
-        if not work.expired_waits:  # else it has no log
+        if not work.expired_waits:  # a pod that has failed in its wait has no log
             yield logs_of_job(graph, job, f"see why {job.id} has failed")
-        again = rerun_of_job(graph, job)
-        if again.is_rerun and ExpiredWaits(graph).is_past(work):
-            again = replace(again, risk=_AFTER_LATER_SUCCESS)
-        yield again
+        job_rerun = rerun_of_job(graph, job)
+        if job_rerun.is_rerun and ExpiredWaits(graph).is_past(work):
+            job_rerun = replace(job_rerun, risk=_AFTER_LATER_SUCCESS)
+        yield job_rerun
         return
     failure = work.failure
     if failure and not graph.origins.is_gone(failure.pod) and (command := failure.logs_command(work.ref.namespace)):
@@ -91,7 +99,7 @@ def of_failed_work(graph: WaitGraph, work: FailedWork | LastPod) -> Iterator[Rem
 
 
 def logs_of_job(graph: WaitGraph, job: ObjectRef, text: str, *, has_pods: bool | None = None) -> Remedy:
-    """Return the look at a failed Job: at its logs if a pod is known to be left, else at its Events."""
+    """Return the remedy that shows a failed Job's logs if a pod is known to be left, or else its Events."""
     if has_pods is None and job.namespace == graph.namespace:
         has_pods = any(name == job.name and not graph.origins.is_gone(pod) for pod, name in graph.jobs.items())
     if has_pods:
@@ -100,7 +108,10 @@ def logs_of_job(graph: WaitGraph, job: ObjectRef, text: str, *, has_pods: bool |
 
 
 def rerun_of_job(graph: WaitGraph, job: ObjectRef) -> Remedy:
-    """Return the step that starts a failed Job again. Without a report, its pods and its hold tell what is known."""
+    """Return the step that starts a failed Job again.
+
+    If no barrier or wait group reports the failure, a report is made up from the records of the Job's pods and hold.
+    """
     if job.namespace != graph.namespace:
         graph = WaitGraph(NamespaceSnapshot(job.namespace, ()))  # nothing is known of it here
     if reports := graph.failures_of(job.name):
@@ -123,7 +134,7 @@ def rerun(graph: WaitGraph, failed: FailedWork) -> Remedy:
         if (origin := graph.origins.of(name)).kind == "Job":
             return rerun_of_job(graph, ref._replace(kind="Job", name=origin.name, key=""))
         return Remedy(f"once the cause is fixed, start {name} again; it has no Job", reopen_command(ref))
-    work = _work_of(graph, failure)
+    work = _rerun_target(graph, failure)
     verdict = may_run_again(work)
     if verdict == "superseded":
         if (end := HoldEnd.of(work.hold, ref.namespace)) and any(hold.state == "active" for hold in work.records):
@@ -131,11 +142,15 @@ def rerun(graph: WaitGraph, failed: FailedWork) -> Remedy:
         return Remedy(_END_WAITERS, is_giving_up=True)
     if verdict == "by-its-manager" and failure.has_tries_left:
         return Remedy(f"see in the tool that has started {name} whether its next try is coming", type="inspect")
-    ended = [hold for hold in work.records if hold.overtaken_by or hold.state == "lost" or hold.outcome == "Failed"]
+    ended_records = [
+        hold for hold in work.records if hold.overtaken_by or hold.state == "lost" or hold.outcome == "Failed"
+    ]
     if not failure.job:
-        return _of_failed_task(ref, failure, ended)
-    if verdict == "by-its-manager" or (failure.needs_manifest and not (ended and failure.job_state == "complete")):
-        return _applying_again(graph, ref, failure, ended)
+        return _of_failed_task(ref, failure, ended_records)
+    if verdict == "by-its-manager" or (
+        failure.needs_manifest and not (ended_records and failure.job_state == "complete")
+    ):
+        return _applying_again(graph, ref, failure, ended_records)
     job = f"job/{failure.job}"
     if verdict == "from-start" or failure.needs_manifest:
         text, words = f"repeat the run of {job} from its first step", [job, "--from-start"]
@@ -156,7 +171,8 @@ def _risk_of_rerun(status: Status | None, work: RerunTarget) -> str:
     return ""
 
 
-def _work_of(graph: WaitGraph, failure: Failure) -> RerunTarget:
+def _rerun_target(graph: WaitGraph, failure: Failure) -> RerunTarget:
+    """Return what `may_run_again` needs to know about a failure."""
     end = HoldEnd.of(failure.hold, graph.namespace)
     records = graph.records_of(failure.hold) if end and not end.uid else []  # a new Job has a new hold
     statuses = (status for place in (graph, *graph.hosts) for status in place.statuses.values())
@@ -169,34 +185,34 @@ def _work_of(graph: WaitGraph, failure: Failure) -> RerunTarget:
         hold=failure.hold if records else "",
         records=records,
         steps=[failure.step],
-        whole_steps=[failure.id],  # the ID of an index is no step: a rerun keeps the other indexes
+        whole_steps=[failure.id],  # a failed index matches no step, and its rerun skips the other indexes
     )
 
 
 def _of_failed_task(ref: ObjectRef, failure: Failure, ended: Sequence[Hold]) -> Remedy:
     """Return the repair of a pod without a Job. `ended` are the records of its hold that a rerun must start again."""
-    again = f"start {failure.shown} again; it has no Job"
+    restart = f"start {failure.shown} again; it has no Job"
     if not ended:
-        return Remedy(f"once the cause is fixed, {again}")
+        return Remedy(f"once the cause is fixed, {restart}")
     command = rerun_command(failure.hold, ref.namespace)
     if any(hold.overtaken_by for hold in ended):
-        command, again = f"{command} --from-start", "start all tasks of the run again, in their order"
-    return Remedy(f"once the cause is fixed, start the hold again, and then {again}", command, is_partial=True)
+        command, restart = f"{command} --from-start", "start all tasks of the run again, in their order"
+    return Remedy(f"once the cause is fixed, start the hold again, and then {restart}", command, is_partial=True)
 
 
 def _applying_again(graph: WaitGraph, ref: ObjectRef, failure: Failure, ended: Sequence[Hold]) -> Remedy:
     """Return the repair of a Job that `koncli rerun` does not create, with the command that must come before it."""
-    status, first, command = graph.statuses.get(ref), "", ""
+    status, first_step, command = graph.statuses.get(ref), "", ""
     restart = f"{rerun_command(failure.hold, ref.namespace)} --ignore-deleted" if ended else ""
     if not all(hold.admits(failure.step) for hold in ended):
-        first, command = "repeat the earlier steps", f"{restart} --from-start"
+        first_step, command = "repeat the earlier steps", f"{restart} --from-start"
         if failure.is_managed:  # rerun refuses to repeat a run while such a Job exists
             return Remedy(
                 f"once the cause is fixed, create all Jobs of the run of job/{failure.job} anew, as a new run"
             )
     elif ended and not any(hold.overtaken_by for hold in ended):
-        first, command = "start the hold again", restart
+        first_step, command = "start the hold again", restart
     elif status and status.phase == "Failed":
-        first, command = f"let {ref.id} wait again", reopen_command(ref)
-    steps = f"{first}, and then {failure.manual_repair}" if first else failure.manual_repair
+        first_step, command = f"let {ref.id} wait again", reopen_command(ref)
+    steps = f"{first_step}, and then {failure.manual_repair}" if first_step else failure.manual_repair
     return Remedy(f"once the cause is fixed, {steps}", command, is_partial=bool(command))

@@ -1,4 +1,8 @@
-"""The ways to end a lease or a hold, and to give a semaphore room."""
+"""The remedies for a busy lock: ending its holder, ending a lease by force, or giving a semaphore more permits.
+
+A *lease* is any granted lock or permit. A *hold* is a lease that lasts until a Job ends or a barrier opens; its `end`
+names that Job or barrier. A *slot* is a permit with a name, and a *cap* is a semaphore's `maxPerNamespace`.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,8 @@ __all__ = [
     "resuming_slots",
 ]
 
-HOLDERS_MOST: Final = 2
+MAX_FORCE_RELEASES: Final = 2
+"""The most leases of one cause for which a release by force is offered."""
 
 
 def resuming_slots(status: Status | None) -> Iterator[Remedy]:
@@ -43,7 +48,10 @@ def resuming_slots(status: Status | None) -> Iterator[Remedy]:
 
 
 def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[Remedy]:
-    """Yield the ways to end a lease: by ending the first holder, or else behind the back of one."""
+    """Yield the ways to free a lock: stop the first holder, or else end a lease without stopping its holder.
+
+    `when` begins the text of the repair, as in "if it hangs, ". It is empty in a deadlock, for which no log is offered.
+    """
     held = leases[0]
     if (held.ref.kind, held.ref.name) == (Kind.SEMAPHORE, CONTROLLER):
         # Its standby waits on purpose, and a leader that hangs loses the permit by itself.
@@ -57,6 +65,7 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
         yield Remedy(f"see why {held.holder} is not ready", kubectl(namespace, "describe", "pod", pods[0]), "inspect")
     if pods and when:
         yield Remedy(f"see what {held.holder} does", kubectl(namespace, "logs", f"pod/{pods[0]}"), "logs")
+    # The repair depends on the holder: a Job's hold, a barrier's hold between two steps, pods, or another process.
     if held.end and held.end.uid:
         command = kubectl(namespace, "delete", "job", held.end.ref.name)
         yield Remedy(f"{when}end the Job, which ends its hold", command, risk="its unfinished work is lost")
@@ -67,9 +76,11 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
     elif pods:
         origin = graph.origins.of(holder_in(graph.namespace, namespace, pods[0]))
         deployment = split_guest(origin.name)[1]
-        again = f", and deployment/{deployment} starts a pod that asks again" if origin.kind == "Deployment" else ""
+        replacement = (
+            f", and deployment/{deployment} starts a pod that asks again" if origin.kind == "Deployment" else ""
+        )
         command = kubectl(namespace, "delete", "pod", *dict.fromkeys(pods[:10]))
-        yield Remedy(f"{when}end {held.holder}", command, risk=f"its unfinished work is lost{again}")
+        yield Remedy(f"{when}end {held.holder}", command, risk=f"its unfinished work is lost{replacement}")
     else:
         yield Remedy(f"{when}stop {held.holder}, which releases {held.ref.id}")
     if graph.awaits_readiness(held) and not held.lease.due_ms:
@@ -77,11 +88,11 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
             f"if its replacements hang too, give {held.ref.parent.id} a maxHold, so that each gives way",
             risk="maxHold stops every holder that takes longer, even during a migration",
         )
-    yield from releasing_by_force(leases[:HOLDERS_MOST])
+    yield from releasing_by_force(leases[:MAX_FORCE_RELEASES])
 
 
 def releasing_by_force(leases: Iterable[Held]) -> Iterator[Remedy]:
-    """Yield the overrides that end leases behind the back of their holders."""
+    """Yield the overrides that end leases without stopping their holders."""
     for held in leases:
         if is_bound(held):  # the controller releases the lease as soon as that is safe
             continue
@@ -91,7 +102,10 @@ def releasing_by_force(leases: Iterable[Held]) -> Iterator[Remedy]:
 
 
 def of_refused_task(graph: WaitGraph, end: HoldEnd) -> Iterator[Remedy]:
-    """Suggest a quota for an idle hold of pods without Jobs. Kubernetes tells only their tool of a refusal."""
+    """Suggest a full quota as the reason why a hold is idle, if its steps are pods without Jobs.
+
+    Kubernetes reports the refusal of such a pod only to the tool that tried to create it.
+    """
     if any(not step.job for hold in graph.records_of(end.ref.id) for step in hold.steps):
         command = kubectl(end.ref.namespace, "describe", "resourcequota")
         yield Remedy("see whether waiting pods use up a quota that the next task needs", command, "inspect")
@@ -100,8 +114,8 @@ def of_refused_task(graph: WaitGraph, end: HoldEnd) -> Iterator[Remedy]:
 
 def holds_until(graph: WaitGraph, ref: ObjectRef) -> Iterator[HoldEnd]:
     """Yield the ends of the holds that wait for a barrier."""
-    for place in (graph, *graph.hosts):
-        for held in place.leases():
+    for namespace_graph in (graph, *graph.hosts):
+        for held in namespace_graph.leases():
             if held.end and (barrier := graph.barrier_of(held)) and barrier.ref == ref:
                 yield held.end
 
@@ -116,7 +130,7 @@ def giving_up(graph: WaitGraph, end: HoldEnd) -> Remedy:
 
 
 def raising(graph: WaitGraph, waits: Iterable[Wait]) -> Iterator[Remedy]:
-    """Yield the changes of semaphores that make room for these waits."""
+    """Yield the remedies that raise a semaphore's permits or cap for these waits."""
     for wait in waits:
         if isinstance(status := graph.statuses.get(wait.ref), SemaphoreStatus) and wait.place:
             limit, permits, cap = "permits", status.spec.permits + 1, None
@@ -136,7 +150,7 @@ def redefining(graph: WaitGraph, status: SemaphoreStatus, permits: str, cap: int
         return kubectl(status.namespace, "edit", "semaphores.konductor.io", status.name)
     parent = graph.statuses.get(status.ref.parent)
     if not isinstance(parent, SemaphoreStatus):
-        return ""  # a key does not know the overrides of the others
+        return ""  # the status of one key lacks the other keys' overrides, which the command must repeat
     spec = parent.spec
     overrides = {override.key: str(override.permits) for override in spec.overrides}
     if status.key in overrides:
@@ -144,7 +158,7 @@ def redefining(graph: WaitGraph, status: SemaphoreStatus, permits: str, cap: int
     # `create` resets each field that it is not given, so the command repeats all that the model has.
     values = spec.to_dict() | {"permits": permits} | ({"maxPerNamespace": cap} if cap else {})
     values.pop("overrides", None)
-    words = []
+    words = []  # the field `maxPerNamespace` becomes `--max-per-namespace`, and a flag takes no value
     for name, value in values.items():
         words.append("--" + re.sub(r"[A-Z]+", r"-\g<0>", name).lower())
         if value is not True:

@@ -1,4 +1,4 @@
-"""The steps for the pods behind an awaited Job, workload or Service."""
+"""The remedies for the pods of an awaited Job, workload or Service, such as a database pod that crashes."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ if TYPE_CHECKING:
 
 __all__ = ["look_at_pod", "of_awaited_pod", "starting_one"]
 
-_WITHOUT_GATE: Final = {"spec": {"schedulingGates": [{"name": SCHEDULING_GATE, "$patch": "delete"}]}}
+_REMOVE_SCHEDULING_GATE: Final = {"spec": {"schedulingGates": [{"name": SCHEDULING_GATE, "$patch": "delete"}]}}
 
 
 def look_at_pod(namespace: str, pod: AwaitedPod) -> Remedy:
-    """Return the look at the log of the container that has failed, or else at the pod's Events."""
+    """Return the remedy that shows the log of the failed container, or else the pod's Events."""
     if not pod.container:
         return Remedy(f"see the Events of pod {pod.name}", kubectl(namespace, "describe", "pod", pod.name), "inspect")
     words = ["kubectl", "-n", namespace, "logs", f"pod/{pod.name}", "-c", pod.container]
@@ -48,14 +48,14 @@ def of_awaited_pod(target: ObjectRef, pod: AwaitedPod) -> Iterator[Remedy]:
 
 
 def starting_one(graph: WaitGraph, circle: Iterable[Wait]) -> Iterator[Remedy]:
-    """Yield the override that starts one pod in a circle of `wait-for`.
+    """Yield the override that starts one pod of a cycle of `wait-for`, by removing its scheduling gate.
 
     The pod must be known to take no locks: its scheduling gate may be all that keeps it from running without them.
     """
     for wait in circle:
         origin = graph.origins.pods.get(wait.pod)
         if wait.condition and origin and not origin.locks:
-            patch = json.dumps(_WITHOUT_GATE, separators=(",", ":"))
+            patch = json.dumps(_REMOVE_SCHEDULING_GATE, separators=(",", ":"))
             command = command_line("kubectl", "-n", graph.namespace, "patch", f"pod/{wait.pod}", "-p", patch)
             risk = f"it skips its waits, and starts without {wait.ref.id}"
             yield Remedy(f"start {wait.pod} now, and the others follow", command, "override", risk)

@@ -1,4 +1,4 @@
-"""One remedy, and the commands that remedies have."""
+"""Defines a `Remedy`, which is one step that a user can take about a cause, and builds the commands of remedies."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ RemedyType = Literal["logs", "inspect", "repair", "override"]
 
 @dataclass(frozen=True, slots=True)
 class Remedy(Model):
-    """One step; `command` does it, where one command does. An override always names its `risk`."""
+    """One step towards ending a wait, with its command if there is one. An override always names its risk."""
 
     text: str = field(metadata=text_shape("The action, and the condition under which it is right."))
     command: str = field(default="", metadata=text_shape("The command that does it.", sparse=True))
@@ -37,7 +37,7 @@ class Remedy(Model):
 
     @property
     def rank(self) -> int:
-        """Its place among the remedies of a cause."""
+        """The sort key among the remedies of a cause: logs, inspect, repair, override."""
         return get_args(RemedyType).index(self.type)
 
     @property
@@ -59,20 +59,27 @@ def describe(ref: ObjectRef) -> str:
 
 
 def koncli(ref: ObjectRef, verb: str, *words: str) -> str:
-    """Return a command on one object. Its last word may be a name that begins like an option."""
-    start, place = ("koncli", ref.kind.lower(), verb, ref.target), ("-n", ref.namespace)
-    is_odd = len(words) == 1 and words[0].startswith("-")
-    return command_line(*start, *place, "--", *words) if is_odd else command_line(*start, *words, *place)
+    """Return `koncli KIND VERB NAME WORDS`. A single word that begins with `-` is put after `--`, as it is a name."""
+    start, namespace_option = ("koncli", ref.kind.lower(), verb, ref.target), ("-n", ref.namespace)
+    looks_like_option = len(words) == 1 and words[0].startswith("-")
+    return (
+        command_line(*start, *namespace_option, "--", *words)
+        if looks_like_option
+        else command_line(*start, *words, *namespace_option)
+    )
 
 
 def kubectl(namespace: str, *words: str) -> str:
-    """Return a command; nothing if a name from a client would be taken for an option."""
-    is_odd = any(word.startswith("-") for word in words if word != "--force")
-    return "" if is_odd else command_line("kubectl", "-n", namespace, *words)
+    """Return a kubectl command, or "" if a word, such as a name that a client chose, would be taken for an option."""
+    looks_like_option = any(word.startswith("-") for word in words if word != "--force")
+    return "" if looks_like_option else command_line("kubectl", "-n", namespace, *words)
 
 
 def for_local_run(remedies: Iterable[Remedy]) -> Iterator[Remedy]:
-    """Yield remedies without the commands that would act on the user's cluster. A mere look is then left out."""
+    """Adapt remedies to `koncli local run`, by removing the commands that would act on the user's cluster.
+
+    A remedy that only inspects is useless without its command, and is left out.
+    """
     for remedy in remedies:
         if remedy.is_rerun:
             yield Remedy("once the cause is fixed, start the local run again")

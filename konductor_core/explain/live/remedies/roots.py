@@ -1,4 +1,8 @@
-"""The remedies of each type of root."""
+"""Chooses the remedies for a *root*: the cause at the bottom of some waits, such as a failed Job or a full quota.
+
+`remedies_of` picks a function by the root's type, and each `_of_…` function yields the remedies of one case. A *hold*
+is a lock that belongs to a whole Job or pipeline run. A *key* is one of the independent copies of a keyed object.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +58,10 @@ _SUSPEND: Final = """-p '{"spec":{"suspend":true}}'"""
 
 
 def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: Iterable[Node]) -> Iterator[Remedy]:  # noqa: C901 - a table
-    """Yield the remedies of a root, from what was found of it. `behind` are the nodes that it blocks."""
+    """Yield the remedies of a root. `behind` are the nodes of the dependency graph that it blocks.
+
+    The class of the first `evidence` depends on the root's type. `Blockers` records it.
+    """
     first, namespace = evidence[0], root.namespace
     match root.type:
         case "deadlock":
@@ -93,6 +100,7 @@ def starting_controller(namespace: str) -> Iterator[Remedy]:
 
 
 def _of_closed(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
+    """Yield the remedies for an object whose own state is the cause, and for the holds that wait for it to open."""
     if graph.is_unused_key(ref):
         yield Remedy("see whether pods with this key run", kubectl(ref.namespace, "get", "pods"), "inspect")
     else:
@@ -123,6 +131,7 @@ def _of_lost_node(root: Root, node: str) -> Iterator[Remedy]:
 
 
 def _of_webhook(namespace: str, obstacle: Obstacle) -> Iterator[Remedy]:
+    """Yield the remedies for a workload that gets no pods, because Konductor's webhook refuses them or is down."""
     if obstacle.webhook == "refuses":
         again = "replace the Job" if obstacle.who.startswith("job/") else "apply it"
         yield Remedy(f"correct the pod template in the manifest of {obstacle.who}, and {again}")
@@ -138,6 +147,7 @@ def _of_webhook(namespace: str, obstacle: Obstacle) -> Iterator[Remedy]:
 
 
 def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]) -> Iterator[Remedy]:
+    """Yield the remedies for a pod that cannot start."""
     yield Remedy("see why it cannot start", kubectl(namespace, "describe", "pod", pod), "inspect")
     origin = graph.origins.pods.get(holder_in(graph.namespace, namespace, pod))
     if origin and origin.awaits_readiness and origin.started_ms:
@@ -147,15 +157,16 @@ def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]
         # Such a pod holds its locks for its start, which one container may be busy with while another is stuck.
         risk = "a migration that runs in the pod is cut off" if origin and origin.awaits_readiness else ""
         yield Remedy("end the pod, which frees its permits", kubectl(namespace, "delete", "pod", pod), risk=risk)
-    again = "replace its Job"
+    last_step = "replace its Job"
     if origin and origin.kind == "Pod" and origin.owners:  # a StatefulSet does not replace an unready pod
-        again = "then delete the pod"
+        last_step = "then delete the pod"
     elif origin and origin.kind != "Job" and origin.owners:
-        again = "apply it"
-    yield Remedy(f"create what the pod lacks, or correct its template and {again}")
+        last_step = "apply it"
+    yield Remedy(f"create what the pod lacks, or correct its template and {last_step}")
 
 
 def _of_idle_work(root: Root) -> Iterator[Remedy]:
+    """Yield the remedies for a suspended Job, or for a pod that only its helper containers keep alive."""
     kind, namespace, name = root
     if kind == "suspended":
         yield Remedy("see what has suspended it", kubectl(namespace, "describe", f"job/{name}"), "inspect")
@@ -167,6 +178,7 @@ def _of_idle_work(root: Root) -> Iterator[Remedy]:
 
 
 def _of_shortage(namespace: str, shortage: Shortage) -> Iterator[Remedy]:
+    """Yield the remedies for a hold whose next pod finds no quota or no node."""
     if shortage.is_quota:
         yield from _of_quota(namespace, f"job/{shortage.name}")
     else:
@@ -174,7 +186,10 @@ def _of_shortage(namespace: str, shortage: Shortage) -> Iterator[Remedy]:
 
 
 def making_room(shortage: Shortage) -> Iterator[Remedy]:
-    """Yield the steps that remove the waiters that have a hold's room. A Job would replace a deleted pod at once."""
+    """Yield the steps that remove the waiters that take up the node or quota that a hold's next pod needs.
+
+    Jobs are suspended, because a Job would replace a deleted pod at once.
+    """
     jobs, pods = defaultdict[str, set[str]](set), defaultdict[str, set[str]](set)
     for occupant in shortage.occupants:
         (jobs if occupant.job else pods)[occupant.namespace].add(occupant.job or occupant.pod)
@@ -206,6 +221,7 @@ def _of_deadlock(graph: WaitGraph, deadlock: Deadlock) -> Iterator[Remedy]:
 
 
 def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
+    """Yield the remedies for an object that is missing or paused, or for which no known work is under way."""
     match status := graph.statuses.get(ref):
         case None:
             yield from of_absent(graph, ref)
@@ -229,9 +245,10 @@ def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
 
 
 def _of_missing_work(graph: WaitGraph, status: BarrierStatus | WaitGroupStatus) -> Iterator[Remedy]:
+    """Yield the remedies for a barrier or wait group that waits for work of which nothing is known."""
     ref = status.ref
     yield Remedy("see whether all Jobs were created", kubectl(ref.namespace, "get", "jobs"), "inspect")
-    if status.phase == "Idle":  # a worker that is done counts only after that
+    if status.phase == "Idle":  # a worker that is done counts only once members were added
         yield Remedy(f"start the work that is missing, beginning with the Job that adds members to {ref.id}")
     else:
         yield Remedy("start the work that is missing, or correct the name at which it arrives")
