@@ -150,7 +150,7 @@ class Replay:
         self._lacks_beginning = not events or events[0].type not in {"created", "queued"}
         # Begin with the present waits and leases that are older than the events. If the beginning is lost, that
         # includes those from the first event's millisecond, whose own events may have come just before it.
-        before_ms = self._first_ms - (not self._lacks_beginning)
+        before_ms = self._first_ms if self._lacks_beginning else self._first_ms - 1
         self._queue = {
             wait.holder: _Begun(wait.since_ms, wait.place.permits if wait.place else 1)
             for wait in graph.queues.get(ref, ())
@@ -223,7 +223,8 @@ class Replay:
     def end(self, event: Event) -> None:
         """End a lease, or the run of a Once. The completion of a Once ends all waits for it."""
         if holder := event.holder:
-            lease, survivor = self._held.pop(holder, None), self._survivors.pop(holder, None)
+            lease = self._held.pop(holder, None)
+            survivor = self._survivors.pop(holder, None)
             if lease is None and survivor is not None:
                 self.found[survivor] = replace(self.found[survivor], end_ms=event.at_ms, outcome=event.type)
             elif lease or (self._lacks_beginning and not self._counts_starts):
@@ -278,7 +279,8 @@ class Replay:
             cause = Trigger(event.at_ms, event.type, "", event.detail or "")
         outcome = "superseded" if event.id in self._superseded_event_ids else event.type
         for waited in self._pending_waited_events:
-            holder, start_ms = waited.holder or "", min(waited.since_ms or waited.at_ms, waited.at_ms)
+            holder = waited.holder or ""
+            start_ms = min(waited.since_ms or waited.at_ms, waited.at_ms)
             if waited.name:
                 self.pods[holder] = holder_in(self.ref.namespace, guest_of(holder, self.ref.namespace), waited.name)
             self.found.append(Activity(holder, self.ref, "waited", start_ms, waited.at_ms, outcome, cause=cause))

@@ -57,28 +57,28 @@ _LEASE_ENDINGS: Final = {
 
 def activity_text(graph: WaitGraph, each: Activity) -> str:
     """Describe an activity: what was done, with which object, for how long, and why it ended."""
-    name, duration = (
-        each.ref.id,
-        about((graph.now_ms if each.end_ms is None else each.end_ms) - each.start_ms),
-    )
+    name = each.ref.id
+    is_ongoing = each.end_ms is None
+    end_ms = graph.now_ms if each.end_ms is None else each.end_ms
+    duration = about(end_ms - each.start_ms)
     match each.kind:
-        case "waited" if each.end_ms is None:
+        case "waited" if is_ongoing:
             return f"has waited {duration} for {name}: {standing(graph, each.ref)}"
         case "waited":
             return f"waited {duration} for {name}{_ending(each)}"
-        case "held" if each.end_ms is None:
+        case "held" if is_ongoing:
             return f"has held {name} for {duration}"
         case "held":
-            return f"held {name} for {duration}" + (
-                f", {_LEASE_ENDINGS[each.outcome]}" if each.outcome in _LEASE_ENDINGS else ""
-            )
+            ending = _LEASE_ENDINGS.get(each.outcome)
+            return f"held {name} for {duration}" + (f", {ending}" if ending else "")
         case "worked":
-            return f"{'has worked' if each.end_ms is None else 'worked'} {duration}"
+            return f"has worked {duration}" if is_ongoing else f"worked {duration}"
         case "failed":
-            return f"{'was superseded' if each.outcome == 'superseded' else 'failed'} before it arrived at {name}"
+            verb = "was superseded" if each.outcome == "superseded" else "failed"
+            return f"{verb} before it arrived at {name}"
         case "started":
             return f"was allowed to start by {name}"
-    return f"{'was done' if each.outcome == 'finished' else 'arrived'} at {name}"
+    return f"was done at {name}" if each.outcome == "finished" else f"arrived at {name}"
 
 
 def _ending(wait: Activity) -> str:

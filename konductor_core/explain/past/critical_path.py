@@ -84,7 +84,8 @@ class _Search:
             seen.add(id(activity))
             self._objects_on_path.add(activity.ref)
             was_last = len(seen) == 1 and activity.kind != "waited" and activity.end_ms is not None
-            yield PathStep(activity, f"{'was the last: it ' if was_last else ''}{activity_text(self._graph, activity)}")
+            text = activity_text(self._graph, activity)
+            yield PathStep(activity, f"was the last: it {text}" if was_last else text)
             activity = self._predecessor(activity)
 
     def _predecessor(self, activity: Activity) -> Activity | None:
@@ -99,8 +100,11 @@ class _Search:
             return self._last_wait(self._blocker(activity), self._now_ms)
         if activity.cause is None:
             return None
-        actor, at_ms = activity.cause.actor or self._opener(activity), activity.cause.at_ms
-        wait, work = self._last_wait(actor, at_ms), self._work.get(actor)
+        # Go to the actor that has ended the wait: to its work, unless it has waited again since that began.
+        actor = activity.cause.actor or self._opener(activity)
+        at_ms = activity.cause.at_ms
+        wait = self._last_wait(actor, at_ms)
+        work = self._work.get(actor)
         is_working = work and work.start_ms < at_ms and not (wait and wait.start_ms > work.start_ms)
         return work if is_working else wait
 
@@ -108,14 +112,11 @@ class _Search:
         """Return what ended last. If the run has not ended, return the longest wait, else the longest lease or work."""
         activities = of_jobs(self._run.activities, self._graph.origins)
         if self._run.end_ms is None:
-            return min(
-                (activity for activity in activities if end_of(activity) is None),
-                key=lambda activity: (activity.kind != "waited", activity.start_ms),
-            )
-        activities = [
-            activity for activity in activities if activity.actor not in self._holds
-        ] or activities  # a hold ends after its last step
-        return max(activities, key=lambda activity: (end_of(activity) or 0, activity.start_ms))
+            ongoing = (activity for activity in activities if end_of(activity) is None)
+            return min(ongoing, key=lambda activity: (activity.kind != "waited", activity.start_ms))
+        # A hold ends after its last step, so it would always be the last.
+        without_holds = [activity for activity in activities if activity.actor not in self._holds]
+        return max(without_holds or activities, key=lambda activity: (end_of(activity) or 0, activity.start_ms))
 
     def _holds_of(self, actor: str) -> Iterator[str]:
         """Yield the holds that have waited on behalf of a pod or a step. Other runs may have steps of the same name."""
@@ -128,75 +129,77 @@ class _Search:
     def _last_wait(self, actor: str, at_ms: int) -> Activity | None:
         """Return the last wait of an actor or its holds that ended by `at_ms`. An ongoing wait counts as ending now.
 
-        Waits that ended before the run, or were very short, are ignored. Of waits that ended together, the one with the
-        latest cause counts.
+        Waits that ended before the run, or were very short, are ignored. Of waits that ended together, the one with
+        the latest cause counts.
         """
-        waits = [
-            wait
-            for name in (actor, *self._holds_of(actor))
-            for wait in self._waits.get(name, ())
-            if self._run.start_ms < self._end_or_now(wait.end_ms) <= at_ms
-            and (wait.end_ms is None or wait.end_ms - wait.start_ms >= self._min_wait_ms)
-        ]
-        return max(
-            waits,
-            key=lambda wait: (self._end_or_now(wait.end_ms), wait.cause.at_ms if wait.cause else 0, -wait.start_ms),
-            default=None,
-        )
+        waits = []
+        for name in (actor, *self._holds_of(actor)):
+            for wait in self._waits.get(name, ()):
+                ends_in_period = self._run.start_ms < self._end_or_now(wait.end_ms) <= at_ms
+                is_long_enough = wait.end_ms is None or wait.end_ms - wait.start_ms >= self._min_wait_ms
+                if ends_in_period and is_long_enough:
+                    waits.append(wait)
+
+        def lateness(wait: Activity) -> tuple[int, int, int]:
+            cause_ms = wait.cause.at_ms if wait.cause else 0
+            return self._end_or_now(wait.end_ms), cause_ms, -wait.start_ms
+
+        return max(waits, key=lateness, default=None)
 
     # ------------------------------------------------------------------- the reason
 
     def _blocker(self, wait: Activity) -> str:
         """Return an actor that keeps an ongoing wait from ending, preferably one that waits itself; or ""."""
-        ongoing = [other for other in self._activities if other.end_ms is None]
+        ongoing = [activity for activity in self._activities if activity.end_ms is None]
+        ongoing_waits = [activity for activity in ongoing if activity.kind == "waited"]
         status = self._graph.statuses.get(wait.ref)
-        blocking = {other.actor for other in ongoing if other.kind == "held" and other.ref == wait.ref}
         if isinstance(status, BarrierStatus):
-            absent, at_barrier = (
-                Absent(status, self._graph.origins),
-                {other.actor for other in ongoing if other.ref == wait.ref},
-            )
+            absent = Absent(status, self._graph.origins)
+            at_barrier = {activity.actor for activity in ongoing if activity.ref == wait.ref}
             # What waits for the next objects of a pipeline will not arrive at this one.
-            downstream = {
-                other.actor for other in ongoing if other.kind == "waited" and other.ref in self._objects_on_path
-            }
-            blocking = {other.actor for other in ongoing if absent.has(other.actor)} - at_barrier - downstream
-        waiting = {other.actor for other in ongoing if other.kind == "waited"}
+            downstream = {activity.actor for activity in ongoing_waits if activity.ref in self._objects_on_path}
+            blocking = {activity.actor for activity in ongoing if absent.has(activity.actor)} - at_barrier - downstream
+        else:
+            blocking = {activity.actor for activity in ongoing if activity.kind == "held" and activity.ref == wait.ref}
+        waiting = {activity.actor for activity in ongoing_waits}
         return min(blocking, key=lambda actor: (actor not in waiting, actor), default="")
 
     def _of_workload(self, wait: Activity) -> Activity | None:
         """Return the last work or wait of the Job or other workload for which a pod has waited."""
-        origins, until_ms = self._graph.origins, self._end_or_now(wait.end_ms)
+        if wait.outcome == "cancelled":  # the workload has not ended this wait
+            return None
+        until_ms = self._end_or_now(wait.end_ms)
         candidates = []
-        for activity in self._activities if wait.outcome != "cancelled" else ():
-            origin = origins.pods.get(activity.actor)
+        for activity in self._activities:
+            origin = self._graph.origins.pods.get(activity.actor)
             is_awaited = origin and ((origin.kind, origin.name) == ("Job", wait.job) or wait.ref.id in origin.owners)
             is_during = activity.start_ms <= until_ms and self._end_or_now(activity.end_ms) + SECOND >= wait.start_ms
             if is_awaited and is_during and activity.kind in {"worked", "waited"}:
                 candidates.append(activity)
-        # A pod works after its waits, although the rounded end of its work may seem earlier.
-        return max(
-            candidates,
-            key=lambda activity: self._end_or_now(activity.end_ms) + SECOND * (activity.kind == "worked"),
-            default=None,
-        )
+
+        def latest_end_ms(activity: Activity) -> int:
+            # A pod works after its waits, although the rounded end of its work may seem earlier.
+            rounding_ms = SECOND if activity.kind == "worked" else 0
+            return self._end_or_now(activity.end_ms) + rounding_ms
+
+        return max(candidates, key=latest_end_ms, default=None)
 
     def _opener(self, wait: Activity) -> str:
         """Return the actor that has met the last condition of a gate, or a condition of `wait-for`; or ""."""
-        status, at_ms = self._graph.statuses.get(wait.ref), self._end_or_now(wait.end_ms)
+        status = self._graph.statuses.get(wait.ref)
+        at_ms = self._end_or_now(wait.end_ms)
         if isinstance(status, GateStatus):
-            refs = {check.ref for check in status.checks}
+            targets = {check.ref for check in status.checks}
         else:
-            refs = {wait.ref} if wait.is_condition else set()
-        origin_of = self._graph.origins.of
-        names = {ref.name for ref in refs if ref.kind in WORKLOADS}
-        candidates = [
-            activity
-            for activity in self._activities
-            if self._end_or_now(end_of(activity)) <= at_ms
-            and (
-                (activity.ref in refs and activity.kind != "waited")
-                or names & {activity.actor, origin_of(activity.actor).name}
-            )
-        ]
-        return max(candidates, key=lambda activity: self._end_or_now(end_of(activity))).actor if candidates else ""
+            targets = {wait.ref} if wait.is_condition else set()
+        workloads = {ref.name for ref in targets if ref.kind in WORKLOADS}
+        candidates = []
+        for activity in self._activities:
+            if self._end_or_now(end_of(activity)) > at_ms:
+                continue
+            is_at_target = activity.ref in targets and activity.kind != "waited"
+            if is_at_target or workloads & {activity.actor, self._graph.origins.of(activity.actor).name}:
+                candidates.append(activity)
+        if not candidates:
+            return ""
+        return max(candidates, key=lambda activity: self._end_or_now(end_of(activity))).actor

@@ -14,6 +14,7 @@ import re
 from bisect import bisect_right
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
+from operator import itemgetter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.past.activities import ARRIVALS, Activity, Replay
@@ -73,21 +74,23 @@ def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> Hi
     awaited = [wait.ref for wait in graph.waits() if not wait.condition]  # Jobs and Services have no history here
     refs = {*events, *awaited, *(held.ref for held in graph.leases())}
     replays = [Replay(ref, events.get(ref, ()), graph) for ref in refs]
-    activities = [*(each for replay in replays for each in replay.found), *activities_of_conditions(graph)]
-    actors = _ActorResolver(activities, replays, graph)
-    found = [(each.actor, actors.named(each)) for each in activities]
-    resets = sorted(at_ms for replay in replays for at_ms in replay.resets)
-    arriving = tuple(span for replay in replays if not replay.ref.key for span in replay.arriving)
-    by_name = {name: each.actor for name, each in found}
+    recorded = [activity for replay in replays for activity in replay.found]
+    recorded += activities_of_conditions(graph)
+
+    resolver = _ActorResolver(recorded, replays, graph)
+    resolved = [resolver.named(activity) for activity in recorded]
+    actor_by_name = {before.actor: after.actor for before, after in zip(recorded, resolved, strict=True)}
+    unkeyed_replays = [replay for replay in replays if not replay.ref.key]
+    outstanding = [part for part in graph.parts() if part.ref.key and not part.has_arrived]
     return History(
-        tuple(sorted((each for _, each in found), key=_order)),
-        tuple(resets),
-        arriving,
-        by_name,
-        graph.now_ms,
-        graph.origins,
-        tuple((each.who.shown, each.ref.key) for each in graph.parts() if each.ref.key and not each.has_arrived),
-        {by_name[hold.holder]: hold for hold in graph.holds if hold.holder in by_name},
+        activities=tuple(sorted(resolved, key=_order)),
+        resets=tuple(sorted(at_ms for replay in replays for at_ms in replay.resets)),
+        arriving=tuple(span for replay in unkeyed_replays for span in replay.arriving),
+        actors=actor_by_name,
+        now_ms=graph.now_ms,
+        origins=graph.origins,
+        expected=tuple((part.who.shown, part.ref.key) for part in outstanding),
+        holds={actor_by_name[hold.holder]: hold for hold in graph.holds if hold.holder in actor_by_name},
     )
 
 
@@ -129,7 +132,9 @@ class _ActorResolver:
         pods = self._jobs.get(name)
         if name in self._known or not pods:
             return self._pod(name)
-        return pods[max(0, bisect_right(pods, at_ms, key=lambda entry: entry[0]) - 1)][1]
+        active_count = bisect_right(pods, at_ms, key=itemgetter(0))
+        _, pod = pods[max(0, active_count - 1)]
+        return pod
 
     def named(self, activity: Activity) -> Activity:
         """Return an activity with the names of actors in place of holders and arrivals."""

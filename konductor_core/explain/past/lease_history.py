@@ -66,7 +66,16 @@ class Percentiles(NamedTuple):
         known = sorted(ms for ms in times if ms is not None)
         if not known:
             return None
-        return cls(len(known), round(statistics.median(known)), known[math.ceil(len(known) * 95 / 100) - 1])
+        p95_rank = math.ceil(len(known) * 95 / 100)
+        return cls(len(known), round(statistics.median(known)), known[p95_rank - 1])
+
+
+class _Limit(NamedTuple):
+    """The number of permits of a key from some moment on. The key "" stands for the object itself."""
+
+    since_ms: int
+    key: str
+    permits: int
 
 
 class LeaseUsers(NamedTuple):
@@ -158,7 +167,8 @@ class LeaseHistory:
 
     def _result_of_pod(self, pod: str, lease: PastLease) -> Result:
         """Return a pod's result if it says something about this lease, or else an empty result."""
-        origin, ended_ms = self.origins[pod], lease.ended_ms or lease.seen_ms
+        origin = self.origins[pod]
+        ended_ms = lease.ended_ms or lease.seen_ms
         # A program may take many leases before it crashes, and a later pod may have the same name.
         if self._last_leases[pod, lease.key] is not lease or origin.created_ms > ended_ms + CLOCKS_DIFFER_MS:
             return Result()
@@ -178,7 +188,8 @@ def read_lease_history(ref: ObjectRef, span_ms: int | None) -> Flow[LeaseHistory
     kind = Kind(ref.kind)
     keys = ObjectKeys(ref.namespace, kind, ref.name)
     statuses = [(yield from read_permits(keys, HOLDERS_READ, 0))]
-    is_keyed, keys_in_use = statuses[0].spec.keyed, [ref.key] if ref.key else []
+    is_keyed = statuses[0].spec.keyed
+    keys_in_use = [ref.key] if ref.key else []
     if is_keyed and not ref.key:  # find the keys that may have holders now
         log = LeaseLog()
         for event in (yield from lease_events(keys, is_keyed=True)):
@@ -191,7 +202,8 @@ def read_lease_history(ref: ObjectRef, span_ms: int | None) -> Flow[LeaseHistory
     # The events come last, because reading a status records the expiries that are due.
     events = yield from lease_events(ObjectKeys(ref.namespace, kind, ref.name, ref.key), is_keyed=is_keyed)
     now_ms = max(status.now_ms for status in statuses)
-    return lease_history(ref, statuses, events, (yield from origins.read(ref.namespace)), now_ms, span_ms=span_ms)
+    pod_origins = yield from origins.read(ref.namespace)
+    return lease_history(ref, statuses, events, pod_origins, now_ms, span_ms=span_ms)
 
 
 def lease_history(
@@ -205,16 +217,20 @@ def lease_history(
 ) -> LeaseHistory:
     """Return the leases of the last `span_ms`, or all. `statuses` are the object's, then those of its keys in use."""
     status = statuses[0]
-    first_ms, now_ms = (events[0].at_ms, max(now_ms, events[-1].at_ms)) if events else (now_ms, now_ms)
+    first_ms = now_ms
+    if events:
+        first_ms = events[0].at_ms
+        now_ms = max(now_ms, events[-1].at_ms)
     asked_ms = 0 if span_ms is None else now_ms - span_ms
-    start_ms, is_cut = max(first_ms, asked_ms), asked_ms < first_ms and not _is_whole(events)
+    start_ms = max(first_ms, asked_ms)
+    is_cut = asked_ms < first_ms and not _is_whole(events)
     if ref.key or not status.spec.keyed:
         events = [event for event in events if event.key in {None, ref.key}]
         statuses = [status, *(other for other in statuses[1:] if other.key == ref.key)]
     leases = sorted(_leases(statuses, events), key=lambda lease: lease.granted_ms or 0)
     leases = [lease for lease in leases if lease.end == "held" or (lease.ended_ms or lease.seen_ms) >= asked_ms]
     limits = _limits(statuses, events)
-    measured_ms = start_ms if status.spec.keyed else max(start_ms, limits[0][0])
+    measured_ms = start_ms if status.spec.keyed else max(start_ms, limits[0].since_ms)
     full_ms = _full_time(leases, limits, measured_ms, now_ms)
     return LeaseHistory(ref, leases, start_ms, now_ms, is_cut, full_ms, measured_ms, pods)
 
@@ -251,50 +267,52 @@ def _leases(statuses: Sequence[PermitStatus], events: Iterable[Event]) -> list[P
     return list(leases)
 
 
-def _limits(statuses: Sequence[PermitStatus], events: Iterable[Event]) -> list[tuple[int, str, int]]:
-    """Return the time, key and number of permits of each change of a limit.
-
-    The key "" stands for the object itself. A key with no recorded limit has had its present one all the time.
-    """
+def _limits(statuses: Sequence[PermitStatus], events: Iterable[Event]) -> list[_Limit]:
+    """Return each change of a limit. A key with no recorded limit counts as always having had its present one."""
     limits = []
     for event in events:
         if event.key and event.limit is not None:
-            limits.append((event.at_ms, event.key, event.limit))
+            limits.append(_Limit(event.at_ms, event.key, event.limit))
         elif event.type in SPECIFIES and event.permits is not None and isinstance(statuses[0], SemaphoreStatus):
-            limits.append((event.at_ms, "", event.permits))
-    recorded = {key for _, key, _ in limits}
+            limits.append(_Limit(event.at_ms, "", event.permits))
+    recorded_keys = {limit.key for limit in limits}
     for status in statuses:
         spec = cast("LockSpec | SemaphoreSpec", status.spec)
-        if status.key not in recorded:
-            limits.append((0, status.key, spec.permits))
+        if status.key not in recorded_keys:
+            limits.append(_Limit(0, status.key, spec.permits))
     return limits
 
 
-def _full_time(leases: Iterable[PastLease], limits: Iterable[tuple[int, str, int]], start_ms: int, end_ms: int) -> int:
+def _full_time(leases: Iterable[PastLease], limits: Iterable[_Limit], start_ms: int, end_ms: int) -> int:
     """Return for how long at least one key had all its permits in use. A lease of unknown size counts as one permit."""
+    # List each change as its time, its key, the change of the permits in use, and the new limit if there is one.
     steps: list[tuple[int, str, int, int | None]] = [(at_ms, key, 0, limit) for at_ms, key, limit in limits]
     for lease in leases:
         if lease.end == "unknown":
             continue
-        before = 0
-        first = [(0, 1)] if lease.granted_ms is None else []
-        for at_ms, permits in (*first, *lease.sizes, (lease.ended_ms or end_ms, 0)):
-            steps.append((at_ms, lease.key, permits - before, None))
-            before = permits
+        previous_permits = 0
+        assumed_grant = [(0, 1)] if lease.granted_ms is None else []
+        for at_ms, permits in (*assumed_grant, *lease.sizes, (lease.ended_ms or end_ms, 0)):
+            steps.append((at_ms, lease.key, permits - previous_permits, None))
+            previous_permits = permits
+
+    # Go through the changes in order, and add up the time in which any key is full.
     in_use: Counter[str] = Counter()
     capacity: dict[str, int] = {}
-    full: set[str] = set()
-    total_ms, last_ms = 0, start_ms
+    full_keys: set[str] = set()
+    total_ms = 0
+    last_ms = start_ms
     for at_ms, key, change, limit in sorted(steps, key=itemgetter(0)):
         moment = min(max(at_ms, start_ms), end_ms)
-        if full:
+        if full_keys:
             total_ms += moment - last_ms
         last_ms = moment
         in_use[key] += change
         if limit is not None:
             capacity[key] = limit
-        if in_use[key] >= max(1, capacity.get(key, capacity.get("", math.inf))):
-            full.add(key)
+        default_capacity = capacity.get("", math.inf)
+        if in_use[key] >= max(1, capacity.get(key, default_capacity)):
+            full_keys.add(key)
         else:
-            full.discard(key)
+            full_keys.discard(key)
     return total_ms

@@ -112,7 +112,8 @@ class LeaseLog:
         lease = self._find(key, held.holder, held.token, held.since_ms)
         if lease.granted_ms is None:
             lease.granted_ms = lease.seen_ms = held.since_ms
-            lease.slots, lease.sizes = held.slots, [(held.since_ms, held.permits)]
+            lease.slots = held.slots
+            lease.sizes = [(held.since_ms, held.permits)]
         lease.pods = list(dict.fromkeys([*lease.pods, *(user.pod for user in held.users if user.pod)]))
         lease.end, lease.ended_ms, lease.detail = "held", None, ""
         return lease
@@ -139,7 +140,9 @@ class LeaseLog:
         if event.pod:
             lease.pods.append(event.pod)
         if self._window_ms is not None:
-            lease.end, lease.ended_ms, lease.waited_ms = "started", event.at_ms + self._window_ms, event.waited_ms or 0
+            lease.end = "started"
+            lease.ended_ms = event.at_ms + self._window_ms
+            lease.waited_ms = event.waited_ms or 0
         self.open[lease.key, holder] = lease
         return lease
 
@@ -150,9 +153,9 @@ class LeaseLog:
             lease.sizes.append((event.at_ms, event.permits or 1))
         elif event.type == "hold-ended":
             lease.result = _RESULT_OF_HOLD.get(event.detail or "")
-        elif event.type != "joined":
+        elif event.type != "joined":  # `superseded` or `overdue`
             lease.stop = lease.stop or event
-        elif event.detail and event.detail not in lease.pods:
+        elif event.detail and event.detail not in lease.pods:  # the detail of `joined` is the pod
             lease.pods.append(event.detail)
             lease.result = None  # a rerun may continue a failed hold under the same lease
         return lease

@@ -6,7 +6,7 @@ Each lease and wait adds to a counter at its start, and subtracts at its end. Le
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -39,16 +39,23 @@ def load(ref: ObjectRef, events: Sequence[Event], graph: WaitGraph) -> list[Load
     `events` are its history, oldest first. If that has lost its beginning, the first values may be too low.
     """
     replay = Replay(ref, events, graph)
-    steps: dict[int, list[int]] = defaultdict(lambda: [0, 0])
-    for each in replay.found:
-        which, amount = (1, 1) if each.kind == "waited" else (0, each.permits)
-        steps[each.start_ms][which] += amount
-        if each.end_ms is not None and each.end_ms <= graph.now_ms:
-            steps[each.end_ms][which] -= amount
+    in_use_changes: Counter[int] = Counter()
+    waiting_changes: Counter[int] = Counter()
+    for activity in replay.found:
+        is_wait = activity.kind == "waited"
+        changes = waiting_changes if is_wait else in_use_changes
+        amount = 1 if is_wait else activity.permits
+        changes[activity.start_ms] += amount
+        if activity.end_ms is not None and activity.end_ms <= graph.now_ms:
+            changes[activity.end_ms] -= amount
+
     limits = dict(replay.limits)
-    found, in_use, waiting, permits = [], 0, 0, None
-    for at_ms in sorted({*steps, *limits}):
-        more_used, more_waiting = steps.get(at_ms, (0, 0))
-        in_use, waiting, permits = in_use + more_used, waiting + more_waiting, limits.get(at_ms, permits)
-        found.append(Load(at_ms, in_use, waiting, permits))
-    return found
+    loads = []
+    in_use = waiting = 0
+    permits = None
+    for at_ms in sorted({*in_use_changes, *waiting_changes, *limits}):
+        in_use += in_use_changes[at_ms]
+        waiting += waiting_changes[at_ms]
+        permits = limits.get(at_ms, permits)
+        loads.append(Load(at_ms, in_use, waiting, permits))
+    return loads

@@ -58,7 +58,9 @@ def runs(past: History) -> list[Run]:
     A pod belongs to the run in which it arrived, else to that for which it waited. An activity of another run's pod
     belongs to this one, too, if it is about an object of this run.
     """
-    finder, keyed, unkeyed = _RunFinder(past), defaultdict[str, list["Activity"]](list), []
+    finder = _RunFinder(past)
+    keyed: defaultdict[str, list[Activity]] = defaultdict(list)
+    unkeyed = []
     for activity in past.activities:
         keys = {_key_of(activity), finder.key_of(activity)} - {""}
         for key in keys:
@@ -97,7 +99,8 @@ def _key_of(activity: Activity) -> str:
 
 def _run(key: str, members: Sequence[Activity], origins: Origins) -> Run:
     jobs = of_jobs(members, origins)
-    start_ms, ends = jobs[0].start_ms, [end_of(activity) for activity in jobs]
+    start_ms = jobs[0].start_ms
+    ends = [end_of(activity) for activity in jobs]
     actors = defaultdict(list)
     for activity in members:
         actors[activity.actor].append(activity)
@@ -118,13 +121,15 @@ class _RunFinder:
     """
 
     def __init__(self, past: History) -> None:
-        waits, arrivals = defaultdict[str, list[tuple[int, str]]](list), defaultdict[str, list[tuple[int, str]]](list)
+        waits = defaultdict[str, list[tuple[int, str]]](list)
+        arrivals = defaultdict[str, list[tuple[int, str]]](list)
         self._origins = past.origins
         self._runs_by_job = defaultdict[str, list[tuple[int, str]]](list)
         """By Job or index: the time and the run of each of its waits and arrivals at keyed objects."""
         for activity in past.activities:
             if key := _key_of(activity):
-                (arrivals if activity.kind in BY_JOB else waits)[activity.actor].append((activity.start_ms, key))
+                by_actor = arrivals if activity.kind in BY_JOB else waits
+                by_actor[activity.actor].append((activity.start_ms, key))
                 self._runs_by_job[self._origins.of(activity.actor).work].append((activity.start_ms, key))
         for name, key in past.expected:
             self._runs_by_job[self._origins.of(name).work].append((past.now_ms, key))
@@ -144,7 +149,9 @@ class _RunFinder:
         if not timed_runs:
             return ""
         after = bisect_left(timed_runs, (activity.start_ms, ""))
-        return min(timed_runs[max(0, after - 1) : after + 1], key=lambda near: abs(near[0] - activity.start_ms))[1]
+        neighbours = timed_runs[max(0, after - 1) : after + 1]
+        _, nearest_run = min(neighbours, key=lambda timed_run: abs(timed_run[0] - activity.start_ms))
+        return nearest_run
 
 
 def _split_by_time(activities: Sequence[Activity], past: History) -> list[list[Activity]]:
@@ -155,28 +162,30 @@ def _split_by_time(activities: Sequence[Activity], past: History) -> list[list[A
     ]
     # The time between the first arrival at a barrier and its opening is no pause: the other Jobs are at work.
     spans += [(start_ms, end_ms, None) for start_ms, end_ms in past.arriving]
-    sessions: list[list[Activity]] = []
+    groups: list[list[Activity]] = []
     last_ms = -inf
     for start_ms, end_ms, activity in sorted(spans, key=lambda span: span[:2]):
         if start_ms > last_ms + PAUSE or _has_reset(past, last_ms, start_ms):
-            sessions.append([])
+            groups.append([])
         last_ms = max(last_ms, end_ms)
-        sessions[-1] += [activity] if activity else []
-    sessions = [session for session in sessions if session]
+        if activity:
+            groups[-1].append(activity)
+    groups = [group for group in groups if group]
     if len(jobs) < len(activities):
         job_activity_ids = {id(activity) for activity in jobs}
         services = [activity for activity in activities if id(activity) not in job_activity_ids]
-        sessions = [_with_overlapping(services, session, past) for session in sessions]
-    return sessions
+        groups = [_with_overlapping(services, group, past) for group in groups]
+    return groups
 
 
-def _with_overlapping(services: Sequence[Activity], session: list[Activity], past: History) -> list[Activity]:
+def _with_overlapping(services: Sequence[Activity], group: list[Activity], past: History) -> list[Activity]:
     """Return the activities of a run, with those of `services` that overlap it in time."""
-    start_ms, end_ms = session[0].start_ms, max(_end_or_now(activity, past) for activity in session)
+    start_ms = group[0].start_ms
+    end_ms = max(_end_or_now(activity, past) for activity in group)
     during = [
         activity for activity in services if activity.start_ms <= end_ms and _end_or_now(activity, past) >= start_ms
     ]
-    return sorted([*session, *during], key=lambda activity: activity.start_ms)
+    return sorted([*group, *during], key=lambda activity: activity.start_ms)
 
 
 def _end_or_now(activity: Activity, past: History) -> int:

@@ -39,8 +39,10 @@ def _ended_waits(graph: WaitGraph) -> Iterator[Activity]:
     for pod, origin in graph.origins.pods.items():
         for wait in origin.waited:
             ref = _ref_of(wait.target, graph.namespace)
-            outcome, cause = ("met", Trigger(wait.until_ms, "met")) if wait.is_met else ("cancelled", None)
-            start_ms, job = min(origin.created_ms, wait.until_ms), wait.job or _job_of(ref)
+            outcome = "met" if wait.is_met else "cancelled"
+            cause = Trigger(wait.until_ms, "met") if wait.is_met else None
+            start_ms = min(origin.created_ms, wait.until_ms)
+            job = wait.job or _job_of(ref)
             yield Activity(
                 pod, ref, "waited", start_ms, wait.until_ms, outcome, cause=cause, is_condition=True, job=job
             )
@@ -49,7 +51,8 @@ def _ended_waits(graph: WaitGraph) -> Iterator[Activity]:
 def _present_waits(graph: WaitGraph) -> Iterator[Activity]:
     for wait in graph.waits():
         if wait.condition:
-            job = "".join(wait.condition.jobs[:1]) or _job_of(wait.ref)
+            selected_jobs = wait.condition.jobs
+            job = selected_jobs[0] if selected_jobs else _job_of(wait.ref)
             yield Activity(wait.actor, wait.ref, "waited", wait.since_ms, None, is_condition=True, job=job)
 
 
@@ -65,8 +68,9 @@ def _ref_of(target: str, namespace: str) -> ObjectRef:
 
     As in the wait graph, another namespace becomes part of the kind: `team-b/job`.
     """
-    if (ours := named_object(target, namespace)) and ours.namespace == namespace:
-        return ours
+    konductor_object = named_object(target, namespace)
+    if konductor_object and konductor_object.namespace == namespace:
+        return konductor_object
     kind, bracket, labels = target.partition("[")
     if bracket:
         return ObjectRef(kind, namespace, bracket + labels)

@@ -59,9 +59,8 @@ def work_of(run: Run, past: History) -> dict[str, list[WorkSpan]]:
             belongs = _next_activity(activities[actor], origin) in run_activities and end_ms + PAUSE >= run.start_ms
         else:
             is_during = origin.started_ms <= run_end_ms and end_ms >= run.start_ms
-            belongs = origin.kind == "Job" and (
-                origin.run == run.name if origin.run else is_during and not run.is_keyed
-            )
+            is_of_run = origin.run == run.name if origin.run else is_during and not run.is_keyed
+            belongs = origin.kind == "Job" and is_of_run
         if belongs:
             is_job = origin.kind == "Job" and (actor != pod or len(run_activities) == len(activities.get(pod, ())))
             span = WorkSpan(origin.started_ms, max(origin.started_ms, end_ms), origin.result, is_job)
@@ -76,7 +75,8 @@ def _next_activity(activities: Iterable[Activity], origin: Origin) -> Activity |
 
 def _without_waits(span: WorkSpan, activities: Iterable[Activity]) -> list[WorkSpan]:
     """Return the pieces of a span that remain when the waits among `activities` are cut out."""
-    spans, start_ms = [], span.start_ms
+    spans = []
+    start_ms = span.start_ms
     for wait in activities:
         if wait.kind != "waited" or wait.start_ms > span.end_ms:
             continue
