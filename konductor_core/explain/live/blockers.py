@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.waits import Vanished
     from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
     from konductor_core.flows.reading.shortages import Shortage
-    from konductor_core.models import Failure, Status
+    from konductor_core.models import Check, Failure, Status
     from konductor_core.values.awaited_pods import PodProblem
 
 __all__ = ["Blockers", "Closed", "FailedWork", "Node", "Root", "RootType", "distances"]
@@ -163,7 +163,7 @@ class Blockers:
         webhook_refusals = [obstacle for obstacle in home.obstacles.values() if obstacle.webhook]
         self._expired = ExpiredWaits(home)
         expired = [victim for victim in self._expired.victims.values() if not self._expired.is_past(victim)]
-        crashed = map(Closed, home.crashed_runners)
+        crashed = [Closed(ref) for ref in home.crashed_runners]
         self.add([*home.waits(), *waits_in_hosts, *failed, *holds, *broken, *crashed, *webhook_refusals, *expired])
 
     def _index(self, graph: WaitGraph) -> None:
@@ -195,7 +195,8 @@ class Blockers:
 
     def add(self, nodes: Iterable[Node]) -> None:
         """Add nodes, and all that they need. If a node then reaches no root, its cycle gets one."""
-        todo, added = list(nodes), []
+        todo = list(nodes)
+        added = []
         for node in todo:
             if node not in self.needs:
                 added.append(node)
@@ -267,12 +268,13 @@ class Blockers:
         # `find_deadlocks` has examined a cycle of one namespace's locks, and found that a holder can proceed. That
         # result does not count if a holder waits for a Job or another workload, because it cannot follow such a wait.
         is_known_to_resolve = is_local and all(leases) and not any(wait.ref.kind in WITH_PODS for wait in waits)
-        if leases and leases[0] and (not waits or is_known_to_resolve):
-            return self._root_at("held", objects[0], *leases[0])
+        first_leases = leases[0] if leases else None
+        if first_leases and (not waits or is_known_to_resolve):
+            return self._root_at("held", objects[0], *first_leases)
         if not waits:
             return self._root_at("superseded" if is_superseded(self.status(objects[0].ref)) else "stopped", objects[0])
         steps = []
-        for wait, blocker in zip(waits, [*waits[1:], waits[0]], strict=True):
+        for wait, blocker in zip(waits, [*waits[1:], waits[0]], strict=True):  # each is blocked by the next
             held = self.graphs[wait.ref.namespace].held.get(wait.ref)
             steps.append(Step(wait, blocker.root, "holds" if held else "missing", wait.ref, held[0] if held else None))
         return self._deadlock_root(Deadlock(tuple(steps), certain=False, inside=True))
@@ -310,7 +312,8 @@ class Blockers:
 
     def _of_unmet(self, target: ObjectRef, condition: Unmet) -> list[Node]:
         """Return what keeps a condition of `wait-for` from being met. If nothing more is known, that is the root."""
-        graph, check = self.graphs[target.namespace], condition.check
+        graph = self.graphs[target.namespace]
+        check = condition.check
         if target in graph.statuses and check.state in PENDING_STATES and self._is_closed(target):
             return [Closed(target)]
         if refused := graph.refused_for(target):
@@ -345,20 +348,25 @@ class Blockers:
     def _of_failed(self, work: FailedWork) -> list[Node]:
         """Return why a pod or Job has failed: an object that it waited for, an earlier failure, or else itself."""
         ref, name, failure = work
-        awaited = [*filter(self._is_closed, self._awaited_by(work))]
+        awaited = [target for target in self._awaited_by(work) if self._is_closed(target)]
         # The work was superseded, or ended because of superseded work. The Job that has won is not its cause.
         if failure and not failure.needs_action:
             latches = [latch for latch in awaited if latch != ref and is_superseded(self.status(latch))]
             if latches and not failure.is_superseded:
-                return [*map(Closed, latches)]
+                return [Closed(latch) for latch in latches]
             return [self._root("superseded", ref.namespace, failure.job or name, work)]
+
+        # An object that it has waited for is still closed.
         if failure:
-            awaited = [latch for latch in awaited if not is_superseded(self.status(latch))]
-        if failure and (hold := self.graphs[ref.namespace].interruption_of(failure)) and hold.state != "waiting":
-            # Its hold was interrupted, so a busy lock is not the cause: a free lock would have refused the pod, too.
-            awaited = [latch for latch in awaited if Kind(latch.kind).opens]
+            awaited = [target for target in awaited if not is_superseded(self.status(target))]
+            interrupted_hold = self.graphs[ref.namespace].interruption_of(failure)
+            if interrupted_hold and interrupted_hold.state != "waiting":
+                # A busy lock is not the cause then: a free lock would have refused the pod, too.
+                awaited = [target for target in awaited if Kind(target.kind).opens]
         if awaited:
-            return [*map(Closed, awaited)]
+            return [Closed(target) for target in awaited]
+
+        # Other work has failed before it, or else it is the root itself.
         if failure is None:
             return []
         if earlier := [*self._failed_before(self.graphs[ref.namespace], failure)]:
@@ -377,38 +385,58 @@ class Blockers:
         """Yield the failures that have kept a pod from starting: of the Jobs in its `wait-for`, and of its hold."""
         # A step that fails in one of Konductor's own containers has not run its app, so the cause lies earlier.
         is_refused = bool(victim.hold) and is_own_container(victim.container)
-        for ref in graph.failed if is_refused or victim.waited_for else ():
+        if not is_refused and not victim.waited_for:
+            return
+        for ref in graph.failed:
             for failure in failures(graph.statuses[ref]):
                 is_awaited = f"job/{failure.job}" in victim.waited_for.split() and failure.at_ms < victim.at_ms
                 has_ended_hold = is_refused and failure.hold == victim.hold and not is_own_container(failure.container)
-                if is_awaited or (has_ended_hold and failure.at_ms <= victim.at_ms and not failure.waited_for):
+                is_earlier_step = has_ended_hold and failure.at_ms <= victim.at_ms and not failure.waited_for
+                if is_awaited or is_earlier_step:
                     yield FailedWork(ref, failure.shown, failure)
 
     def _awaited_by(self, work: FailedWork) -> Iterator[ObjectRef]:
         """Yield the objects in whose wait a pod or Job may have failed."""
-        namespace, failure = work.ref.namespace, work.failure
-        if ref := self.graphs[namespace].failed_waits.get(failure.pod if failure else work.name):
+        failure = work.failure
+        pod = failure.pod if failure else work.name
+        if ref := self.graphs[work.ref.namespace].failed_waits.get(pod):
             yield ref
-        for text in failure.waited_for.split() if failure else ():
+        if not failure:
+            return
+        for text in failure.waited_for.split():
             with suppress(InvalidInput):
-                refs = [ObjectRef.parse(text, place) for place in self.graphs]
-                found = (each for ref in refs if ref.namespace in self.graphs for each in (ref, ref.parent))
-                ref = next((ref for ref in found if self.status(ref)), refs[0].parent)
+                ref = self._resolve(text)
                 if ref.namespace in self.graphs:
                     yield ref
+
+    def _resolve(self, text: str) -> ObjectRef:
+        """Return the first existing object that a text may name, here or in a host, with or without its key.
+
+        If none exists, return the object without a key, as this namespace reads the text. Raises `InvalidInput`.
+        """
+        refs = [ObjectRef.parse(text, namespace) for namespace in self.graphs]
+        for ref in refs:
+            if ref.namespace in self.graphs:
+                for candidate in (ref, ref.parent):
+                    if self.status(candidate):
+                        return candidate
+        return refs[0].parent
 
     def _is_closed(self, ref: ObjectRef) -> bool:
         """Return whether a new wait for an object would block. That includes an object that does not exist."""
         status = self.status(ref)
-        if status is None or (status.spec.keyed and not ref.key):
-            return status is None
+        if status is None:
+            return True
+        if status.spec.keyed and not ref.key:  # only its keys can be waited for
+            return False
         if isinstance(status, PermitStatus) and ref.kind != Kind.ONCE:
             return is_paused(status) or not fits(status, 1)
         return status.phase not in {"Open", "Done"}
 
     def _of_object(self, closed: Closed) -> Iterator[Node]:
         """Yield what keeps an object from granting a permit, or from opening."""
-        graph, status = self.graphs[closed.ref.namespace], self.status(closed.ref)
+        graph = self.graphs[closed.ref.namespace]
+        status = self.status(closed.ref)
         for obstacle in graph.refused_for(closed.ref):
             yield self._obstacle_root(graph.namespace, obstacle)
         suspended = [self._suspended_root(graph.namespace, job) for job in graph.suspended_for(closed.ref)]
@@ -426,9 +454,8 @@ class Blockers:
             case PermitStatus():
                 yield from self._of_leases(graph, closed)
             case BarrierStatus() | WaitGroupStatus():
-                yield from [*self._of_participants(closed, status), *suspended] or [
-                    self._root_at(_root_type_without_work(status), closed)
-                ]
+                blockers = [*self._of_participants(closed, status), *suspended]
+                yield from blockers or [self._root_at(_root_type_without_work(status), closed)]
             case GateStatus():
                 yield from self._of_conditions(closed, status)
 
@@ -444,19 +471,21 @@ class Blockers:
         """Yield what has ended at a superseded object. Work that still runs cannot open it, and is no cause."""
         status = self.status(closed.ref)
         yield from (FailedWork(closed.ref, failure.shown, failure) for failure in failures(status))
-        for condition in unmet(status) if isinstance(status, GateStatus) else ():
-            if condition.is_superseded:
-                yield from self._of_superseded_condition(closed, condition.ref)
+        if isinstance(status, GateStatus):
+            for condition in unmet(status):
+                if condition.is_superseded:
+                    yield from self._of_superseded_condition(closed, condition.ref)
 
     def _of_superseded_condition(self, gate: Closed, target: ObjectRef) -> list[Node]:
         """Return the superseded object or Job, `target`, that a condition of a gate names."""
         graph = self.graphs[gate.ref.namespace]
         if is_superseded(graph.statuses.get(target)):
             return [Closed(target)]
-        reports = graph.failures_of(target.name) if (target.kind, target.namespace) == ("Job", graph.namespace) else []
-        return [FailedWork(ref, failure.shown, failure) for ref, failure in reports] or [
-            self._root_at("superseded", gate)
-        ]
+        is_job_here = target.kind == "Job" and target.namespace == graph.namespace
+        reports = graph.failures_of(target.name) if is_job_here else []
+        if reports:
+            return [FailedWork(ref, failure.shown, failure) for ref, failure in reports]
+        return [self._root_at("superseded", gate)]
 
     def _of_holder(self, graph: WaitGraph, held: Held) -> list[Node]:
         """Return what keeps a holder from working, or an empty list if it works."""
@@ -464,14 +493,15 @@ class Blockers:
             return [root]
         if vanished := graph.vanished(held):
             return [self._root("vanished", graph.namespace, f"{held.ref.id} {held.holder}", vanished)]
-        pods = graph.members_of(held) if held.lease.hold else []
-        names = [
-            _namespace_and_name(graph.namespace, name)
-            for name in {held.holder, held.root, held.actor, *held.pods, *pods}
-        ]
-        obstacles = [self._obstacle_root(*found) for name in names for found in self._obstacles.get(name, ())]
-        waits = [wait for name in sorted(names) for wait in self._waits_by_name.get(name, ()) if wait.ref != held.ref]
-        return [*obstacles] or [*waits, *self._of_hold(held)]
+        members = graph.members_of(held) if held.lease.hold else []
+        own_names = {held.holder, held.root, held.actor, *held.pods, *members}
+        names = [_namespace_and_name(graph.namespace, name) for name in own_names]
+        if obstacles := self._obstacle_roots(names):
+            return obstacles
+        waits: list[Wait] = []
+        for name in sorted(names):
+            waits += [wait for wait in self._waits_by_name.get(name, ()) if wait.ref != held.ref]
+        return [*waits, *self._of_hold(held)]
 
     def _of_hold(self, held: Held) -> list[Node]:
         """Return what keeps a hold from ending: its failed steps, and the barrier that ends it.
@@ -489,18 +519,30 @@ class Blockers:
             return [self._finished_root(graph.namespace, pod) for pod in finished]
         is_working = bool(held.lease.members) and not finished
         nodes: list[Node] = []
-        for ref in () if is_working else home.failed:
-            steps = [failure for failure in failures(home.statuses[ref]) if failure.hold == holder]
-            nodes += [FailedWork(ref, failure.shown, failure) for failure in steps]
+        if not is_working:
+            for ref in home.failed:
+                steps = [failure for failure in failures(home.statuses[ref]) if failure.hold == holder]
+                nodes += [FailedWork(ref, failure.shown, failure) for failure in steps]
         if barrier.missing or barrier.failures or not (nodes or is_working):
             nodes.append(Closed(barrier.ref))
         return nodes
 
     def _of_work(self, namespace: str, *names: str) -> list[Node]:
         """Return what keeps a Job, an index or a pod from working, or an empty list if it works."""
-        found = [self._obstacle_root(*found) for name in names for found in self._obstacles.get((namespace, name), ())]
-        found += filter(None, (self._without_room.get((namespace, name)) for name in names))
-        return [*found] or [wait for name in names for wait in self._waits_by_alias.get((namespace, name), ())]
+        full_names = [(namespace, name) for name in names]
+        roots = self._obstacle_roots(full_names)
+        roots += [self._without_room[name] for name in full_names if name in self._without_room]
+        if roots:
+            return roots
+        return [wait for name in full_names for wait in self._waits_by_alias.get(name, ())]
+
+    def _obstacle_roots(self, full_names: Iterable[tuple[str, str]]) -> list[Node]:
+        """Return a root for each obstacle of some pods or Jobs, which are given by namespace and name."""
+        roots: list[Node] = []
+        for name in full_names:
+            for namespace, obstacle in self._obstacles.get(name, ()):
+                roots.append(self._obstacle_root(namespace, obstacle))
+        return roots
 
     def _suspended_root(self, namespace: str, job: SuspendedJob) -> Root:
         return self._root("suspended", namespace, job.name, job)
@@ -509,9 +551,15 @@ class Blockers:
         return self._root("finished", *_namespace_and_name(namespace, pod.name), pod)
 
     def _obstacle_root(self, namespace: str, obstacle: Obstacle) -> Root:
-        kind: RootType = "node" if obstacle.node else "quota" if obstacle.is_quota else "start"
+        kind: RootType
         if obstacle.webhook:
             kind = "webhook"
+        elif obstacle.node:
+            kind = "node"
+        elif obstacle.is_quota:
+            kind = "quota"
+        else:
+            kind = "start"
         return self._root(kind, *_namespace_and_name(namespace, obstacle.who), obstacle)
 
     def _of_participants(self, closed: Closed, status: BarrierStatus | WaitGroupStatus) -> Iterator[Node]:
@@ -527,7 +575,7 @@ class Blockers:
         suspended_jobs = {job.name for job in graph.suspended_for(closed.ref)}
         for participant in at_work:
             if suspended_jobs & {participant.shown, graph.origins.of(participant.shown).name}:
-                continue
+                continue  # `_of_object` yields the suspended Jobs
             blockers = self._of_work(status.namespace, *sorted(counted_as(closed.ref, [participant])))
             yield from blockers
             if not blockers:
@@ -541,22 +589,28 @@ class Blockers:
         is_evaluated = gate.phase == "Waiting" and gate.override != "Closed" and not gate.unattended
         conditions = unmet(gate) if is_evaluated else []
         for condition in conditions:
-            target, is_here = condition.ref, condition.namespace == gate.namespace
-            reports = self.graphs[gate.namespace].failures_of(target.name) if is_here else []
-            if condition.is_superseded:
-                yield from self._of_superseded_condition(closed, target)
-            elif is_here and target.kind in set(Kind) and condition.state in PENDING_STATES and self._is_closed(target):
-                yield Closed(target)
-            elif target.kind == "Job" and reports:
-                yield from (FailedWork(ref, failure.shown, failure) for ref, failure in reports)
-            elif is_here and target.kind == "Job" and (job := self.graphs[gate.namespace].suspended.get(target.name)):
-                yield self._suspended_root(gate.namespace, job)
-            else:
-                blockers = self._of_work(target.namespace, target.name, target.id) if target.kind in WORKLOADS else []
-                blockers = blockers or self._of_pods(self.graphs[gate.namespace], Unmet(condition, "pending"))
-                yield from blockers or [self._root_at("unknown", closed)]
+            yield from self._of_gate_condition(closed, self.graphs[gate.namespace], condition)
         if not conditions:
             yield self._root_at("unknown" if gate.phase == "Open" else "stopped", closed)
+
+    def _of_gate_condition(self, gate: Closed, graph: WaitGraph, condition: Check) -> list[Node]:
+        """Return what keeps one condition of a gate from being met. `graph` is that of the gate's namespace."""
+        target = condition.ref
+        if condition.is_superseded:
+            return self._of_superseded_condition(gate, target)
+        if condition.namespace == graph.namespace:
+            is_konductor_object = target.kind in set(Kind)
+            if is_konductor_object and condition.state in PENDING_STATES and self._is_closed(target):
+                return [Closed(target)]
+            if target.kind == "Job":
+                if reports := graph.failures_of(target.name):
+                    return [FailedWork(ref, failure.shown, failure) for ref, failure in reports]
+                if job := graph.suspended.get(target.name):
+                    return [self._suspended_root(graph.namespace, job)]
+        blockers = self._of_work(target.namespace, target.name, target.id) if target.kind in WORKLOADS else []
+        if not blockers:
+            blockers = self._of_pods(graph, Unmet(condition, "pending"))
+        return blockers or [self._root_at("unknown", gate)]
 
 
 def distances(starts: Iterable[Node], edges: Mapping[Node, list[Node]]) -> dict[Node, int]:

@@ -46,10 +46,12 @@ if TYPE_CHECKING:
 
     from konductor_core.explain.live.blockers import Node
     from konductor_core.explain.live.graph import WaitGraph
+    from konductor_core.models import Status
 
 __all__ = ["Cause", "Diagnosis", "Victim", "without_repeats"]
 
 CAUSES_MOST: Final = 50
+STAGES_SHOWN: Final = 6
 COMMANDS_SHOWN: Final = 2
 """The number of remedies in the short form of a cause."""
 _TYPES_WORST_FIRST: Final = get_args(RootType)
@@ -100,14 +102,20 @@ class Cause(Model):
     @property
     def stages(self) -> str:
         """What it blocks: `transform → load (3 pods) → report`."""
-        stages = [[*map(str, victims)] for _, victims in groupby(self.blocks, attrgetter("stage"))]
-        return " → ".join([*map(sentences.named, stages[:6]), *["…"] * (len(stages) > 6)]) or self.object
+        stages = [[str(victim) for victim in victims] for _, victims in groupby(self.blocks, attrgetter("stage"))]
+        texts = [sentences.named(names) for names in stages[:STAGES_SHOWN]]
+        if len(stages) > STAGES_SHOWN:
+            texts.append("…")
+        return " → ".join(texts) or self.object
 
     def blocked(self, now_ms: int) -> str:
         """Return the `stages` with their times: `report, for 2m40s; times out in 5h57m`."""
         line = self.stages
-        line += "" if self.since_ms is None else f", for {about(max(0, now_ms - self.since_ms))}"
-        return line + ("" if self.deadline_ms is None else f"; times out in {about(max(0, self.deadline_ms - now_ms))}")
+        if self.since_ms is not None:
+            line += f", for {about(max(0, now_ms - self.since_ms))}"
+        if self.deadline_ms is not None:
+            line += f"; times out in {about(max(0, self.deadline_ms - now_ms))}"
+        return line
 
     def rows(self, now_ms: int, *, is_whole: bool = False) -> Iterator[tuple[str, str]]:
         """Yield label and text of each row: the cause, what it blocks, and two remedies, or all with `is_whole`."""
@@ -129,7 +137,8 @@ def without_repeats(cards: Iterable[Iterable[tuple[str, str]]]) -> Iterator[list
     """Yield the `rows` of several causes. A remedy or advice is shown only with the first cause that has it."""
     shown: set[tuple[str, str]] = set()
     for rows in cards:
-        card, is_repeat = [], False
+        card = []
+        is_repeat = False
         for label, text in rows:
             if label:  # else the row continues the one before it
                 is_repeat = label not in {"Cause", "Blocks", "Ended"} and (label, text) in shown
@@ -199,49 +208,55 @@ class Diagnosis:
         return root.type == "superseded", _TYPES_WORST_FIRST.index(root.type), since_ms, failed_ms
 
     def _cause(self, root: Root) -> Cause:
-        blockers, home = self._blockers, self._graph.namespace
+        """Describe a root, with all that it blocks and its remedies."""
+        blockers = self._blockers
+        home = self._graph.namespace
         graph = blockers.graphs.get(root.namespace, self._graph)
         evidence: list[Any] = [*dict.fromkeys(blockers.evidence[root])]
-        evidence.sort(key=_is_refusal)
+        evidence.sort(key=_is_refusal)  # the first evidence decides the text and the remedies
+
+        # Walk back from the root to everything that it blocks.
         behind = distances([root], blockers.blocks)
         refs = [node.ref for node in behind if not isinstance(node, Root | Obstacle | LastPod)]
-        statuses = [*filter(None, (blockers.status(node.ref) for node in behind if isinstance(node, Closed)))]
-        failed = [node for node in behind if isinstance(node, FailedWork) and node not in evidence]
-        blocks = self._victims(root, {node: steps for node, steps in behind.items() if node not in evidence})
+        waits = [node for node in behind if isinstance(node, Wait)]
+        closed_statuses = (blockers.status(node.ref) for node in behind if isinstance(node, Closed))
+        statuses = [status for status in closed_statuses if status]
+        failed_victims = [node for node in behind if isinstance(node, FailedWork) and node not in evidence]
+        victims = self._victims(root, {node: steps for node, steps in behind.items() if node not in evidence})
+
         if root.type == "controller":
-            needs_action, remedies = True, [*starting_controller(root.name)]
+            needs_action = True
+            remedies = [*starting_controller(root.name)]
         elif root.type == "superseded":
             needs_action = not self._is_over(root)
             remedies = [*ending_waits(graph, self._stranded(root))]
         else:
-            is_timed = root.type == "paused" and resumes_by_itself(statuses[0])
-            needs_action = (
-                _TYPES_WORST_FIRST.index(root.type) <= _TYPES_WORST_FIRST.index("stopped") and not is_timed
-            ) or bool(failed)
+            is_timed_pause = root.type == "paused" and resumes_by_itself(statuses[0])
+            is_lasting_type = _TYPES_WORST_FIRST.index(root.type) <= _TYPES_WORST_FIRST.index("stopped")
+            needs_action = (is_lasting_type and not is_timed_pause) or bool(failed_victims)
             if isinstance(evidence[0], Unmet):
                 remedies = [*meeting(graph, evidence[0])]
             else:
                 remedies = [*remedies_of(graph, root, evidence, behind)]
+            # What has failed because of the root must be started again too. The rerun of a failed root covers that.
             if root.type != "failed" and not any(remedy.is_giving_up for remedy in remedies):
-                remedies += recovery(self._graph, failed, statuses)
-            if not any(isinstance(node, Wait) for node in behind):
-                remedies = [*map(without_waiters, remedies)]
+                remedies += recovery(self._graph, failed_victims, statuses)
+            if not waits:
+                remedies = [without_waiters(remedy) for remedy in remedies]
         if self._graph.is_local:
             remedies = [*for_local_run(remedies)]
+
         line = _describe_root(graph, root, evidence)
         return Cause(
             type=root.type,
             text=line if root.namespace == home else sentences.elsewhere(root.namespace, line),
             object=refs[0].relative_to(home) if refs else "",
             needs_action=needs_action,
-            blocks=blocks,
-            since_ms=min((node.since_ms for node in behind if isinstance(node, Wait)), default=None),
-            deadline_ms=min(
-                (at for s in statuses if s.phase == "Waiting" and (at := getattr(s, "deadline_ms", 0))),
-                default=None,
-            ),
+            blocks=victims,
+            since_ms=min((wait.since_ms for wait in waits), default=None),
+            deadline_ms=_first_deadline_ms(statuses),
             remedies=tuple(sorted(dict.fromkeys(remedies), key=attrgetter("rank"))),
-            advice=advice_for(self._graph, (node for node in behind if isinstance(node, Wait))),
+            advice=advice_for(self._graph, waits),
             deadlock=evidence[0] if root.type == "deadlock" else None,
         )
 
@@ -271,9 +286,11 @@ class Diagnosis:
                 pod = holder_in(self._graph.namespace, guest or node.ref.namespace, pod)
                 name = self._graph.origins.of(pod).group
             elif isinstance(node, FailedWork) and (node.failure or self._group_name(node) not in reported_jobs):
-                pod, name = node.name, self._group_name(node)
+                pod = node.name
+                name = self._group_name(node)
             elif isinstance(node, LastPod):
-                pod, name = node.name, node.origin.group
+                pod = node.name
+                name = node.origin.group
             else:
                 continue
             pods[name][pod] = not isinstance(node, Wait)
@@ -296,6 +313,12 @@ class Diagnosis:
         if work.failure and work.failure.job:
             return Origin("Job", work.failure.job).group
         return self._graph.origins.of(work.name).group
+
+
+def _first_deadline_ms(statuses: Iterable[Status]) -> int | None:
+    """Return when the first of these objects times out, or None if no waiting one has a deadline."""
+    deadlines_ms = [getattr(status, "deadline_ms", 0) for status in statuses if status.phase == "Waiting"]
+    return min((at_ms for at_ms in deadlines_ms if at_ms), default=None)
 
 
 def _is_refusal(evidence: object) -> bool:
@@ -332,6 +355,21 @@ def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  #
     return _describe_object(graph, root, first, others)
 
 
+def _describe_holders(graph: WaitGraph, lock: Closed, leases: list[Any]) -> str:
+    """Return the sentence for a lock whose holders simply have not finished: `load has held mutex/db for 5m`."""
+    ref = lock.ref
+    names = sorted(held.holder for held in leases if isinstance(held, Held))
+    age = about(max(0, graph.now_ms - min(held.lease.since_ms for held in leases)))
+    cap = "" if lock.at_cap is None else f", so namespace {lock.at_cap or ref.namespace} is at its cap"
+    predicate = f"have held {ref.id} for up to" if len(names) > 1 else f"has held {ref.id} for"
+    text = f"{sentences.named(names)} {predicate} {age}{cap}"
+    if unready := sorted(held.holder for held in leases if graph.awaits_readiness(held)):
+        subject = "" if unready == names and not cap else f"{sentences.named(unready)} "
+        verb = "are" if len(unready) > 1 else "is"
+        text += f", and {subject}{verb} not ready yet"
+    return text
+
+
 def _describe_object(graph: WaitGraph, root: Root, first: Closed, others: list[Any]) -> str:
     """Return the sentence of a cause that is the state of an object.
 
@@ -339,17 +377,10 @@ def _describe_object(graph: WaitGraph, root: Root, first: Closed, others: list[A
     """
     ref = first.ref
     if root.type == "running":
-        return f"{sentences.named(others)} {'have' if others[1:] else 'has'} not finished, so {ref.id} is not open yet"
+        verb = "have" if len(others) > 1 else "has"
+        return f"{sentences.named(others)} {verb} not finished, so {ref.id} is not open yet"
     if root.type == "held":
-        names = sorted(held.holder for held in others if isinstance(held, Held))
-        age = about(max(0, graph.now_ms - min(held.lease.since_ms for held in others)))
-        cap = "" if first.at_cap is None else f", so namespace {first.at_cap or ref.namespace} is at its cap"
-        held = f"have held {ref.id} for up to" if names[1:] else f"has held {ref.id} for"
-        text = f"{sentences.named(names)} {held} {age}{cap}"
-        if unready := sorted(held.holder for held in others if graph.awaits_readiness(held)):
-            subject = "" if unready == names and not cap else f"{sentences.named(unready)} "
-            text += f", and {subject}{'are' if unready[1:] else 'is'} not ready yet"
-        return text
+        return _describe_holders(graph, first, others)
     if root.type == "superseded" and isinstance(gate := graph.statuses[ref], GateStatus):
         targets = [check.ref.relative_to(ref.namespace) for check in gate.checks if check.is_superseded]
         if targets:

@@ -179,7 +179,8 @@ class Chain:
     def _reasons(self, ref: ObjectRef, depth: int) -> None:
         """List what keeps an object from being free, or from opening."""
         status = self._graph.statuses.get(ref)
-        if (condition := self._graph.condition_on(ref)) and self._first_visit(ref):
+        condition = self._graph.condition_on(ref)
+        if condition and self._first_visit(ref):
             self._behind_condition(ref, condition, depth)
         if status is None or not self._first_visit(ref):
             return
@@ -202,7 +203,9 @@ class Chain:
         """Follow the object of a `wait-for` to the refusals and the waits of its own pods."""
         self.obstacles([obstacle.who for obstacle in self._graph.refused_for(ref)], depth)
         if ref.kind in WORKLOADS:
-            for name in condition.jobs or (ref.name if ref.kind in {"Job", "Pod"} else ref.id,):
+            # The graph knows a Job or a pod by its bare name, and any other workload as `KIND/NAME`.
+            workload = ref.name if ref.kind in {"Job", "Pod"} else ref.id
+            for name in condition.jobs or (workload,):
                 self._follow_workload(name, depth)
         elif pod := pod_in_the_way(self._graph, condition):
             for wait in own_waits(self._graph, condition, pod)[:1]:
@@ -211,7 +214,8 @@ class Chain:
     def _follow_workload(self, name: str, depth: int) -> None:
         """Follow the first few pods of a Job or other workload that wait themselves."""
         holders = sorted(self._graph.names().get(name, ()))
-        for holder in [holder for holder in holders if self._graph.waits_of(holder)][:MISSING_FOLLOWED]:
+        waiting_holders = [holder for holder in holders if self._graph.waits_of(holder)]
+        for holder in waiting_holders[:MISSING_FOLLOWED]:
             self._follow(holder, depth)
 
     def _unable_to_start(self, status: Status) -> set[str]:
@@ -266,18 +270,23 @@ class Chain:
             standing = sentences.standing(self._graph, barrier.ref)
             self._add(depth + 1, "object", f"{barrier.ref.id}: {standing}", object=barrier.ref.id)
             self._reasons(barrier.ref, depth + 2)
-        for pod in [pod for pod in self._graph.members_of(held) if self._graph.waits_of(pod)][:HOLDERS_SHOWN]:
+        waiting_members = [pod for pod in self._graph.members_of(held) if self._graph.waits_of(pod)]
+        for pod in waiting_members[:HOLDERS_SHOWN]:
             self._follow(pod, depth + 1)
 
     def _hold_record(self, held: Held, depth: int) -> None:
         """Name the run and the steps of a hold, and the pods that wait to replace others."""
-        for hold in self._graph.holds if held.lease.hold else ():
+        if not held.lease.hold:
+            return
+        for hold in self._graph.holds:
             if (hold.holder, hold.lock) != (held.holder, held.ref.id):
                 continue
-            if hold.run and (steps := [step.name for step in hold.steps if step.name]):
+            steps = [step.name for step in hold.steps if step.name]
+            if hold.run and steps:
                 text = printable(f"the steps of run {hold.run} so far: {sentences.named(steps)}")
                 self._add(depth, "note", text, holder=held.holder)
-            for pod in [pod for pod in hold.pods if pod.state == "replacing"][:WAITERS_SHOWN]:
+            replacements = [pod for pod in hold.pods if pod.state == "replacing"]
+            for pod in replacements[:WAITERS_SHOWN]:
                 self._add(depth, "note", sentences.replacing(hold, pod), holder=held.holder)
 
     def _follow(self, name: str, depth: int) -> None:
@@ -293,14 +302,17 @@ class Chain:
             return
         others = self._graph.maybe_missing(status)
         waiting = [name for name in others if self._graph.waits_of(name)]
-        if is_guess := bool(others) and status.remaining > len(status.missing):
+        is_guess = bool(others) and status.remaining > len(status.missing)
+        if is_guess:
             self._add(depth, "note", f"the missing may include {sentences.named(others)}", object=status.ref.id)
         for name in waiting[:MISSING_FOLLOWED]:
-            self._follow(name, depth + is_guess)
+            self._follow(name, depth + 1 if is_guess else depth)
 
     def _conditions(self, status: GateStatus, depth: int) -> None:
         """Describe and follow each unmet condition of a waiting gate."""
-        for check in unmet(status) if status.phase == "Waiting" else ():
+        if status.phase != "Waiting":
+            return
+        for check in unmet(status):
             what = check.ref.id
             wanted = f"at least {check.value}" if check.value else check.state
             where = "" if check.namespace == status.namespace else f" of namespace {check.namespace}"

@@ -144,17 +144,20 @@ def quota_deadlocks(graph: WaitGraph, waits: Iterable[Wait]) -> list[Deadlock]:
     """Return a deadlock for each Job that cannot create its pods, because pods that wait for it fill the quota."""
     if not graph.obstacles:
         return []
-    waiting = {wait.pod for wait in graph.waits() if not wait.namespace}
-    found: dict[str, Deadlock] = {}
-    for wait in {wait.ref: wait for wait in reversed([*waits]) if wait.pod and not wait.namespace}.values():
+    # Waiters of other namespaces, which have a `namespace`, do not use this one's quota.
+    waiting_pods = {wait.pod for wait in graph.waits() if not wait.namespace}
+    first_wait_by_object = {wait.ref: wait for wait in reversed([*waits]) if wait.pod and not wait.namespace}
+    deadlock_by_job: dict[str, Deadlock] = {}
+    for wait in first_wait_by_object.values():
         status = graph.statuses.get(wait.ref)
-        behind = [each.ref for each in unmet(status)] if isinstance(status, GateStatus) else []
-        for ref in (wait.ref, *behind):
-            for job in graph.refused_for(ref):
-                if job.is_quota and waiting.issuperset(job.others):
-                    step = Step(wait, job.who, "quota", ref, detail=job.text)
-                    found.setdefault(job.who, Deadlock((step,), certain=False, inside=True))
-    return [*found.values()]
+        gate_targets = [check.ref for check in unmet(status)] if isinstance(status, GateStatus) else []
+        for ref in (wait.ref, *gate_targets):
+            for refusal in graph.refused_for(ref):
+                pods_using_quota = refusal.others
+                if refusal.is_quota and waiting_pods.issuperset(pods_using_quota):
+                    step = Step(wait, refusal.who, "quota", ref, detail=refusal.text)
+                    deadlock_by_job.setdefault(refusal.who, Deadlock((step,), certain=False, inside=True))
+    return [*deadlock_by_job.values()]
 
 
 class Reduction:
@@ -185,7 +188,8 @@ class Reduction:
         self._queues_by_holder: dict[str, list[ObjectRef]] = defaultdict(list)
         """By actor: the objects that it holds and that have a queue. They are served again once the actor proceeds."""
         for held in graph.leases():
-            self._queues_by_holder[self.actor(held)] += [held.ref] * (held.ref in graph.queues)
+            if held.ref in graph.queues:
+                self._queues_by_holder[self.actor(held)].append(held.ref)
         while self._reduce():
             pass
 
@@ -224,38 +228,44 @@ class Reduction:
             self._queues_to_serve += self._queues_by_holder.pop(actor, ())
 
     def _serve(self, ref: ObjectRef) -> None:
-        """Grant along a queue, up to the first deadlocked waiter that no other may pass."""
+        """Simulate the grants along a queue, up to the first deadlocked waiter that no other may pass."""
         status = self.graph.statuses.get(ref)
-        if not isinstance(status, PermitStatus):
+        if not isinstance(status, PermitStatus):  # the object does not exist, so no actor blocks its waiters
             for wait in self.graph.queues[ref]:
                 self._mark_ending(wait)
             return
-        held: dict[str, int] = defaultdict(int)
-        kept_by: Counter[str] = Counter()
-        for each in self.graph.held[ref]:
-            held[self.actor(each)] += each.lease.permits
-            kept_by[each.lease.namespace] += each.lease.permits if self.actor(each) in self._deadlocked else 0
-        kept = kept_by.total()
-        stopped: set[str] = set()  # namespaces whose deadlocked waiter the others pass
+
+        # Count the permits that deadlocked actors keep. All others will be released.
+        permits_by_actor: dict[str, int] = defaultdict(int)
+        kept_by_namespace: Counter[str] = Counter()
+        for held in self.graph.held[ref]:
+            permits_by_actor[self.actor(held)] += held.lease.permits
+            kept_by_namespace[held.lease.namespace] += held.lease.permits if self.actor(held) in self._deadlocked else 0
+        kept = kept_by_namespace.total()
+
+        stopped_namespaces: set[str] = set()  # each has a deadlocked waiter that only other namespaces may pass
         for wait in self.graph.queues[ref]:
             actor = self.actor(wait)
-            if actor not in self._deadlocked or wait.namespace in stopped:
+            if actor not in self._deadlocked or wait.namespace in stopped_namespaces:
                 continue
-            own = held[actor]
-            if not _is_short(wait, status, kept - own) and not self._is_at_cap(wait, kept_by[wait.namespace] - own):
+            own_permits = permits_by_actor[actor]  # an actor does not count as its own blocker
+            kept_in_namespace = kept_by_namespace[wait.namespace] - own_permits
+            if not _is_short(wait, status, kept - own_permits) and not self._is_at_cap(wait, kept_in_namespace):
                 self._mark_ending(wait)
-            if actor not in self._deadlocked:
-                kept -= own
-                kept_by[wait.namespace] -= own
+            if actor not in self._deadlocked:  # that was its last wait, so it will release its permits
+                kept -= own_permits
+                kept_by_namespace[wait.namespace] -= own_permits
             elif not lets_pass(status, wait.since_ms):
                 if not self.graph.is_passed(wait):
                     return
-                stopped.add(wait.namespace)
+                stopped_namespaces.add(wait.namespace)
 
     def _is_at_cap(self, wait: Wait, kept: int) -> bool:
         """Return whether `maxPerNamespace` blocks a wait, if deadlocked actors of its namespace keep `kept` permits."""
         cap = self.graph.caps.get(wait.ref)
-        return cap is not None and wait.place is not None and cap.permits - kept < wait.place.permits <= cap.permits
+        if cap is None or wait.place is None:
+            return False
+        return cap.permits - kept < wait.place.permits <= cap.permits  # a request above the cap is no deadlock
 
     # ------------------------------------------------------------------ what blocks a wait
 
@@ -341,10 +351,12 @@ class Reduction:
                 places[self.actor(held)][ref] = 0
         # The number of waits at the front of each queue that were not yielded yet.
         unread = {ref: len(waits) for ref, waits in self.graph.queues.items()}
-        known, todo = set(actors), list(actors)
+        known = set(actors)
+        todo = list(actors)
         while todo:
             for ref, place in places[todo.pop()].items():
-                end, unread[ref] = unread[ref], min(place, unread[ref])
+                end = unread[ref]
+                unread[ref] = min(place, end)
                 for wait in self.graph.queues[ref][place:end]:
                     yield wait
                     if self.actor(wait) not in known:
@@ -358,7 +370,8 @@ class Reduction:
         steps: dict[str, Step] = {}
 
         def blocker_of(waiter: str, path: dict[str, int]) -> str | None:
-            choices = [step for wait in self._waits[waiter] if not self._will_end(wait) for step in self.blockers(wait)]
+            stuck_waits = [wait for wait in self._waits[waiter] if not self._will_end(wait)]
+            choices = [step for wait in stuck_waits for step in self.blockers(wait)]
             if not choices:
                 return None
             # The shortest cycle: back to the first actor if possible, else to any that is on the path.
@@ -377,7 +390,10 @@ def cycle_from(node: T | None, successor: Callable[[T, dict[T, int]], T | None])
     while node is not None and node not in path:
         path[node] = len(path)
         node = successor(node, path)
-    return [] if node is None else [*path][path[node] :]
+    if node is None:
+        return []
+    cycle_start = path[node]
+    return list(path)[cycle_start:]
 
 
 def _held_permits(steps: Iterable[Step]) -> int:

@@ -62,8 +62,9 @@ class ExpiredWaits:
         The list is empty if nothing is wrong: a Job on the way was superseded by a mutex's `onConflict`, or had a
         condition that may stay unmet, such as `=Failed`.
         """
-        chain, failed = [victim], []
-        for pod in chain:
+        chain = [victim]
+        failed = []
+        for pod in chain:  # it grows while it is read
             if pod.origin.result.reason == SUPERSEDED or any(wait.may_stay_unmet for wait in pod.expired_waits):
                 return []
             if not pod.expired_waits:

@@ -12,7 +12,6 @@ object.
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
@@ -206,7 +205,9 @@ def explain(snapshot: NamespaceSnapshot, what: str) -> Explanation:
 
 def _refuse_other_kind(graph: WaitGraph, what: str, name: str) -> None:
     """Raise `NotFound` if `what` names a Deployment, and only a Job has that name; or the reverse."""
-    asked = next((kind for kind, start in _KIND_STARTS.items() if what != name and what.lower().startswith(start)), "")
+    if what == name:  # no kind was given
+        return
+    asked = next((kind for kind, start in _KIND_STARTS.items() if what.lower().startswith(start)), "")
     kinds = {origin.kind for origin in graph.origins.pods.values() if origin.name == name} & _KIND_STARTS.keys()
     if asked and kinds and asked not in kinds:
         hint = f"did you mean {min(kinds).lower()}/{name}?"
@@ -229,59 +230,88 @@ def _named_by_condition(graph: WaitGraph, what: str) -> ObjectRef | None:
 def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Explanation:
     """Explain as `explain` does, from a wait graph. With `is_holder`, the name is never taken for an object's.
 
-    The name is also looked up in the hosts, unless it is an object of this namespace. The chain begins with a namespace
-    in which the name waits.
+    The name is also looked up in the hosts, unless it is an object of this namespace. The chain begins with a
+    namespace in which the name waits.
     """
-    ref, found = None if is_holder else ref_of(what, graph.namespace), []
+    ref = None if is_holder else ref_of(what, graph.namespace)
     if what not in graph.names():
         ref = ref or _named_by_condition(graph, what)
-    for host in () if ref in graph.refs() else graph.hosts:
-        name = holder_in(host.namespace, graph.namespace, what)
-        if not is_holder and (shared := ref_of(what, host.namespace)) in host.refs():
-            found.append(_Subject(host, what, shared))
-        elif name in host.names() or host.holds_with(name):
-            found.append(_Subject(host, name, None))
-    is_shared = bool(found)
-    with suppress(*[NotFound] * is_shared):
-        found.insert(0, _Subject(graph, what, ref, may_be_guest=not is_holder))
-    found.sort(key=lambda subject: not subject.is_waiting)
+    subjects = [] if ref in graph.refs() else _subjects_in_hosts(graph, what, is_holder=is_holder)
+    is_known_in_hosts = bool(subjects)
+    try:
+        subjects.insert(0, _Subject(graph, what, ref, may_be_guest=not is_holder))
+    except NotFound:
+        if not is_known_in_hosts:
+            raise
+    subjects.sort(key=lambda subject: not subject.is_waiting)
+
     diagnosis = Diagnosis(graph)
-    nodes = [node for subject in found for node in (*subject.waits, *subject.failed)]
+    nodes = [node for subject in subjects for node in (*subject.waits, *subject.failed)]
     causes = diagnosis.causes(nodes)
-    deadlocks = [*(find_deadlock(subject.graph, subject.waits) for subject in found), *(c.deadlock for c in causes)]
+    deadlocks = [find_deadlock(subject.graph, subject.waits) for subject in subjects]
+    deadlocks += [cause.deadlock for cause in causes]
+    links: list[Link] = []
+    for subject in subjects:
+        if is_known_in_hosts:
+            links += [_with_namespace(link, subject.graph.namespace) for link in subject.chain.links]
+        else:
+            links += subject.chain.links
     return Explanation(
         subject=ref.id if ref else what,
         namespace=graph.namespace,
-        waiting=found[0].is_waiting,
-        chain=tuple(
-            _with_namespace(link, s.graph.namespace) if is_shared else link for s in found for link in s.chain.links
-        ),
-        deadlock=next(filter(None, deadlocks), None),
+        waiting=subjects[0].is_waiting,
+        chain=tuple(links),
+        deadlock=next((deadlock for deadlock in deadlocks if deadlock), None),
         causes=causes,
         omitted_causes=diagnosis.omitted(nodes),
         now_ms=graph.now_ms,
-        unread=sum(each.unread for each in (graph, *graph.hosts)),
-        usage=tuple(status for subject in found for status in subject.chain.shared),
+        unread=graph.unread + sum(host.unread for host in graph.hosts),
+        usage=tuple(status for subject in subjects for status in subject.chain.shared),
     )
+
+
+def _subjects_in_hosts(graph: WaitGraph, what: str, *, is_holder: bool) -> list[_Subject]:
+    """Return a subject for each host that knows a name: as one of its objects, or as a holder from this namespace."""
+    subjects = []
+    for host in graph.hosts:
+        name_in_host = holder_in(host.namespace, graph.namespace, what)
+        ref = None if is_holder else ref_of(what, host.namespace)
+        if ref is not None and ref in host.refs():
+            subjects.append(_Subject(host, what, ref))
+        elif name_in_host in host.names() or host.holds_with(name_in_host):
+            subjects.append(_Subject(host, name_in_host, None))
+    return subjects
 
 
 class _Subject:
     """What one namespace knows about a name. Raises `NotFound` if it knows nothing."""
 
     def __init__(self, graph: WaitGraph, what: str, ref: ObjectRef | None, *, may_be_guest: bool = False) -> None:
-        self.graph, self.chain = graph, Chain(graph)
+        self.graph = graph
+        self.chain = Chain(graph)
         self.waits: list[Wait] = []
         self.failed: list[Node] = []
         """The nodes other than waits whose causes are shown too, such as the name's failures and holds."""
         self._is_replacing = False
         if ref is not None and ref in graph.refs():
-            refs = [each for each in graph.refs() if ref in {each, each.parent}]
-            self.waits = [wait for each in refs for wait in graph.waiting_for(each)]
-            self.failed += (Closed(each) for each in refs if _has_ended_work(graph, each))
-            keys = [each for each in refs if each.key and _is_in_use(graph, each)]
-            for each in sorted(keys, key=lambda key: not graph.waiting(key)) or [ref]:
-                self.chain.object(each)
-            return
+            self._explain_object(ref)
+        else:
+            self._explain_holder(what, ref, may_be_guest=may_be_guest)
+
+    def _explain_object(self, ref: ObjectRef) -> None:
+        """Explain an object. Of a keyed object, explain the keys in use, those with waiters first."""
+        graph = self.graph
+        refs = [other for other in graph.refs() if ref in {other, other.parent}]
+        self.waits = [wait for other in refs for wait in graph.waiting_for(other)]
+        self.failed += (Closed(other) for other in refs if _has_ended_work(graph, other))
+        key_refs = [other for other in refs if other.key and _is_in_use(graph, other)]
+        key_refs.sort(key=lambda key_ref: not graph.waiting(key_ref))
+        for shown_ref in key_refs or [ref]:
+            self.chain.object(shown_ref)
+
+    def _explain_holder(self, what: str, ref: ObjectRef | None, *, may_be_guest: bool) -> None:
+        """Explain a holder, a pod or a workload. `ref` is set if the name reads as that of a missing object."""
+        graph = self.graph
         holders = sorted(graph.names().get(what, ()))
         if may_be_guest and not (holders or graph.parts_of(what) or what in graph.obstacles):
             holders = sorted(graph.guests_called(what))
@@ -363,7 +393,8 @@ class _Subject:
 
     def _note_parts(self, what: str, ref: ObjectRef | None) -> None:
         """Note what else is known of a name that neither holds nor waits. Raises `NotFound` if nothing is."""
-        graph, parts = self.graph, self.graph.parts_of(what)
+        graph = self.graph
+        parts = graph.parts_of(what)
         failed_waits = {
             awaited_ref: pod for pod, awaited_ref in graph.failed_waits.items() if graph.origins.is_called(pod, what)
         }
@@ -377,13 +408,14 @@ class _Subject:
         if not (parts or unable_to_start):
             self._note_former_conditions(what)
         # The commands for a guest's Job would need its own namespace.
-        if not (parts or unable_to_start or failed_waits or self.chain.links or split_guest(what)[0]):
+        guest, _ = split_guest(what)
+        if not (parts or unable_to_start or failed_waits or self.chain.links or guest):
             self._note_failed_job(what, f"job/{what}")
-        # As a last resort, the name may be that of a running pod that has nothing to do with Konductor's objects.
-        if not self.chain.obstacles(unable_to_start, 0) and not (parts or failed_waits or self.chain.links):
-            if not any(
-                origin.is_live and graph.origins.is_called(pod, what) for pod, origin in graph.origins.pods.items()
-            ):
+        has_obstacles = self.chain.obstacles(unable_to_start, 0)
+        if not (has_obstacles or parts or failed_waits or self.chain.links):
+            # As a last resort, the name may be that of a pod that exists, and waits for nothing.
+            live_pods = (pod for pod, origin in graph.origins.pods.items() if origin.is_live)
+            if not any(graph.origins.is_called(pod, what) for pod in live_pods):
                 raise _not_found(graph, what, ref)
             self.chain.note(not_waiting(what), what)
         for awaited_ref, pod in sorted(failed_waits.items()):
@@ -417,7 +449,8 @@ def _with_namespace(link: Link, namespace: str) -> Link:
 
 def _not_found(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:
     """Return the error for an unknown name, with the most helpful hint."""
-    refs, names = [candidate.id for candidate in graph.refs()], graph.names()
+    refs = [candidate.id for candidate in graph.refs()]
+    names = graph.names()
     by_name = [candidate for candidate in refs if candidate.partition("/")[2] == what]
     guess = by_name[0] if by_name else did_you_mean(what, [*refs, *names])
     hint = f"did you mean {guess}?" if guess else "koncli top shows all objects, holders and waiters"
@@ -429,10 +462,11 @@ def _not_found(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:
             hint=hint,
         )
     text = f"no holder, waiter or arrival is called {quoted(what)} in namespace {graph.namespace}"
-    if not guess and (
-        failed := [candidate.id for candidate in graph.failed if needs_repair(graph.statuses[candidate])]
-    ):
+    if guess:
+        return NotFound(text, hint=hint)
+    failed = [candidate.id for candidate in graph.failed if needs_repair(graph.statuses[candidate])]
+    if failed:
         hint = f"it may have waited for what has failed: koncli explain {failed[0]} -n {graph.namespace}"
-    elif not guess and not graph.is_local:
+    elif not graph.is_local:
         hint += "; a pod that has made no request yet is unknown here, kubectl describe pod shows its state"
     return NotFound(text, hint=hint)

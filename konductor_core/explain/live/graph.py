@@ -95,6 +95,8 @@ class WaitGraph:
         for ref, status in self.statuses.items():
             self._add_status(ref, status)
         self._add_awaited(snapshot.notes)
+
+        # Index the waits and leases by the names that the queries take.
         self._by_name: dict[str, list[Wait]] = defaultdict(list)
         self._by_request: dict[str, list[Wait]] = defaultdict(list)
         self._by_pod: dict[str, list[Wait]] = defaultdict(list)
@@ -146,7 +148,8 @@ class WaitGraph:
         """Return the waits for a hold's locks that stay blocked as long as the holds in `shortages` do not release."""
         waits: list[Wait] = []
         for ref in sorted({held.ref for held in self.held_by(holder)}):
-            status, is_queue_blocked = self.statuses[ref], False
+            status = self.statuses[ref]
+            is_queue_blocked = False  # whether a blocked waiter that nobody may pass is ahead
             kept_permits = sum(held.lease.permits for held in self.held[ref] if held.holder in self.shortages)
             for wait in self.queues.get(ref, ()):
                 if isinstance(status, PermitStatus) and wait.place and wait.holder != holder:
@@ -160,7 +163,8 @@ class WaitGraph:
         """Return the recorded origins, with those that the names of participants imply, and those that hosts have."""
         known = {}
         for part in self.parts():
-            participant, index = part.who, part.who.id.rpartition("/")[2]
+            participant = part.who
+            _, _, index = participant.id.rpartition("/")
             if index.isdecimal() and participant.shown.endswith(f"-{index}"):  # see `participant_of`
                 known[participant.shown] = Origin("Job", participant.shown.removesuffix(f"-{index}"), index)
             elif isinstance(participant, Failure) and participant.job == participant.shown:
@@ -177,11 +181,19 @@ class WaitGraph:
         return (names | {who.job, who.pod}) - {""} if isinstance(who, Failure) else names
 
     def _holders_by_member(self) -> dict[str, str]:
-        ends = ((each, each.end) for each in self.leases())
-        jobs = {qualified(each.lease.namespace, end.ref.name): each.holder for each, end in ends if end and end.uid}
-        pods = {wait.actor for wait in self.waits() if wait.pod} if jobs else set()
-        waiting = {pod: jobs[name] for pod in sorted(pods) for name in self.origins.names(pod)[:2] if name in jobs}
-        return waiting | {pod: each.holder for each in self.leases() for pod in each.pods}
+        """Return the holder of each pod that shares a lease, or that waits while its Job has a hold."""
+        holder_by_job = {}
+        for held in self.leases():
+            end = held.end
+            if end and end.uid:  # only a hold that a Job ends has a UID
+                holder_by_job[qualified(held.lease.namespace, end.ref.name)] = held.holder
+        holder_by_pod = {}
+        if holder_by_job:
+            for pod in sorted({wait.actor for wait in self.waits() if wait.pod}):
+                for name in self.origins.names(pod)[:2]:  # its index's and its Job's, but not its CronJob's
+                    if name in holder_by_job:
+                        holder_by_pod[pod] = holder_by_job[name]
+        return holder_by_pod | {pod: held.holder for held in self.leases() for pod in held.pods}
 
     def is_unused_key(self, ref: ObjectRef) -> bool:
         """Return whether `ref` is a key that nothing has used yet, of a keyed object that exists."""
@@ -191,15 +203,20 @@ class WaitGraph:
     def barrier_of(self, held: Held) -> BarrierStatus | None:
         """Return the barrier that ends a hold, if that barrier is of this namespace and still waiting."""
         end = held.end
-        status = (self.statuses.get(end.ref) or self.statuses.get(end.ref.parent)) if end else None
+        if not end:
+            return None
+        # The name of a hold may have its run as a key, although the barrier is not keyed.
+        status = self.statuses.get(end.ref) or self.statuses.get(end.ref.parent)
         if isinstance(status, BarrierStatus) and status.phase == "Waiting" and status.spec.keyed == bool(status.key):
             return status
         return None
 
     def records_of(self, holder: str) -> list[Hold]:
         """Return the records of a hold of this namespace, one for each lock, also those in its hosts."""
+        if not holder:
+            return []
         records = []
-        for graph in (self, *self.hosts) if holder else ():
+        for graph in (self, *self.hosts):
             name = holder_in(graph.namespace, self.namespace, holder)
             records += [hold for hold in graph.holds if hold.holder == name]
         return records
@@ -208,7 +225,9 @@ class WaitGraph:
         """Return the record of a lock that a failed step's hold has lost, or that another holder has had in between."""
         records = self.records_of(failure.hold)
         overtaken = [hold for hold in records if hold.overtaken_by and hold.state != "superseded"]
-        return next(iter(overtaken or [hold for hold in records if hold.state == "lost"]), None)
+        if overtaken:
+            return overtaken[0]
+        return next((hold for hold in records if hold.state == "lost"), None)
 
     def superseded_record(self, holder: str) -> Hold | None:
         """Return the record of a mutex at which a hold of this namespace is superseded."""
@@ -314,7 +333,7 @@ class WaitGraph:
 
     def waits(self) -> list[Wait]:
         """Return all waits, those of a queue in its order."""
-        return [wait for found in (self.queues, self.listeners) for each in found.values() for wait in each]
+        return [wait for waits in (*self.queues.values(), *self.listeners.values()) for wait in waits]
 
     def leases(self) -> list[Held]:
         """Return all leases."""
@@ -397,16 +416,18 @@ class WaitGraph:
 
     def guests_called(self, name: str) -> set[str]:
         """Return the holders of guests for a name such as `team-a/load`, or `load` for those of all namespaces."""
-        return {
-            holder
-            for known, holders in self.names().items()
-            if known.startswith("@") and name in {known[1:], split_guest(known)[1]}
-            for holder in holders
-        }
+        matches: set[str] = set()
+        for full_name, holders in self.names().items():
+            if full_name.startswith("@"):
+                _, own_name = split_guest(full_name)
+                if name in {full_name.removeprefix("@"), own_name}:
+                    matches |= holders
+        return matches
 
     def refused_for(self, ref: ObjectRef) -> list[Obstacle]:
         """Return the obstacles of the workloads that an object needs in order to open or to be ready."""
-        status, needed_ids = self.statuses.get(ref), {ref.id}
+        status = self.statuses.get(ref)
+        needed_ids = {ref.id}
         if condition := self.condition_on(ref):
             if condition.outlook != "pending":
                 return []
@@ -432,9 +453,8 @@ class WaitGraph:
                 gone_times_ms.append(origin.gone_ms)
             else:  # another pod has the name, and has replaced the holder if it is newer; 0 means "not known"
                 gone_times_ms.append(origin.created_ms if origin.created_ms > held.lease.since_ms else 0)
-        return (
-            Vanished(held, max(gone_times_ms)) if gone_times_ms and all(gone_times_ms) and not held.lease.hold else None
-        )
+        are_all_gone = bool(gone_times_ms) and all(gone_times_ms)
+        return Vanished(held, max(gone_times_ms)) if are_all_gone and not held.lease.hold else None
 
     def awaits_readiness(self, held: Held) -> bool:
         """Return whether a lease ends as soon as its pod is ready."""

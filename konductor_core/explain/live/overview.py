@@ -97,9 +97,12 @@ def overview(snapshot: NamespaceSnapshot) -> Overview:
 def overview_of(graph: WaitGraph) -> Overview:
     """Return the overview of a wait graph, including the objects of its hosts that the namespace uses."""
     namespace = graph.namespace
-    stuck = [*_lines(graph), *(line for host in graph.hosts for line in _lines_for_guest(host, namespace))]
+    stuck = _lines(graph)
+    for host in graph.hosts:
+        stuck += _lines_for_guest(host, namespace)
     pods = {wait.pod and wait.actor for wait in graph.waits()}
-    pods |= {wait.pod for host in graph.hosts for wait in host.waits() if wait.namespace == namespace}
+    for host in graph.hosts:
+        pods |= {wait.pod for wait in host.waits() if wait.namespace == namespace}
     diagnosis = Diagnosis(graph)
     return Overview(
         namespace=namespace,
@@ -121,7 +124,8 @@ def _lines_for_guest(host: WaitGraph, guest: str) -> Iterator[Stuck]:
         if wait.namespace == guest:
             waiting.setdefault(wait.ref.id, []).append(wait.pod or wait.holder)
     for line in _lines(host):
-        if (pods := waiting.get(line.object)) is not None or guest in line.guests:
+        pods = waiting.get(line.object)  # an empty list if the guest only holds the object
+        if pods is not None or guest in line.guests:
             who = f"; waiting from {guest}: {named(pods)}" if pods else ""
             yield replace(line, namespace=host.namespace, text=elsewhere(host.namespace, line.text + who))
 
@@ -145,7 +149,8 @@ def _lines(graph: WaitGraph) -> list[Stuck]:
             )
         )
     others = [ref for ref in graph.awaited if not deadlocked_waits.issuperset(graph.waiting_for(ref))]
-    others += {*graph.failed, *graph.crashed_runners} - graph.awaited - {*graph.superseded, *past_failures(graph)}
+    failed_without_waiters = {*graph.failed, *graph.crashed_runners} - graph.awaited
+    others += failed_without_waiters - {*graph.superseded, *past_failures(graph)}
     rows = sorted((not _is_endless(graph, ref), _oldest_wait_ms(graph, ref), ref) for ref in others)
     return deadlock_lines + [_line_of_object(graph, ref) for *_, ref in rows]
 
@@ -171,21 +176,26 @@ def _is_endless(graph: WaitGraph, ref: ObjectRef) -> bool:
 
 
 def _line_of_object(graph: WaitGraph, ref: ObjectRef) -> Stuck:
-    waiting, since_ms = graph.waiting(ref), _oldest_wait_ms(graph, ref)
-    age = about(max(0, graph.now_ms - since_ms))
-    waiters_text = f"{waiting} waiting{', longest' if waiting > 1 else ''} for {age}"
+    """Return the line with an object's waiters, state and holders."""
+    waiting = graph.waiting(ref)
+    since_ms = _oldest_wait_ms(graph, ref)
+    status = graph.statuses.get(ref)
     reason = standing(graph, ref)
-    if isinstance(status := graph.statuses.get(ref), PermitStatus) and status.holders_total:
-        holders = named([held.holder for held in graph.held[ref]], status.holders_total)
+    if isinstance(status, PermitStatus) and status.holders_total:
+        leases = graph.held[ref]
+        holders = named([held.holder for held in leases], status.holders_total)
         reason += f"; held by {holders}" if is_paused(status) else f", by {holders}"
-        if never_expiring := [
-            held.holder for held in graph.held[ref] if held.is_of_unknown_pod and not held.lease.expires_ms
-        ]:
+        never_expiring = [held.holder for held in leases if held.is_of_unknown_pod and not held.lease.expires_ms]
+        if never_expiring:
             reason += f"; no TTL and no known pod of this cluster: {named(never_expiring)}"
     namespaces = status.namespaces if isinstance(status, PermitStatus) else ()
     if isinstance(status, PermitStatus) and namespaces:
         reason += f"; in use by namespace: {by_namespace(status)}"
-    line = f"{ref.id}: {waiters_text}: {reason}" if waiting else f"{ref.id}: {reason}"
+    line = f"{ref.id}: {reason}"
+    if waiting:
+        longest = ", longest" if waiting > 1 else ""
+        age = about(max(0, graph.now_ms - since_ms))
+        line = f"{ref.id}: {waiting} waiting{longest} for {age}: {reason}"
     return Stuck(
         object=ref.id, failed=needs_repair(status), waiting=waiting, since_ms=since_ms, namespaces=namespaces, text=line
     )

@@ -36,9 +36,11 @@ class Absent:
         A pod of another namespace arrives in its own, so it counts only if the barrier names it as missing.
         """
         known = self._origins.aliases(*names)
-        if any(split_guest(name)[0] for name in names) and known.isdisjoint(self._missing):
+        is_guest = any(guest for guest, _ in map(split_guest, names))
+        is_named_as_missing = not known.isdisjoint(self._missing)
+        if (is_guest or self._missing) and not is_named_as_missing:
             return False
-        return known.isdisjoint(self._arrived) and not (self._missing and known.isdisjoint(self._missing))
+        return known.isdisjoint(self._arrived)
 
 
 def counted_as(ref: ObjectRef, participants: Iterable[Named]) -> set[str]:

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.waits import Held, Participation, Vanished, Wait
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.shortages import Shortage
-    from konductor_core.models import Holder, Status
+    from konductor_core.models import Holder, Status, Waiter
     from konductor_core.models.holds import Hold, HoldPod
     from konductor_core.values.identity import ObjectRef
 
@@ -81,7 +81,9 @@ def named(names: Sequence[str], total: int | None = None) -> str:
     shown = names[:NAMES_SHOWN]
     if count > len(shown):
         return f"{', '.join(shown)} and {count - len(shown)} more" if shown else str(count)
-    return " and ".join([", ".join(shown[:-1]), shown[-1]] if len(shown) > 1 else shown)
+    if len(shown) > 1:
+        return f"{', '.join(shown[:-1])} and {shown[-1]}"
+    return shown[0] if shown else ""
 
 
 def counted(number: int, what: str) -> str:
@@ -96,7 +98,8 @@ def _are(number: int) -> str:
 def amount(kind: str, permits: int, mode: str, slots: Sequence[str] = ()) -> str:
     """Describe an amount: permits, slots, or to read or write; empty for kinds with one permit."""
     if slots:
-        return f"{'slots' if slots[1:] else 'slot'} {named(slots)}"
+        noun = "slots" if len(slots) > 1 else "slot"
+        return f"{noun} {named(slots)}"
     if is_lock(kind):
         return ""
     return f"to {mode}" if kind == Kind.RWMUTEX else counted(permits, "permit")
@@ -114,13 +117,14 @@ def of_guest(lease: Holder) -> str:
 
 def by_namespace(status: PermitStatus, most: int = NAMES_SHOWN) -> str:
     """Describe the use of the largest namespaces: `team-a 2 of 2 (3 waiting), team-b 1 of 2`."""
-    cap, more = cap_of(status), len(status.namespaces) - most
-    return ", ".join(
-        f"{each.namespace} {each.in_use}"
-        + (f" of {cap}" if cap else "")
-        + (f" ({each.waiting} waiting)" if each.waiting else "")
-        for each in status.namespaces[:most]
-    ) + (f" and {more} more" if more > 0 else "")
+    cap = cap_of(status)
+    of_cap = f" of {cap}" if cap else ""
+    texts = []
+    for use in status.namespaces[:most]:
+        waiters = f" ({use.waiting} waiting)" if use.waiting else ""
+        texts.append(f"{use.namespace} {use.in_use}{of_cap}{waiters}")
+    omitted = len(status.namespaces) - most
+    return ", ".join(texts) + (f" and {omitted} more" if omitted > 0 else "")
 
 
 def waiting(graph: WaitGraph, wait: Wait, *, with_reason: bool = True) -> str:
@@ -142,37 +146,57 @@ def reason(graph: WaitGraph, wait: Wait) -> str:
 
 def _queued_request(graph: WaitGraph, wait: Wait) -> str:
     """Describe a request in a queue: what it wants, what is free, and its place."""
-    place, status = wait.place, graph.statuses[wait.ref]
+    place = wait.place
+    status = graph.statuses[wait.ref]
     if place is None or not isinstance(status, PermitStatus):
         return ""
     wants = amount(wait.ref.kind, place.permits, place.mode)
-    facts = [f"it wants {wants}"] if wants else []
+    clauses = [f"it wants {wants}"] if wants else []
     if status.pause:
-        facts.append(f"the {wait.ref.kind.lower()} is {status.pause.describe(graph.now_ms)}")
+        clauses.append(f"the {wait.ref.kind.lower()} is {status.pause.describe(graph.now_ms)}")
     elif isinstance(status, SemaphoreStatus) and status.spec.permits and status.spec.window_ms is not None:
-        facts = [f"{facts[0]}; {_rate_limit(status)}"]
+        clauses.append(_rate_limit(status))
     elif isinstance(status, SemaphoreStatus) and status.spec.permits:
-        facts = [f"{facts[0]}, {status.available} of {status.spec.permits} {_are(status.available)} free"]
-        draining = [slot for lease in status.holders for slot in lease.slots if slot not in status.spec.slots]
-        facts += [f"removed slots count until they are released: {named(draining)}"] if draining else []
-        facts += [describe_slots(status.paused_slots, graph.now_ms)] if status.paused_slots else []
+        clauses[0] += f", {status.available} of {status.spec.permits} {_are(status.available)} free"
+        held_slots = [slot for lease in status.holders for slot in lease.slots]
+        if removed_slots := [slot for slot in held_slots if slot not in status.spec.slots]:
+            clauses.append(f"removed slots count until they are released: {named(removed_slots)}")
+        if status.paused_slots:
+            clauses.append(describe_slots(status.paused_slots, graph.now_ms))
     elif isinstance(status, SemaphoreStatus):
-        facts.append("the semaphore is paused, so it gives none")
-    next_up = "it is to run it next" if wait.ref.kind == Kind.ONCE else "it is next"
-    first = graph.caps[wait.ref].next if wait.ref in graph.caps else 1
-    turn = next_up if place.position == first else f"it is number {place.position} of {status.waiting} in the queue"
-    turn += f", with priority {place.priority}" if place.priority else ""
+        clauses.append("the semaphore is paused, so it gives none")
     if graph.is_capped(wait):
-        facts.append(_at_cap(graph, wait))
-    return "; ".join([*facts, turn + (", and other namespaces pass it" if graph.is_passed(wait) else "")])
+        clauses.append(_at_cap(graph, wait))
+    return "; ".join([*clauses, _place_in_queue(graph, wait, place, status)])
+
+
+def _place_in_queue(graph: WaitGraph, wait: Wait, place: Waiter, status: PermitStatus) -> str:
+
+    next_position = graph.caps[wait.ref].next if wait.ref in graph.caps else 1
+    if place.position == next_position:
+        turn = "it is to run it next" if wait.ref.kind == Kind.ONCE else "it is next"
+    else:
+        turn = f"it is number {place.position} of {status.waiting} in the queue"
+    if place.priority:
+        turn += f", with priority {place.priority}"
+    if graph.is_passed(wait):
+        turn += ", and other namespaces pass it"
+    return turn
 
 
 def _at_cap(graph: WaitGraph, wait: Wait) -> str:
     """Describe what a waiter's namespace uses of its cap, and by which holders."""
-    cap, status = graph.caps[wait.ref], cast("SemaphoreStatus", graph.statuses[wait.ref])
-    used, holders = cap.used[wait.namespace], cap.holders[wait.namespace]
+    cap = graph.caps[wait.ref]
+    status = cast("SemaphoreStatus", graph.statuses[wait.ref])
+    used = cap.used[wait.namespace]
+    holders = cap.holders[wait.namespace]
     state = "is at its cap" if used >= cap.permits else "has too little left of its cap"
-    how = "started" if status.spec.window_ms is not None else f"held by {named(holders)}" if holders else "in use"
+    if status.spec.window_ms is not None:
+        how = "started"
+    elif holders:
+        how = f"held by {named(holders)}"
+    else:
+        how = "in use"
     return (
         f"namespace {wait.namespace or status.namespace} {state}, with {used} of {counted(cap.permits, 'permit')} {how}"
     )
@@ -188,7 +212,8 @@ def _rate_limit(status: SemaphoreStatus) -> str:
 
 def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
     """Describe a waiter ahead in the queue, and why one with this `priority` cannot pass it."""
-    place, status = wait.place, graph.statuses.get(wait.ref)
+    place = wait.place
+    status = graph.statuses.get(wait.ref)
     if place is None or not isinstance(status, PermitStatus):
         return ""
     wants = amount(wait.ref.kind, place.permits, place.mode)
@@ -196,15 +221,15 @@ def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
     text = f"{wait.holder} is ahead in the queue, waiting for {age}" + (f", and wants {wants}" if wants else "")
     if place.priority:
         text += f", with priority {place.priority}"
-    none = "no request of its namespace" if graph.is_passed(wait) else "no request"
+    no_request = "no request of its namespace" if graph.is_passed(wait) else "no request"
     if priority > place.priority:
-        most_ms = terms(status).max_bypass_ms
-        was_raised = graph.now_ms - wait.since_ms < most_ms
-        limit = "the maxBypass that applied when it came" if was_raised else f"maxBypass ({about(most_ms)})"
+        max_bypass_ms = terms(status).max_bypass_ms
+        was_raised = graph.now_ms - wait.since_ms < max_bypass_ms
+        limit = "the maxBypass that applied when it came" if was_raised else f"maxBypass ({about(max_bypass_ms)})"
         return f"{text}; priority {priority} does not pass it, because it has waited longer than {limit}"
     if terms(status).policy == "Backfill":
-        return f"{text}; that is longer than {about(terms(status).max_bypass_ms)}, so {none} may pass it any more"
-    return f"{text}; the queue is first in, first out, so {none} may pass it"
+        return f"{text}; that is longer than {about(terms(status).max_bypass_ms)}, so {no_request} may pass it any more"
+    return f"{text}; the queue is first in, first out, so {no_request} may pass it"
 
 
 def holding(graph: WaitGraph, held: Held) -> str:
@@ -214,7 +239,8 @@ def holding(graph: WaitGraph, held: Held) -> str:
     what = f"{share} of {held.ref.id}" if held.ref.kind == Kind.SEMAPHORE else f"{held.ref.id} {share}".rstrip()
     where = f" (pod {lease.pod}{of_guest(lease)})" if lease.pod and not held.holder.startswith(held.actor) else ""
     if held.pods:
-        where = f" ({'pods' if held.pods[1:] else 'pod'} {named(held.pods)})"
+        noun = "pods" if len(held.pods) > 1 else "pod"
+        where = f" ({noun} {named(held.pods)})"
     age = about(max(0, graph.now_ms - lease.since_ms))
     if lease.pending and lease.uid and not lease.node:
         return f"{held.holder}{where} was granted {what} {age} ago, and its pod has not started yet"
@@ -246,7 +272,8 @@ def _end_of_lease(graph: WaitGraph, held: Held) -> str:
 
 def vanished(graph: WaitGraph, gone: Vanished) -> str:
     """Describe a holder whose pod is gone, and when its lease ends."""
-    held, ago = gone.held, about(max(0, graph.now_ms - gone.gone_ms))
+    held = gone.held
+    ago = about(max(0, graph.now_ms - gone.gone_ms))
     return f"{held.holder} has {held.ref.id}, but its pod vanished {ago} ago: {_free_again(graph, gone)}"
 
 
@@ -329,7 +356,8 @@ def failed(failures: Sequence[Failure], interruption: Hold | None = None) -> str
     )
     who = f"Job {first.job}" if first.job else f"Pod {first.shown}"
     if first.job and indexes and all(map(str.isdecimal, indexes)):
-        who += f", {'indexes' if indexes[1:] else 'index'} {named(sorted(indexes, key=int))},"
+        noun = "indexes" if len(indexes) > 1 else "index"
+        who += f", {noun} {named(sorted(indexes, key=int))},"
     if first.is_superseded:
         return f"{who} was superseded, as the onConflict of its mutex asks"
     if first.follows_superseded:
@@ -372,7 +400,8 @@ def lacking(status: Status) -> str:
 
 def not_met(condition: Unmet) -> str:
     """Describe the object of a condition, without a subject: `is not Complete (Running, 0/1 completions)`."""
-    check, state = condition.check, condition.check.message
+    check = condition.check
+    state = check.message
     if check.remedy:  # the message may end with it for the pod's Event, but here it has a line of its own
         state = state.removesuffix(check.remedy).rstrip(":; ")
     if condition.outlook == "absent":
@@ -400,7 +429,8 @@ def standing(graph: WaitGraph, ref: ObjectRef) -> str:
     """Describe the state of an object that the sentence has named: `it is locked`, `1 of 2 have arrived`."""
     status = graph.statuses.get(ref)
     predicate = _predicate(graph, ref)
-    return (f"it {predicate}" if predicate else _progress(status, with_deadline=True)) + _failure_clauses(status)
+    state = f"it {predicate}" if predicate else _progress(status, with_deadline=True)
+    return state + _failure_clauses(status)
 
 
 def headline(graph: WaitGraph, ref: ObjectRef, subject: str, *, with_deadline: bool) -> str:
@@ -470,8 +500,10 @@ def _progress(status: Status | None, *, with_deadline: bool) -> str:
         case BarrierStatus():
             return _barrier(status) + end
         case GateStatus():
-            ignored = "; its conditions are not being evaluated: is the controller running?"
-            return f"{status.met} of {status.total} conditions met{end}{ignored if status.unattended else ''}"
+            text = f"{status.met} of {status.total} conditions met{end}"
+            if status.unattended:
+                text += "; its conditions are not being evaluated: is the controller running?"
+            return text
         case WaitGroupStatus():
             return _waitgroup(status)
         case OnceStatus():
@@ -503,23 +535,23 @@ def _phase_in_words(phase: str) -> str:
 
 
 def _barrier(status: BarrierStatus) -> str:
-    is_known = len(status.missing) >= status.remaining  # all missing are named, so omit who has arrived
-    who = (
-        ""
-        if is_known or not status.arrived
-        else f" ({named([arrival.shown for arrival in status.arrivals], status.arrived)})"
-    )
+    """Describe who has arrived at a barrier and who is missing. If all missing are named, the arrivals are not."""
+    are_all_missing_named = len(status.missing) >= status.remaining
+    arrivals = ""
+    if status.arrived and not are_all_missing_named:
+        arrivals = f" ({named([arrival.shown for arrival in status.arrivals], status.arrived)})"
     cycle = f" in cycle {status.cycle}" if status.cycle else ""
     missing = f"{status.remaining} {_are(status.remaining)} missing"
     if status.missing:
-        missing += f": {named([absent.shown for absent in status.missing], max(status.remaining, len(status.missing)))}"
-    return f"{status.arrived} of {status.spec.needed} have arrived{cycle}{who}, {missing}"
+        names = [participant.shown for participant in status.missing]
+        missing += f": {named(names, max(status.remaining, len(names)))}"
+    return f"{status.arrived} of {status.spec.needed} have arrived{cycle}{arrivals}, {missing}"
 
 
 def _waitgroup(status: WaitGroupStatus) -> str:
     names = named([member.shown for member in status.members], status.members_total) if status.members_total else ""
     unnamed = f"{status.anonymous} without a name" if status.anonymous else ""
-    who = " and ".join(filter(None, (names, unnamed)))
+    who = " and ".join(part for part in (names, unnamed) if part)
     return f"{status.counter} of {counted(status.added, 'member')} {_are(status.counter)} not done: {who}"
 
 
@@ -543,13 +575,12 @@ def _step(step: Step) -> str:
     if step.ref != step.wait.ref:
         head += f", which needs {step.ref.id}"
     cap = f" (namespace {step.wait.namespace or step.ref.namespace} is at its cap)" if step.at_cap else ""
-    return (
-        head
-        + {
-            "holds": f", which {step.blocker} {'runs' if step.ref.kind == Kind.ONCE else 'holds'}{cap}",
-            "ahead": f" behind {step.blocker}",
-            "missing": f", where {step.blocker} has not arrived",
-            "member": f", of which {step.blocker} is a member",
-            "quota": f", and the waiting pods fill the quota that {step.blocker} needs to open it ({step.detail})",
-        }[step.how]
-    )
+    verb = "runs" if step.ref.kind == Kind.ONCE else "holds"
+    endings = {
+        "holds": f", which {step.blocker} {verb}{cap}",
+        "ahead": f" behind {step.blocker}",
+        "missing": f", where {step.blocker} has not arrived",
+        "member": f", of which {step.blocker} is a member",
+        "quota": f", and the waiting pods fill the quota that {step.blocker} needs to open it ({step.detail})",
+    }
+    return head + endings[step.how]

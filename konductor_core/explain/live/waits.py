@@ -131,9 +131,9 @@ def sharing_pods(each: Wait | Held) -> list[str]:
     """Return the pods that share a lease, or that wait together with a request."""
     if isinstance(each, Held):
         return each.pods
-    return (
-        [qualified(each.namespace, member.pod) for member in each.place.followers if member.pod] if each.place else []
-    )
+    if not each.place:
+        return []
+    return [qualified(each.namespace, member.pod) for member in each.place.followers if member.pod]
 
 
 def without_suffix(holder: str) -> str:

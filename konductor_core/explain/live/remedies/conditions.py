@@ -44,7 +44,8 @@ _IN_MANIFEST: Final = "change the manifest, and replace the waiting pods or thei
 
 def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C901 - a table
     """Yield the steps towards a condition of `wait-for`. The pods start by themselves afterwards."""
-    target, pod = condition.subjects[0], pod_in_the_way(graph, condition)
+    target = condition.subjects[0]
+    pod = pod_in_the_way(graph, condition)
     if condition.check.remedy:
         yield Remedy(condition.check.remedy)
     elif is_selector(target.name):
@@ -139,15 +140,19 @@ def of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
     # Offer both readings: the name is a mistake for that of a similar object, or the object has yet to be created.
     risk = ""
     if meant := similar_object(ref, graph.statuses):
-        wrong = [
-            word for word, differs in (("kind", meant.kind != ref.kind), ("name", meant.name != ref.name)) if differs
-        ]
+        wrong = []
+        if meant.kind != ref.kind:
+            wrong.append("kind")
+        if meant.name != ref.name:
+            wrong.append("name")
         yield Remedy(f"correct the {' and the '.join(wrong)}, if you meant {meant.id}{how}")
         risk = f"its users do not wait for those of {meant.id}"
     elif Kind(ref.kind).opens and not ref.key:
         # A waiter's run is unknown until the object exists, so the command cannot choose.
         risk = "without --keyed, it opens for all runs at once"
-    options = (*_REQUIRED_OPTIONS.get(ref.kind, ()), *["--keyed"] * bool(ref.key))
+    options = [*_REQUIRED_OPTIONS.get(ref.kind, ())]
+    if ref.key:
+        options.append("--keyed")
     command = command_line("koncli", ref.kind.lower(), "create", ref.name, *options, "-n", ref.namespace)
     yield Remedy(f"if the name is right, apply the manifest of {ref.parent.id}, or create it", command, risk=risk)
 
@@ -157,8 +162,10 @@ def of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
     conditions = [] if gate.override else unmet(gate)
     failed = [check for check in conditions if observed_state(check.message) in {"Failed", "Stopped"}]
     yield from map(Remedy, dict.fromkeys(check.remedy for check in conditions if check.remedy))
-    for condition in (failed or [check for check in conditions if not check.remedy])[:1]:
-        target, state = condition.ref, observed_state(condition.message)
+    candidates = failed or [check for check in conditions if not check.remedy]
+    for condition in candidates[:1]:
+        target = condition.ref
+        state = observed_state(condition.message)
         if state == ABSENT and (suggestion := suggestion_for(graph, target)):
             yield Remedy(f"{suggestion} Then correct the name in the gate; else create {target.id}")
         elif state == ABSENT:
@@ -174,8 +181,9 @@ def of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
             yield Remedy(text, command, is_partial=True)
         else:
             yield Remedy(f"see why {target.id} is not {condition.state}", describe(target), "inspect")
-            for failure in failures(graph.statuses.get(target))[:1] if state == "Failed" else ():
-                yield rerun(graph, FailedWork(target, failure.shown, failure))
+            reports = failures(graph.statuses.get(target))
+            if state == "Failed" and reports:
+                yield rerun(graph, FailedWork(target, reports[0].shown, reports[0]))
     if gate.phase == "Failed" and gate.present_checks and not failed:
         yield reopening(gate)
     if gate.override == "Closed":

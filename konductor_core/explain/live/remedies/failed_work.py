@@ -93,8 +93,10 @@ def of_failed_work(graph: WaitGraph, work: FailedWork | LastPod) -> Iterator[Rem
         yield job_rerun
         return
     failure = work.failure
-    if failure and not graph.origins.is_gone(failure.pod) and (command := failure.logs_command(work.ref.namespace)):
-        yield Remedy(f"see why {work.name} has failed", command, "logs")
+    if failure and not graph.origins.is_gone(failure.pod):
+        command = failure.logs_command(work.ref.namespace)
+        if command:
+            yield Remedy(f"see why {work.name} has failed", command, "logs")
     yield rerun(graph, work)
 
 
@@ -130,14 +132,18 @@ def rerun_of_job(graph: WaitGraph, job: ObjectRef) -> Remedy:
 def rerun(graph: WaitGraph, failed: FailedWork) -> Remedy:
     """Return the step that starts failed work again, as far as `may_run_again` allows that."""
     ref, name, failure = failed
-    if failure is None:
-        if (origin := graph.origins.of(name)).kind == "Job":
+    if failure is None:  # only its failed wait is known
+        origin = graph.origins.of(name)
+        if origin.kind == "Job":
             return rerun_of_job(graph, ref._replace(kind="Job", name=origin.name, key=""))
         return Remedy(f"once the cause is fixed, start {name} again; it has no Job", reopen_command(ref))
     work = _rerun_target(graph, failure)
     verdict = may_run_again(work)
+
+    # First the cases in which `koncli rerun` cannot start the work.
     if verdict == "superseded":
-        if (end := HoldEnd.of(work.hold, ref.namespace)) and any(hold.state == "active" for hold in work.records):
+        end = HoldEnd.of(work.hold, ref.namespace)
+        if end and any(hold.state == "active" for hold in work.records):
             return Remedy(f"end its hold, and {_END_WAITERS}", giving_up(graph, end).command)
         return Remedy(_END_WAITERS, is_giving_up=True)
     if verdict == "by-its-manager" and failure.has_tries_left:
@@ -151,13 +157,17 @@ def rerun(graph: WaitGraph, failed: FailedWork) -> Remedy:
         failure.needs_manifest and not (ended_records and failure.job_state == "complete")
     ):
         return _applying_again(graph, ref, failure, ended_records)
+
     job = f"job/{failure.job}"
     if verdict == "from-start" or failure.needs_manifest:
-        text, words = f"repeat the run of {job} from its first step", [job, "--from-start"]
+        text = f"repeat the run of {job} from its first step"
+        words = [job, "--from-start"]
     elif failure.cron_job and ref.key and not ref.key.startswith("-"):
-        text, words = f"run {job} again, and the other failed Jobs of its run", ["--run", ref.key]
+        text = f"run {job} again, and the other failed Jobs of its run"
+        words = ["--run", ref.key]
     else:
-        text, words = f"run {job} again, and what failed because of it", [job]
+        text = f"run {job} again, and what failed because of it"
+        words = [job]
     command = command_line("koncli", "rerun", *words, "-n", ref.namespace)
     risk = _risk_of_rerun(graph.statuses.get(ref), work)
     return Remedy(f"once the cause is fixed, {text}", command, risk=risk, is_rerun=True)
@@ -196,13 +206,15 @@ def _of_failed_task(ref: ObjectRef, failure: Failure, ended: Sequence[Hold]) -> 
         return Remedy(f"once the cause is fixed, {restart}")
     command = rerun_command(failure.hold, ref.namespace)
     if any(hold.overtaken_by for hold in ended):
-        command, restart = f"{command} --from-start", "start all tasks of the run again, in their order"
+        command += " --from-start"
+        restart = "start all tasks of the run again, in their order"
     return Remedy(f"once the cause is fixed, start the hold again, and then {restart}", command, is_partial=True)
 
 
 def _applying_again(graph: WaitGraph, ref: ObjectRef, failure: Failure, ended: Sequence[Hold]) -> Remedy:
     """Return the repair of a Job that `koncli rerun` does not create, with the command that must come before it."""
-    status, first_step, command = graph.statuses.get(ref), "", ""
+    status = graph.statuses.get(ref)
+    first_step = command = ""
     restart = f"{rerun_command(failure.hold, ref.namespace)} --ignore-deleted" if ended else ""
     if not all(hold.admits(failure.step) for hold in ended):
         first_step, command = "repeat the earlier steps", f"{restart} --from-start"

@@ -35,6 +35,7 @@ __all__ = [
     "resuming_slots",
 ]
 
+MAX_PODS_IN_COMMAND: Final = 10
 MAX_FORCE_RELEASES: Final = 2
 """The most leases of one cause for which a release by force is offered."""
 
@@ -57,7 +58,8 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
         # Its standby waits on purpose, and a leader that hangs loses the permit by itself.
         yield Remedy("no action is needed: this is the leader election of Konductor's controllers", type="inspect")
         return
-    namespace, pods = held.lease.namespace or held.ref.namespace, [user.pod for user in held.lease.users if user.pod]
+    namespace = held.lease.namespace or held.ref.namespace
+    pods = [user.pod for user in held.lease.users if user.pod]
     if held.is_of_unknown_pod:
         pods = []  # kubectl would find none, or another one of that name
     pods = [pod for pod in pods if not graph.origins.is_gone(holder_in(graph.namespace, namespace, pod))]
@@ -75,11 +77,11 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
         yield giving_up(graph, held.end)
     elif pods:
         origin = graph.origins.of(holder_in(graph.namespace, namespace, pods[0]))
-        deployment = split_guest(origin.name)[1]
+        _, deployment = split_guest(origin.name)
         replacement = (
             f", and deployment/{deployment} starts a pod that asks again" if origin.kind == "Deployment" else ""
         )
-        command = kubectl(namespace, "delete", "pod", *dict.fromkeys(pods[:10]))
+        command = kubectl(namespace, "delete", "pod", *dict.fromkeys(pods[:MAX_PODS_IN_COMMAND]))
         yield Remedy(f"{when}end {held.holder}", command, risk=f"its unfinished work is lost{replacement}")
     else:
         yield Remedy(f"{when}stop {held.holder}, which releases {held.ref.id}")
@@ -116,7 +118,8 @@ def holds_until(graph: WaitGraph, ref: ObjectRef) -> Iterator[HoldEnd]:
     """Yield the ends of the holds that wait for a barrier."""
     for namespace_graph in (graph, *graph.hosts):
         for held in namespace_graph.leases():
-            if held.end and (barrier := graph.barrier_of(held)) and barrier.ref == ref:
+            barrier = graph.barrier_of(held)
+            if held.end and barrier and barrier.ref == ref:
                 yield held.end
 
 
@@ -132,16 +135,23 @@ def giving_up(graph: WaitGraph, end: HoldEnd) -> Remedy:
 def raising(graph: WaitGraph, waits: Iterable[Wait]) -> Iterator[Remedy]:
     """Yield the remedies that raise a semaphore's permits or cap for these waits."""
     for wait in waits:
-        if isinstance(status := graph.statuses.get(wait.ref), SemaphoreStatus) and wait.place:
-            limit, permits, cap = "permits", status.spec.permits + 1, None
-            if graph.is_capped(wait):
-                limit, permits = "maxPerNamespace", status.spec.permits
-                cap = graph.caps[wait.ref].used[wait.namespace] + wait.place.permits
-            if status.spec.slots and permits > len(status.spec.slots):
-                yield Remedy(f"add a slot to {wait.ref.id}")
-                continue
-            command, risk = redefining(graph, status, str(permits), cap), "more holders use the resource at once"
-            yield Remedy(f"raise {limit} of {wait.ref.parent.id}", command, "override", risk)
+        status = graph.statuses.get(wait.ref)
+        if not isinstance(status, SemaphoreStatus) or not wait.place:
+            continue
+        if graph.is_capped(wait):
+            setting = "maxPerNamespace"
+            permits = status.spec.permits
+            cap = graph.caps[wait.ref].used[wait.namespace] + wait.place.permits
+        else:
+            setting = "permits"
+            permits = status.spec.permits + 1
+            cap = None
+        if status.spec.slots and permits > len(status.spec.slots):
+            yield Remedy(f"add a slot to {wait.ref.id}")
+            continue
+        command = redefining(graph, status, str(permits), cap)
+        risk = "more holders use the resource at once"
+        yield Remedy(f"raise {setting} of {wait.ref.parent.id}", command, "override", risk)
 
 
 def redefining(graph: WaitGraph, status: SemaphoreStatus, permits: str, cap: int | None = None) -> str:
@@ -153,8 +163,9 @@ def redefining(graph: WaitGraph, status: SemaphoreStatus, permits: str, cap: int
         return ""  # the status of one key lacks the other keys' overrides, which the command must repeat
     spec = parent.spec
     overrides = {override.key: str(override.permits) for override in spec.overrides}
-    if status.key in overrides:
-        overrides[status.key], permits = permits, str(spec.permits)
+    if status.key in overrides:  # change this key's own number, and keep the default of the others
+        overrides[status.key] = permits
+        permits = str(spec.permits)
     # `create` resets each field that it is not given, so the command repeats all that the model has.
     values = spec.to_dict() | {"permits": permits} | ({"maxPerNamespace": cap} if cap else {})
     values.pop("overrides", None)
@@ -163,6 +174,9 @@ def redefining(graph: WaitGraph, status: SemaphoreStatus, permits: str, cap: int
         words.append("--" + re.sub(r"[A-Z]+", r"-\g<0>", name).lower())
         if value is not True:
             words.append(",".join(value) if isinstance(value, list) else str(value))
-    words += [word for key, number in overrides.items() for word in ("--override", f"{join_key('', key)[1:]}={number}")]
-    words += [word for key, value in status.labels.items() for word in ("-l", f"{key}={value}")]
+    for key, number in overrides.items():
+        written_key = join_key("", key)[1:]  # the key as it stands in a reference, without the slash before it
+        words += ["--override", f"{written_key}={number}"]
+    for label, label_value in status.labels.items():
+        words += ["-l", f"{label}={label_value}"]
     return koncli(parent.ref, "create", *words)

@@ -60,7 +60,8 @@ def describe(ref: ObjectRef) -> str:
 
 def koncli(ref: ObjectRef, verb: str, *words: str) -> str:
     """Return `koncli KIND VERB NAME WORDS`. A single word that begins with `-` is put after `--`, as it is a name."""
-    start, namespace_option = ("koncli", ref.kind.lower(), verb, ref.target), ("-n", ref.namespace)
+    start = ("koncli", ref.kind.lower(), verb, ref.target)
+    namespace_option = ("-n", ref.namespace)
     looks_like_option = len(words) == 1 and words[0].startswith("-")
     return (
         command_line(*start, *namespace_option, "--", *words)

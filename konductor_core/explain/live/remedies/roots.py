@@ -62,7 +62,8 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
 
     The class of the first `evidence` depends on the root's type. `Blockers` records it.
     """
-    first, namespace = evidence[0], root.namespace
+    first = evidence[0]
+    namespace = root.namespace
     match root.type:
         case "deadlock":
             yield from _of_deadlock(graph, first)
@@ -190,9 +191,13 @@ def making_room(shortage: Shortage) -> Iterator[Remedy]:
 
     Jobs are suspended, because a Job would replace a deleted pod at once.
     """
-    jobs, pods = defaultdict[str, set[str]](set), defaultdict[str, set[str]](set)
+    jobs = defaultdict[str, set[str]](set)
+    pods = defaultdict[str, set[str]](set)
     for occupant in shortage.occupants:
-        (jobs if occupant.job else pods)[occupant.namespace].add(occupant.job or occupant.pod)
+        if occupant.job:
+            jobs[occupant.namespace].add(occupant.job)
+        else:
+            pods[occupant.namespace].add(occupant.pod)
     later = f"when the hold {shortage.holder} has ended"
     for namespace, names in jobs.items():
         command = kubectl(namespace, "patch", "job", *sorted(names))
