@@ -133,8 +133,8 @@ class Replay:
 
     def __init__(self, ref: ObjectRef, events: Sequence[Event], graph: WaitGraph) -> None:
         self.ref = ref
-        self.found: list[Activity] = []
-        """The activities, which are the result of the replay."""
+        self.activities: list[Activity] = []
+        """The result of the replay."""
         self.resets: list[int] = []
         """The time of each reset."""
         self.arriving: list[tuple[int, int]] = []
@@ -165,7 +165,7 @@ class Replay:
         """The latest event that may have let a waiter proceed."""
         self._pending_waited_events: list[Event] = []
         self._survivors: dict[str, int] = {}
-        """By holder: the index in `found` of a lease that ended with its object. A recreated object may take it
+        """By holder: the index in `activities` of a lease that ended with its object. A recreated object may take it
         over."""
         self._opened_ms = 0
         self._first_arrival_ms = 0
@@ -205,7 +205,9 @@ class Replay:
             self._add_activity("waited", holder, begun, event, cause)
         if self._counts_starts:
             end_ms = max(event.at_ms, event.until_ms or 0)
-            self.found.append(Activity(holder, self.ref, "started", event.at_ms, end_ms, "started", event.permits or 1))
+            self.activities.append(
+                Activity(holder, self.ref, "started", event.at_ms, end_ms, "started", event.permits or 1)
+            )
             return
         earlier_lease = self._held.pop(holder, None)
         if earlier_lease and earlier_lease.token != event.token:
@@ -226,7 +228,7 @@ class Replay:
             lease = self._held.pop(holder, None)
             survivor = self._survivors.pop(holder, None)
             if lease is None and survivor is not None:
-                self.found[survivor] = replace(self.found[survivor], end_ms=event.at_ms, outcome=event.type)
+                self.activities[survivor] = replace(self.activities[survivor], end_ms=event.at_ms, outcome=event.type)
             elif lease or (self._lacks_beginning and not self._counts_starts):
                 self._add_activity("held", holder, lease or _Begun(self._first_ms), event)
             self._cause = Trigger(event.at_ms, event.type, holder, event.detail or "")
@@ -248,7 +250,7 @@ class Replay:
             self._first_arrival_ms = 0
         if event.type not in {"updated", "restored"}:
             for holder, lease in self._held.items():
-                self._survivors[holder] = len(self.found)
+                self._survivors[holder] = len(self.activities)
                 self._add_activity("held", holder, lease, event)
             self._held.clear()
         if event.type == "deleted":  # waiters that are alive queue for the next object of that name
@@ -261,12 +263,12 @@ class Replay:
         """Note an arrival, or that a member is done."""
         self._cause = Trigger(event.at_ms, event.type, event.who)
         self._first_arrival_ms = self._first_arrival_ms or event.at_ms
-        self.found.append(Activity(event.who, self.ref, "arrived", event.at_ms, event.at_ms, event.type))
+        self.activities.append(Activity(event.who, self.ref, "arrived", event.at_ms, event.at_ms, event.type))
 
     def fail(self, event: Event) -> None:
         """Note that a participant has failed."""
         outcome = "superseded" if event.id in self._superseded_event_ids else "failed"
-        self.found.append(Activity(event.who, self.ref, "failed", event.at_ms, event.at_ms, outcome))
+        self.activities.append(Activity(event.who, self.ref, "failed", event.at_ms, event.at_ms, outcome))
 
     def listen(self, event: Event) -> None:
         """Keep a `waited` event for `open`: it comes just before the opening or failure that has ended the wait."""
@@ -283,7 +285,7 @@ class Replay:
             start_ms = min(waited.since_ms or waited.at_ms, waited.at_ms)
             if waited.name:
                 self.pods[holder] = holder_in(self.ref.namespace, guest_of(holder, self.ref.namespace), waited.name)
-            self.found.append(Activity(holder, self.ref, "waited", start_ms, waited.at_ms, outcome, cause=cause))
+            self.activities.append(Activity(holder, self.ref, "waited", start_ms, waited.at_ms, outcome, cause=cause))
         self._pending_waited_events.clear()
         self._opened_ms = event.at_ms
         if self._first_arrival_ms:
@@ -294,23 +296,23 @@ class Replay:
         end_ms = ended_at(end)
         start_ms = min(begun.start_ms, end_ms)
         outcome = "superseded" if begun.is_superseded else end.type
-        self.found.append(Activity(holder, self.ref, kind, start_ms, end_ms, outcome, begun.permits, cause))
+        self.activities.append(Activity(holder, self.ref, kind, start_ms, end_ms, outcome, begun.permits, cause))
 
     # ------------------------------------------------------------------ the present
 
     def _add_ongoing(self, graph: WaitGraph) -> None:
         """Add the leases and waits that have not ended."""
         for holder, begun in self._held.items():
-            self.found.append(Activity(holder, self.ref, "held", begun.start_ms, None, permits=begun.permits))
+            self.activities.append(Activity(holder, self.ref, "held", begun.start_ms, None, permits=begun.permits))
         for holder, begun in self._queue.items():
-            self.found.append(Activity(holder, self.ref, "waited", begun.start_ms, None, permits=begun.permits))
+            self.activities.append(Activity(holder, self.ref, "waited", begun.start_ms, None, permits=begun.permits))
         for held in graph.held.get(self.ref, ()):
             if held.holder in self._survivors:
                 index = self._survivors[held.holder]
-                self.found[index] = replace(self.found[index], end_ms=None, outcome="")
+                self.activities[index] = replace(self.activities[index], end_ms=None, outcome="")
         for wait in graph.listeners.get(self.ref, ()):
             if wait.since_ms > self._opened_ms and not wait.condition:
-                self.found.append(Activity(wait.holder, self.ref, "waited", wait.since_ms, None))
+                self.activities.append(Activity(wait.holder, self.ref, "waited", wait.since_ms, None))
 
 
 ACTS: Final[Mapping[str, Callable[[Replay, Event], None]]] = {

@@ -74,7 +74,7 @@ def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> Hi
     awaited = [wait.ref for wait in graph.waits() if not wait.condition]  # Jobs and Services have no history here
     refs = {*events, *awaited, *(held.ref for held in graph.leases())}
     replays = [Replay(ref, events.get(ref, ()), graph) for ref in refs]
-    recorded = [activity for replay in replays for activity in replay.found]
+    recorded = [activity for replay in replays for activity in replay.activities]
     recorded += activities_of_conditions(graph)
 
     resolver = _ActorResolver(recorded, replays, graph)

@@ -41,7 +41,7 @@ def load(ref: ObjectRef, events: Sequence[Event], graph: WaitGraph) -> list[Load
     replay = Replay(ref, events, graph)
     in_use_changes: Counter[int] = Counter()
     waiting_changes: Counter[int] = Counter()
-    for activity in replay.found:
+    for activity in replay.activities:
         is_wait = activity.kind == "waited"
         changes = waiting_changes if is_wait else in_use_changes
         amount = 1 if is_wait else activity.permits
