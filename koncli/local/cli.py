@@ -1,4 +1,7 @@
-"""`koncli local run`: the command line of the local runner."""
+"""`koncli local run`: the command line of the local runner, which tries manifests without a cluster.
+
+The runner's modules are imported inside the functions, so that `koncli local --help` does not load them.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +28,9 @@ if TYPE_CHECKING:
 local = Group("local", "Run manifests on this machine: containers become local processes.")
 
 _FOLDERS = click.Path(path_type=Path, file_okay=False, exists=True)
-_KEYS = "lines KEY=VALUE, or a folder with a file for each key; repeatable."
-_PASSED_ON = ("KONDUCTOR_REDIS_USERNAME", "KONDUCTOR_REDIS_PASSWORD", "KONDUCTOR_REDIS_CA_FILE")
+_STAND_IN_HELP = "lines KEY=VALUE, or a folder with a file for each key; repeatable."
+_CREDENTIAL_VARIABLES = ("KONDUCTOR_REDIS_USERNAME", "KONDUCTOR_REDIS_PASSWORD", "KONDUCTOR_REDIS_CA_FILE")
+"""The variables of koncli's environment that containers get, so that they can log in to an external Redis."""
 
 
 @local.command(
@@ -49,7 +53,9 @@ _PASSED_ON = ("KONDUCTOR_REDIS_USERNAME", "KONDUCTOR_REDIS_PASSWORD", "KONDUCTOR
     metavar="CONTAINER=CMD",
     help="Command of a container, in place of its image; * is for all without a program. Repeatable.",
 )
-@click.option("--secret", "secrets", multiple=True, metavar="NAME=FILE", help=f"Stand-in for a Secret: {_KEYS}")
+@click.option(
+    "--secret", "secrets", multiple=True, metavar="NAME=FILE", help=f"Stand-in for a Secret: {_STAND_IN_HELP}"
+)
 @click.option("--configmap", "configs", multiple=True, metavar="NAME=FILE", help="The same for a ConfigMap.")
 @click.option(
     "--view",
@@ -124,11 +130,12 @@ def run(
     from konductor_core.values.durations import to_ms
     from konductor_core.values.names import check_key
 
-    bins = [(path if path.is_dir() else path.parent) / "bin" for path in paths]
-    own = dict.fromkeys(str(folder.resolve()) for folder in (*search, *bins) if folder.is_dir())
-    programs = Programs(tuple(own), read_commands(commands))
+    bin_folders = [(path if path.is_dir() else path.parent) / "bin" for path in paths]
+    program_folders = dict.fromkeys(str(folder.resolve()) for folder in (*search, *bin_folders) if folder.is_dir())
+    programs = Programs(tuple(program_folders), read_commands(commands))
     run = "" if app.flags.run is None else check_key(app.flags.run, "--run")
     stand_ins = StandIns(programs, read_keys(configs, "--configmap"), read_keys(secrets, "--secret"), run)
+    # Only --redis-url selects an external Redis. With None, the runner starts an embedded server.
     settings = app.settings._replace(run=None) if app.flags.redis_url is not None else None
     documents = read_documents(
         list(paths), stand_ins, app.flags.namespace, settings.namespace if settings else "default"
@@ -137,7 +144,7 @@ def run(
         namespace=documents.namespaces.names[0],
         search=programs.folders,
         settings=settings,
-        connection={} if settings is None else _connection(app, settings.redis_url),
+        connection={} if settings is None else _connection_variables(app, settings.redis_url),
         namespaces=not no_namespaces,
         keep=keep,
         use_existing=use_existing,
@@ -150,6 +157,7 @@ def run(
 
 
 def _run(app: App, documents: Documents, options: Options, view: str) -> int:
+    """Run the manifests, print the outcome, and return the exit code. `view` is the value of `--view`."""
     import asyncio
 
     from koncli.local.display.view import document
@@ -159,7 +167,7 @@ def _run(app: App, documents: Documents, options: Options, view: str) -> int:
     raise_file_limit()
 
     async def perform() -> int:
-        runner = Runner(documents, options, _view(app, view))
+        runner = Runner(documents, options, _choose_view(app, view))
         outcome = await runner.run()
         if app.out.mode in ("json", "yaml"):
             statuses = runner.objects.statuses.values() if runner.objects else ()
@@ -170,18 +178,19 @@ def _run(app: App, documents: Documents, options: Options, view: str) -> int:
     return asyncio.run(perform())
 
 
-def _view(app: App, wanted: str) -> LinesView:
-    """Return a table or lines on stdout, or on stderr where stdout is for a document."""
+def _choose_view(app: App, wanted: str) -> LinesView:
+    """Return the view for the value of `--view`. It writes to stdout, or to stderr if stdout is for JSON or YAML."""
     from koncli.local.display.view import LinesView
 
     stream = sys.stderr if app.out.mode in ("json", "yaml") else sys.stdout
     if wanted == "table" or (wanted == "auto" and stream.isatty() and os.environ.get("TERM") != "dumb"):
-        with suppress(ModuleNotFoundError):  # without rich, lines
+        with suppress(ModuleNotFoundError):  # if rich is not installed, fall back to lines
             from koncli.local.display.live import LiveView
 
             return LiveView(stream, color=app.out.color)
     return LinesView(stream)
 
 
-def _connection(app: App, url: str) -> dict[str, str]:
-    return {name: app.env[name] for name in _PASSED_ON if name in app.env} | {"KONDUCTOR_REDIS_URL": url}
+def _connection_variables(app: App, url: str) -> dict[str, str]:
+    """Return the variables with which containers connect to the external Redis at `url`."""
+    return {name: app.env[name] for name in _CREDENTIAL_VARIABLES if name in app.env} | {"KONDUCTOR_REDIS_URL": url}

@@ -1,4 +1,7 @@
-"""The embedded Valkey server of a run: on a free loopback port, with a password. It ends with the runner."""
+"""Starts the Valkey server that `koncli local run` uses if it is given no `--redis-url`.
+
+The server listens on a free loopback port, has a random password, saves nothing, and ends with the runner.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +23,8 @@ from konductor_core.errors import KonductorError, install
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-_ATTEMPTS = 5
-_READY_S = 10.0
+_MAX_START_ATTEMPTS = 5
+_READY_TIMEOUT_S = 10.0
 _CONFIG = """\
 bind 127.0.0.1
 port {port}
@@ -42,25 +45,28 @@ class EmbeddedServer:
 
     @classmethod
     async def start(cls, folder: Path, mode: str) -> EmbeddedServer:
-        """Start it in the new directory `folder`. Raises `KonductorError` if none is installed or it fails."""
+        """Start a server in the new directory `folder`. Raises `KonductorError` if none is installed or it fails.
+
+        `mode` is a mode of `containers/isolation.py`: the server is started like a container.
+        """
         binary = find_binary()
         await asyncio.to_thread(folder.mkdir, mode=0o700)
-        output: deque[str] = deque(maxlen=3)
-        for _ in range(_ATTEMPTS):  # another program may take the port before the server does
+        last_lines: deque[str] = deque(maxlen=3)
+        for _ in range(_MAX_START_ATTEMPTS):  # another program may take the port before the server does
             port, password = _free_port(), secrets.token_hex(12)
             config = folder / "valkey.conf"
             config.touch(mode=0o600)
             config.write_text(_CONFIG.format(port=port, password=password, folder=folder), encoding="utf-8")
             cwd = str(folder)
             launch = Launch((binary, str(config)), {"PATH": os.defpath}, cwd, mode, staging=cwd, label=cwd)
-            process = await Process.start(launch, output.extend)
-            if await _ready(process, port, password):
+            process = await Process.start(launch, last_lines.extend)
+            if await _wait_until_ready(process, port, password):
                 return cls(process, f"redis://:{password}@127.0.0.1:{port}/0")
             await process.kill()
-        raise KonductorError(f"the embedded server did not start: {' '.join(output) or 'it printed nothing'}")
+        raise KonductorError(f"the embedded server did not start: {' '.join(last_lines) or 'it printed nothing'}")
 
     async def wait(self) -> Exit:
-        """Wait until it has ended."""
+        """Wait until the server has ended."""
         return await self._process.wait()
 
     async def stop(self) -> None:
@@ -75,8 +81,8 @@ def find_binary(search: Callable[[str], str | None] = shutil.which) -> str:
         for binary in Path(folder).glob("_binaries/*/valkey-server"):
             return str(binary)
     for name in ("valkey-server", "redis-server"):
-        if (found := search(name)) is not None:
-            return found
+        if (path := search(name)) is not None:
+            return path
     raise KonductorError(
         "no Valkey or Redis server was found",
         hint=f"put valkey-server or redis-server on the PATH, or {install('local')}, or give --redis-url",
@@ -90,9 +96,9 @@ def _free_port() -> int:
         return port
 
 
-async def _ready(process: Process, port: int, password: str) -> bool:
-    """Wait until it accepts the password; return False if it ends or does not answer in time."""
-    deadline = time.monotonic() + _READY_S
+async def _wait_until_ready(process: Process, port: int, password: str) -> bool:
+    """Wait until the server accepts the password. Return False if it ends or does not answer in time."""
+    deadline = time.monotonic() + _READY_TIMEOUT_S
     while process.running and time.monotonic() < deadline:
         with contextlib.suppress(OSError, asyncio.IncompleteReadError):
             reader, writer = await asyncio.open_connection("127.0.0.1", port)

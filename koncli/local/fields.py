@@ -1,7 +1,8 @@
-"""The fields of manifests in a local run: each is used, ignored on purpose, or refused with its name and place.
+"""Reads the fields of manifests for a local run. Each field is used, ignored on purpose, or refused by name.
 
-`Refusals` collects all reasons, so that one run of koncli reports them together. Fields without a meaning for a local
-process (images, resources, scheduling) are noted instead.
+To *refuse* a field is to record why the manifests cannot run. It raises nothing: `Refusals` collects all reasons, so
+that one call of koncli reports them together. Fields without a meaning for a local process, such as resources and
+scheduling, are *ignored*, and most of them are listed in a note.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class Refusals:
             raise InvalidInput(f"there are {len(self.refused)} reasons why these manifests can't run here")
 
 
-_METADATA = (
+_METADATA_FIELDS = (
     "annotations", "creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp", "finalizers", "generateName",
     "generation", "labels", "managedFields", "name", "namespace", "ownerReferences", "resourceVersion", "selfLink",
     "uid",
@@ -52,13 +53,19 @@ _METADATA = (
 
 
 class Fields:
-    """One mapping of a manifest: ask for its fields by type, then call `done`, which refuses the rest."""
+    """Reads one mapping of a manifest. Ask for its fields by type, then call `done`, which refuses all others.
+
+    A field of the wrong type is refused, and then counts as absent.
+    """
 
     def __init__(self, value: Mapping[str, Any], where: str, refusals: Refusals, path: str = "") -> None:
         self._value = value
         self._where = where
+        """The document: `file:line: Kind name`."""
         self._path = path
+        """The path of this mapping in the document, such as `spec.template`."""
         self._asked: set[str] = set()
+        """The names of the fields that were read, tested with `in`, ignored or refused. `done` accepts these."""
         self.refusals = refusals
 
     def __contains__(self, name: str) -> bool:
@@ -80,7 +87,10 @@ class Fields:
         return value if isinstance(self._get(name), str) else default
 
     def name(self, name: str = "name", check: Callable[[str, str], str] = check_name) -> str:
-        """Return a name that Kubernetes accepts. Others are refused: they could lead out of a folder."""
+        """Return a name that Kubernetes accepts, or refuse it and return a placeholder.
+
+        Names become folder names, so one such as `../x` could lead out of the run's folder.
+        """
         value = self.text(name)
         try:
             return check(value, name)
@@ -125,20 +135,20 @@ class Fields:
         return self._read(shapes.pairs, name)
 
     def metadata(self) -> Self:
-        """Return the object's metadata, and refuse what the object and its metadata must not have.
+        """Return the object's metadata, and refuse the unknown fields of both the object and its metadata.
 
-        All other fields must have been asked for.
+        This calls `done`, so ask for the object's other fields first.
         """
         self.ignore("apiVersion", "kind", "status", note=False)
         metadata = self.child("metadata")
-        metadata.ignore(*_METADATA, note=False)
+        metadata.ignore(*_METADATA_FIELDS, note=False)
         metadata.done()
         self.done()
         return metadata
 
     def child(self, name: str) -> Self:
         """Return the mapping under `name`; empty where absent."""
-        return self._sub(self.mapping(name), name)
+        return self._nested(self.mapping(name), name)
 
     def json(self, name: str) -> str:
         """Return a field as JSON text, which is the same for equal fields."""
@@ -149,14 +159,14 @@ class Fields:
         return self._read(shapes.mapping, name)
 
     def names(self) -> list[str]:
-        """Return the names of all fields, of a mapping with any keys."""
+        """Return the names of all fields. This is for mappings with arbitrary keys, such as `resources.limits`."""
         return [str(name) for name in self._value]
 
     def children(self, name: str) -> Iterator[Self]:
-        """Yield each mapping of the list under `name`; its place contains its own name if it has one."""
-        for index, each in enumerate(self._read(shapes.items, name)):
-            called = each.get("name")
-            yield self._sub(each, f"{name}[{called if isinstance(called, str) else index}]")
+        """Yield each mapping of the list `name`. Messages call an item by its `name` field, or else by its index."""
+        for index, item in enumerate(self._read(shapes.items, name)):
+            item_name = item.get("name")
+            yield self._nested(item, f"{name}[{item_name if isinstance(item_name, str) else index}]")
 
     def ignore(self, *names: str, note: bool = True) -> None:
         """Ignore fields without meaning here; they are noted once per run unless `note` is false."""
@@ -166,7 +176,10 @@ class Fields:
                 self.refusals.ignored.setdefault(name)
 
     def unsupported(self, why: Mapping[str, str]) -> None:
-        """Refuse fields that change what happens and are not supported here, each with its reason."""
+        """Refuse those of these fields that are set, because a local run cannot do what they say.
+
+        `why` maps the name of each field to the reason.
+        """
         for name, reason in why.items():
             self._asked.add(name)
             if self._value.get(name) not in (None, False, [], {}):
@@ -176,12 +189,16 @@ class Fields:
         """Refuse all fields that were not asked for."""
         for name in self._value:
             if name not in self._asked:
-                close = did_you_mean(str(name), self._asked)
-                advice = f"did you mean {close}?" if close else "it is unknown, or not supported in a local run"
+                similar_name = did_you_mean(str(name), self._asked)
+                advice = (
+                    f"did you mean {similar_name}?"
+                    if similar_name
+                    else "it is unknown, or not supported in a local run"
+                )
                 self.refusals.refuse(self.place(str(name)), advice)
 
     def _read(self, read: Callable[[Mapping[str, Any], str], T], name: str) -> T:
-        """Return a field by a reader of `shapes`. One of another type is refused, and counts as absent."""
+        """Return a field, read by a function of `shapes`. A field of another type is refused, and counts as absent."""
         self._asked.add(name)
         try:
             return read(self._value, name)
@@ -193,6 +210,6 @@ class Fields:
         self._asked.add(name)
         return self._value.get(name)
 
-    def _sub(self, value: Mapping[str, Any], name: str) -> Self:
+    def _nested(self, value: Mapping[str, Any], name: str) -> Self:
         path = f"{self._path}.{name}" if self._path else name
         return type(self)(value, self._where, self.refusals, path)

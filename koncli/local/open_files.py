@@ -8,14 +8,14 @@ from typing import Final
 
 __all__ = ["raise_file_limit"]
 
-_WANTED: Final = 10_240
+_WANTED_OPEN_FILES: Final = 10_240
 """OPEN_MAX of macOS, which may refuse more even where its hard limit is infinite."""
 
 
 def raise_file_limit() -> None:
     """Raise the soft limit of this process, and so of its containers and its server."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = _WANTED
+    wanted = _WANTED_OPEN_FILES
     if hard != resource.RLIM_INFINITY:
         wanted = min(wanted, hard)
     if soft != resource.RLIM_INFINITY and soft < wanted:

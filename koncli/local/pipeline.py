@@ -1,4 +1,9 @@
-"""The Jobs, Deployments and their like, and bare Pods of a run, and the first failure among them."""
+"""Runs all workloads of a `koncli local run`, and decides when they are complete or have failed.
+
+A *workload* is a Job, a *bare* Pod (one without an owner), or a `Replicas`: a Deployment, StatefulSet or the like. The
+run is *hopeless* if it cannot complete and has nothing left to wait for. A failure alone is not enough, because a
+clean-up Job may wait for that failure and must still run.
+"""
 
 from __future__ import annotations
 
@@ -31,11 +36,13 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """The first object that failed, the `reason`, and the pod that caused it if there is one."""
+    """The failure of a workload."""
 
     what: str
+    """The workload's name in the output, such as `job/extract`."""
     reason: str
     pod: Pod | None
+    """The pod that caused the failure, if there is one."""
 
 
 class LocalCluster:
@@ -49,9 +56,10 @@ class LocalCluster:
         run_pod: Callable[[Pod], Coroutine[Any, Any, None]],
         report: Callable[[list[Pod]], Coroutine[Any, Any, None]],
     ) -> None:
-        """Make what is to run; `run_pod` schedules a pod, runs it to its end and cleans up.
+        """Create the workloads, without starting them. `hosts` are the containers' surroundings, by namespace.
 
-        `report` is called with the pods of each Job that has ended.
+        `run_pod` schedules a pod, runs it to its end and cleans up. `report` is called with the pods of each Job or
+        `Replicas` that has ended, so that barriers and wait groups can count them.
         """
         self._report = report
         self._hosts = hosts
@@ -61,31 +69,33 @@ class LocalCluster:
         self._events = events
         self._run = run_pod
         self.pods: list[Pod] = []
+        """All pods that were created, also those that have ended."""
         self.failure: Failure | None = None
+        """The first failure of the run."""
         self.jobs = [
             Job(spec, self._make_job_pod, run_pod, events.say, prefix(spec.pod.namespace)) for spec in documents.jobs
         ]
         self.replicas = [
-            Replicas(spec, self._make_replica, run_pod, self._tell, prefix(spec.pod.namespace))
+            Replicas(spec, self._make_replica, run_pod, self._say_and_notify, prefix(spec.pod.namespace))
             for spec in documents.replicas
         ]
         self.bare = [self._make_pod(name, spec) for name, spec in documents.pods]
         self._ends: dict[PodOwner | Pod, Failure | None] = {}
-        """The workloads that have ended and were reported, each with its failure."""
+        """The workloads that have ended and were reported, each with its failure or None."""
         self._hopeless = asyncio.Event()
         self._changed = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
     async def run(self) -> None:
-        """Run until all that can end has ended and all Deployments are available together, or that is hopeless."""
+        """Start all workloads, and return when the run is complete or hopeless. Pods may still be running then."""
         jobs = [asyncio.create_task(self._run_owner(job)) for job in self.jobs]
         pods = {pod: asyncio.create_task(self._run_pod(pod)) for pod in self.bare}
-        replicas = [asyncio.create_task(self._run_owner(each)) for each in self.replicas]
+        replicas = [asyncio.create_task(self._run_owner(owner)) for owner in self.replicas]
         self._tasks = [*jobs, *pods.values(), *replicas]
-        ending = [*jobs, *(task for pod, task in pods.items() if pod.spec.restart_policy != "Always")]
-        complete = asyncio.create_task(self._complete(ending))
+        finite_tasks = [*jobs, *(task for pod, task in pods.items() if pod.spec.restart_policy != "Always")]
+        complete = asyncio.create_task(self._until_complete(finite_tasks))
         hopeless = asyncio.create_task(self._hopeless.wait())
-        pending = {complete, hopeless, *replicas}
+        pending = {complete, hopeless, *replicas}  # the tasks of the replicas are watched for their exceptions
         try:
             while complete in pending and hopeless in pending:
                 done, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
@@ -101,17 +111,18 @@ class LocalCluster:
         waits_in_vain = any(is_final(unmet) for pod in self.pods for unmet in pod.unmet)
         if self._hopeless.is_set() or not (self.failure or waits_in_vain):
             return
-        works = []
+        states = []
         workloads: tuple[Job | Replicas | Pod, ...] = (*self.jobs, *self.replicas, *self.bare)
         for workload in workloads:
-            work = work_of(workload, self.services)
+            state = work_of(workload, self.services)
             if workload in self._ends:
-                work = work._replace(is_done=True, has_failed=self._ends[workload] is not None)
-            works.append(work)
-        ending = Ending(works)
+                state = state._replace(is_done=True, has_failed=self._ends[workload] is not None)
+            states.append(state)
+        ending = Ending(states)
         if not ending.is_over:
             return
-        # The first in a chain of waits is the cause of the others.
+        # Begin with the workloads that wait for one that has ended in the wrong state. They are the cause for those
+        # that wait for them in turn, so one of them should become the run's failure.
         for ref, unmet in sorted(ending.stuck.items(), key=lambda stuck: not is_final(stuck[1])):
             name = self.namespaces.label(ref)
             target = unmet.check.ref.relative_to(ref.namespace)
@@ -119,34 +130,36 @@ class LocalCluster:
             self.failure = self.failure or Failure(name, f"it waits in vain for {unmet.check.ref.id}", None)
         self._hopeless.set()
 
-    async def _complete(self, ending: list[asyncio.Task[None]]) -> None:
-        pending = set(ending)
+    async def _until_complete(self, finite_tasks: list[asyncio.Task[None]]) -> None:
+        """Wait for the end of the `finite_tasks`, and then until the workloads that never end are available."""
+        pending = set(finite_tasks)
         while pending:
             done, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
                 task.result()
-        while missing := [each for each in self.replicas if not each.available.is_set()]:
-            await missing[0].available.wait()
+        # All must be available at the same time, so check them all again after each wait.
+        while unavailable := [owner for owner in self.replicas if not owner.available.is_set()]:
+            await unavailable[0].available.wait()
         for pod in self.bare:
             if pod.spec.restart_policy == "Always":
-                await self._settle(pod)
+                await self._until_settled(pod)
 
-    async def _settle(self, pod: Pod) -> None:
-        """Wait until a Pod that always restarts has been ready for a moment, or has done its work once."""
-        since = None
+    async def _until_settled(self, pod: Pod) -> None:
+        """Wait until a bare Pod that always restarts has been ready for a moment, or its app has succeeded once."""
+        ready_since = None
         while not pod.has_worked:
             now = time.monotonic()
-            since = (since or now) if pod.ready else None
-            if since is not None and now >= since + SHORTEST_READY_MS / 1000:
+            ready_since = (ready_since or now) if pod.ready else None
+            if ready_since is not None and now >= ready_since + SHORTEST_READY_MS / 1000:
                 return
             self._changed.clear()
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._changed.wait(), None if since is None else SHORTEST_READY_MS / 1000)
+                await asyncio.wait_for(self._changed.wait(), None if ready_since is None else SHORTEST_READY_MS / 1000)
 
     async def stop(self, reason: str) -> None:
         """Delete everything that still runs, with its grace, and wait for its end."""
-        running: tuple[PodOwner | Pod, ...] = (*self.jobs, *self.replicas, *self.bare)
-        await asyncio.gather(*(each.stop(reason) for each in running))
+        workloads: tuple[PodOwner | Pod, ...] = (*self.jobs, *self.replicas, *self.bare)
+        await asyncio.gather(*(workload.stop(reason) for workload in workloads))
         await asyncio.gather(*self._tasks)
 
     async def kill(self) -> None:
@@ -160,17 +173,18 @@ class LocalCluster:
             owner.wake()
 
     def unfinished(self) -> list[str]:
-        """Return the names of all that has not ended."""
+        """Return the names of the workloads that have not ended."""
         jobs = [job.reference for job in self.jobs if job.ended is None]
-        replicas = [f"{each.reference} ({each.facts})" for each in self.replicas if each.ended is None]
+        replicas = [f"{owner.reference} ({owner.facts})" for owner in self.replicas if owner.ended is None]
         return jobs + replicas + [_reference(pod) for pod in self.bare if pod.ended is None]
 
-    def _tell(self, text: str) -> None:
-        """Report a change of a Deployment."""
+    def _say_and_notify(self, text: str) -> None:
+        """Print a line about a Deployment or the like, and announce the change: pods or gates may wait for it."""
         self._events.say(text)
         self._events.changed()
 
     async def _run_owner(self, owner: PodOwner) -> None:
+        """Run a Job, a Deployment or the like to its end, and record how it ended."""
         await owner.run()
         await self._report(owner.pods)
         self._events.changed()
@@ -180,6 +194,7 @@ class LocalCluster:
         self._note_end(owner, failure)
 
     async def _run_pod(self, pod: Pod) -> None:
+        """Run a bare Pod to its end, and record how it ended."""
         await self._run(pod)
         failure = None
         if pod.phase != SUCCEEDED and not pod.deleted:
@@ -192,15 +207,20 @@ class LocalCluster:
         self.end_if_hopeless()
 
     def _make_job_pod(self, name: str, job: JobSpec, index: int | None) -> Pod:
+        """Create a pod of a Job. A pod of an Indexed Job has a spec of its own, and a host name with its index."""
         spec = job.pod if index is None or job.pod_at is None else job.pod_at(index)
         if index is not None and not spec.hostname:
             spec = dataclasses.replace(spec, hostname=f"{job.name}-{index}")
         return self._make_pod(name, spec, index)
 
     def _make_replica(self, name: str, spec: ReplicaSpec) -> Pod:
-        numbered = {"statefulset.kubernetes.io/pod-name": name, "apps.kubernetes.io/pod-index": name.rpartition("-")[2]}
+        """Create a pod of a Deployment or the like. Only a StatefulSet has `spec.first`, and labels each pod."""
+        ordinal_labels = {
+            "statefulset.kubernetes.io/pod-name": name,
+            "apps.kubernetes.io/pod-index": name.rpartition("-")[2],
+        }
         owner = {"kind": spec.kind, "name": spec.name}
-        return self._make_pod(name, spec.pod, labels={} if spec.first is None else numbered, owner=owner)
+        return self._make_pod(name, spec.pod, labels={} if spec.first is None else ordinal_labels, owner=owner)
 
     def _make_pod(
         self,

@@ -1,4 +1,8 @@
-"""Runs everything that `koncli local run` has read, from the server to the last pod."""
+"""Carries out one `koncli local run`: starts the server, creates the objects, runs the pods, and cleans up.
+
+A *run* here is one such call. Its *objects* are the resources of Konductor's kinds, such as a Mutex. They are stored in
+an embedded Valkey server, or in the *external* Redis of `--redis-url`. The *view* prints what happens.
+"""
 
 from __future__ import annotations
 
@@ -42,28 +46,38 @@ if TYPE_CHECKING:
     from koncli.local.manifests.documents import Documents
 
 _TICK_S = 0.125
-_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+"""Seconds between two redraws of the view."""
+_ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """Options of a run. With an external Redis, `settings` are its settings and `connection` its variables."""
+    """What the command line has chosen for a run."""
 
     namespace: str
+    """The first of the manifests' Kubernetes namespaces."""
     search: tuple[str, ...] = ()
+    """The folders in which programs are searched before the PATH."""
     settings: Settings | None = None
+    """The settings of the external Redis. None means that an embedded server is started."""
     connection: Mapping[str, str] = field(default_factory=dict)
+    """The variables with which containers connect to the external Redis."""
     namespaces: bool = True
+    """True if containers may use Linux namespaces, which they need for mounts."""
     keep: bool = False
+    """True to keep the volumes and, on an external Redis, the objects."""
     stay: bool = False
+    """True to leave the server and unfinished pods running until Ctrl-C."""
     ui: bool = False
     use_existing: bool = False
+    """True if the run may change objects that the external Redis has already."""
     timeout_ms: int | None = None
     then: str | None = None
+    """A shell command to run after success."""
 
 
 class Runner:
-    """Runs documents once. It receives the events of the pods and passes them on to the view."""
+    """Runs the manifests once. It is also the pods' `PodEvents`, and passes their events on to the view."""
 
     def __init__(self, documents: Documents, options: Options, view: LinesView) -> None:
         self.documents = documents
@@ -74,24 +88,25 @@ class Runner:
         self.objects: RunObjects | None = None
         self._gates: GateLoop | None = None
         self._standstill: Standstill | None = None
-        self._origin = time.monotonic()
+        self._started_at = time.monotonic()
         self._over = asyncio.Event()
+        """Set when the run must end early: after a signal, the end of the server, or a failure to write the output."""
         self._outcome: Outcome | None = None
         """The outcome of a run that was ended from outside: by a signal, or by the end of the server."""
-        self._signals = 0
+        self._signal_count = 0
         self._tasks: set[asyncio.Task[None]] = set()
 
     @property
     def took(self) -> float:
         """Seconds since the pods were started."""
-        return time.monotonic() - self._origin
+        return time.monotonic() - self._started_at
 
     async def run(self) -> Outcome:
         """Run everything until it ends; no process is left then.
 
         Raises `KonductorError` if the run cannot start, OSError if the output cannot be written.
         """
-        for number in _SIGNALS:
+        for number in _ENDING_SIGNALS:
             if signal.getsignal(number) is not signal.SIG_IGN:
                 asyncio.get_running_loop().add_signal_handler(number, self._on_signal, number)
         self.view.on_broken = self._over.set
@@ -102,8 +117,8 @@ class Runner:
             hosts = await self._check_hosts(folder)
             settings, connection = await self._connect(stack, folder, hosts[self.options.namespace].mode)
             hosts = {
-                name: dataclasses.replace(each, connection=connection | {"KONDUCTOR_NAMESPACE": name})
-                for name, each in hosts.items()
+                name: dataclasses.replace(host, connection=connection | {"KONDUCTOR_NAMESPACE": name})
+                for name, host in hosts.items()
             }
             if self.options.ui:
                 from koncli.local.display.page import open_page  # its packages are an extra
@@ -137,7 +152,11 @@ class Runner:
         self.view.changed()
 
     async def _check_hosts(self, folder: Path) -> dict[str, Host]:
-        """Find out how containers can run here, and refuse those that cannot. Nothing has started yet."""
+        """Return the containers' surroundings by namespace. Raise `InvalidInput` if this machine cannot run them.
+
+        Nothing has started yet. The `mode` is the isolation that this machine allows, which decides whether volumes can
+        be mounted.
+        """
         mode = await allowed_mode(folder / "probe") if self.options.namespaces else isolation.NONE
         hosts = {namespace: self._host(namespace, folder, mode) for namespace in self.documents.namespaces.names}
         for namespace, host in hosts.items():
@@ -153,7 +172,7 @@ class Runner:
             mode=mode,
             search=self.options.search,
             node=os.uname().nodename,
-            connection={},
+            connection={},  # `run` fills it in, once the server is known
             sources=sources,
             volumes=Volumes(folder, sources, written_paths(self.documents.pod_specs)),
             provided=Provided(folder / "provided" / namespace, namespace, hosts_file(self.documents, namespace)),
@@ -172,6 +191,7 @@ class Runner:
             settings = Settings.load({"redis_url": server.url, "namespace": self.options.namespace}, {})
             connection |= {"KONDUCTOR_REDIS_URL": server.url, "KONDUCTOR_CONFIG": os.devnull}
             self.say(f"embedded Valkey: koncli --redis-url {server.url} -n {self.options.namespace} get")
+        # The injected containers read the URL from a Secret, as in a cluster.
         self.documents.connection[URL_KEY] = settings.redis_url.encode()
         return settings, connection
 
@@ -186,7 +206,9 @@ class Runner:
         k = await stack.enter_async_context(AsyncKonductor(namespace=namespace, settings=settings))
         for line in await asyncio.to_thread(objects.define, use_existing=self.options.use_existing):
             self.say(line)
-        # The lists of an external Redis belong to its controller.
+
+        # Set up what the controller and Kubernetes do in a cluster.
+        # Guests are the namespaces that may use another's locks. An external Redis gets them from its own controller.
         guests = GuestLists(k, self.documents.namespaces.declared if self.options.settings is None else {})
         await guests.note()
         controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=keep)
@@ -194,25 +216,32 @@ class Runner:
         controller.arrivals.jobs = cluster.jobs
         self._gates = gates = GateLoop(k, cluster, objects.existing, LocalWaitForTracker(k, cluster, self.say))
         self._standstill = Standstill(k, lambda: cluster.pods, self.say, self.documents.namespaces.names[1:])
+
+        # Start the view and the background loops.
         loop = asyncio.get_running_loop()
-        self._origin = time.monotonic()
+        self._started_at = time.monotonic()
         self.view.start(lambda: cluster.pods, objects.statuses)
-        objects.follow(lambda *change: _call(loop, self.view.object_changed, *change), lambda: _call(loop, gates.wake))
+        objects.follow(
+            lambda *change: _call_in_loop(loop, self.view.object_changed, *change),
+            lambda: _call_in_loop(loop, gates.wake),
+        )
         specs = [status.spec.to_dict() for status in objects.statuses.values()]
         may_stop = any(spec.get("onConflict") == "Replace" or spec.get("maxHold") for spec in specs)
         holds = HoldLoop(k, cluster, self.say, may_stop=may_stop or self.options.settings is not None)
-        background = [asyncio.create_task(each) for each in (self._tick(), gates.run(), guests.run(), holds.run())]
+        background = [asyncio.create_task(work) for work in (self._tick(), gates.run(), guests.run(), holds.run())]
+
+        # Run the pods, and then stop those that are left.
         try:
             outcome = await self._until_over(cluster, self._standstill, background)
-            left = cluster.unfinished() + ([] if self.options.settings else ["the embedded server"])
-            if self.options.stay and self._outcome is None and left:
-                outcome = await self._stay(outcome, left)
+            still_running = cluster.unfinished() + ([] if self.options.settings else ["the embedded server"])
+            if self.options.stay and self._outcome is None and still_running:
+                outcome = await self._stay(outcome, still_running)
             elif outcome.code != 0:
                 self.view.say(outcome.text, is_failure=outcome.is_failure)
             if unfinished := cluster.unfinished():
                 self.say(f"stopping {', '.join(unfinished)}")
             await cluster.stop("the run is over")
-            with contextlib.suppress(Unavailable):  # the TTL ends them
+            with contextlib.suppress(Unavailable):  # without Redis, the `hold-until` locks expire by their TTL
                 await holds.tend(is_over=True)
             if self._outcome is None:
                 await asyncio.to_thread(objects.refresh)
@@ -223,38 +252,43 @@ class Runner:
             for task in background:
                 task.cancel()
             self.view.stop()
-        self.view.timeline(cluster.pods, self._origin)
+        self.view.timeline(cluster.pods, self._started_at)
         return outcome
 
     async def _until_over(
         self, cluster: LocalCluster, standstill: Standstill, background: list[asyncio.Task[None]]
     ) -> Outcome:
-        running = asyncio.create_task(cluster.run())
-        over = asyncio.create_task(self._over.wait())
+        """Run the pods until they complete or fail, the run is ended early, or `--timeout` passes."""
+        cluster_task = asyncio.create_task(cluster.run())
+        early_end = asyncio.create_task(self._over.wait())
         timeout = None if self.options.timeout_ms is None else self.options.timeout_ms / 1000
-        watching = asyncio.create_task(standstill.run())
+        standstill_task = asyncio.create_task(standstill.run())
         done, _ = await asyncio.wait(
-            {running, over, watching, *background}, timeout=timeout, return_when=asyncio.FIRST_COMPLETED
+            {cluster_task, early_end, standstill_task, *background},
+            timeout=timeout,
+            return_when=asyncio.FIRST_COMPLETED,
         )
-        over.cancel()
-        watching.cancel()
-        running.cancel()
+        early_end.cancel()
+        standstill_task.cancel()
+        cluster_task.cancel()
         for task in done:
             task.result()  # a loop ends only with an error, and without that loop the pods would wait for ever
-        if running in done:
+        if cluster_task in done:
             return completed(cluster, self.took) if cluster.failure is None else failed(cluster.failure)
-        if over.done() and not over.cancelled():
-            return self._outcome or UNREAD
+        if early_end.done() and not early_end.cancelled():
+            return self._outcome or UNREAD  # only a broken output ends the run early without an outcome
         await standstill.explain("when the time was over")
         return timed_out(self.options.timeout_ms or 0, cluster.unfinished())
 
-    async def _stay(self, outcome: Outcome, left: list[str]) -> Outcome:
-        """Leave everything in `left` running until a signal, which does not change the outcome."""
+    async def _stay(self, outcome: Outcome, still_running: list[str]) -> Outcome:
+        """Print the outcome and wait for a signal, for `--stay`. The signal does not change the exit code."""
         for text in outcome.details:
             self.view.write(text)
-        self.view.say(f"{outcome.text}; running until Ctrl-C: {', '.join(left)}", is_failure=outcome.is_failure)
+        self.view.say(
+            f"{outcome.text}; running until Ctrl-C: {', '.join(still_running)}", is_failure=outcome.is_failure
+        )
         await self._over.wait()
-        return dataclasses.replace(outcome, details=()) if self._signals else self._outcome or UNREAD
+        return dataclasses.replace(outcome, details=()) if self._signal_count else self._outcome or UNREAD
 
     async def _end(self, outcome: Outcome, host: Host) -> Outcome:
         """Print the details of a failure, or run the command of `--then`."""
@@ -269,6 +303,7 @@ class Runner:
         return outcome
 
     async def _unless_over(self, process: Process) -> Exit:
+        """Wait for a process and return its exit. Kill it if the run is ended early, as by Ctrl-C."""
         over = asyncio.create_task(self._over.wait())
         waiting = asyncio.create_task(process.wait())
         await asyncio.wait({waiting, over}, return_when=asyncio.FIRST_COMPLETED)
@@ -276,10 +311,12 @@ class Runner:
         return waiting.result() if waiting.done() else await process.kill()
 
     async def _watch_server(self, server: EmbeddedServer) -> None:
+        """End the run when the embedded server ends."""
         ended = await server.wait()
         self._end_with(Outcome(Unavailable.exit_code, f"the embedded server has ended: {ended}"))
 
     def _ended_jobs(self) -> dict[ObjectRef, str]:
+        """Return the phase of each Job that has ended, for the page in the browser."""
         jobs = self.cluster.jobs if self.cluster else ()
         return {ObjectRef("Job", job.spec.pod.namespace, job.name): job.phase for job in jobs if job.phase}
 
@@ -289,25 +326,28 @@ class Runner:
             await asyncio.sleep(_TICK_S)
 
     def _on_signal(self, number: int) -> None:
-        if self._signals == 0:
+        """End the run at the first signal, kill the pods at the second, and exit immediately at the third."""
+        if self._signal_count == 0:
             self._end_with(interrupted(number))
-        elif self._signals == 1 and self.cluster is not None:
+        elif self._signal_count == 1 and self.cluster is not None:
             self._spawn(self.cluster.kill())
         else:
             os._exit(128 + number)  # the containers end when their pipes close
-        self._signals += 1
+        self._signal_count += 1
 
     def _end_with(self, outcome: Outcome) -> None:
+        """End the run early. The first outcome counts."""
         self._outcome = self._outcome or outcome
         self._over.set()
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        """Start a task, and keep a reference to it: asyncio alone would let it be garbage-collected."""
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
 
-def _call(loop: asyncio.AbstractEventLoop, function: Callable[..., None], *args: object) -> None:
+def _call_in_loop(loop: asyncio.AbstractEventLoop, function: Callable[..., None], *args: object) -> None:
     """Call a function in the loop's thread, from another one; do nothing if the loop is closed."""
     with contextlib.suppress(RuntimeError):
         loop.call_soon_threadsafe(function, *args)
