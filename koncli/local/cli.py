@@ -117,8 +117,9 @@ def run(
             "no manifests given: name a file, a folder, or - for stdin", hint="see koncli local run --help"
         )
     if (stay or ui) and then is not None:
+        staying_option = "--ui" if ui else "--stay"
         raise InvalidInput(
-            f"{'--ui' if ui else '--stay'} ends with Ctrl-C, and --then runs only after success: leave out one of them",
+            f"{staying_option} ends with Ctrl-C, and --then runs only after success: leave out one of them",
             hint="see koncli local run --help",
         )
     if ui:
@@ -183,7 +184,8 @@ def _choose_view(app: App, wanted: str) -> LinesView:
     from koncli.local.display.view import LinesView
 
     stream = sys.stderr if app.out.mode in ("json", "yaml") else sys.stdout
-    if wanted == "table" or (wanted == "auto" and stream.isatty() and os.environ.get("TERM") != "dumb"):
+    is_table_by_default = wanted == "auto" and stream.isatty() and os.environ.get("TERM") != "dumb"
+    if wanted == "table" or is_table_by_default:
         with suppress(ModuleNotFoundError):  # if rich is not installed, fall back to lines
             from koncli.local.display.live import LiveView
 

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from koncli.local.pods.pod import FAILED, SUCCEEDED, Pod, PodEvents
 from koncli.local.pods.values import Identity
-from koncli.local.workloads.endings import Ending, is_final
+from koncli.local.workloads.endings import Ending, WorkloadState, is_final
 from koncli.local.workloads.jobs import Job
 from koncli.local.workloads.replicas import SHORTEST_READY_MS, Replicas
 from koncli.local.workloads.snapshots import work_of
@@ -111,14 +111,7 @@ class LocalCluster:
         waits_in_vain = any(is_final(unmet) for pod in self.pods for unmet in pod.unmet)
         if self._hopeless.is_set() or not (self.failure or waits_in_vain):
             return
-        states = []
-        workloads: tuple[Job | Replicas | Pod, ...] = (*self.jobs, *self.replicas, *self.bare)
-        for workload in workloads:
-            state = work_of(workload, self.services)
-            if workload in self._ends:
-                state = state._replace(is_done=True, has_failed=self._ends[workload] is not None)
-            states.append(state)
-        ending = Ending(states)
+        ending = Ending(self._workload_states())
         if not ending.is_over:
             return
         # Begin with the workloads that wait for one that has ended in the wrong state. They are the cause for those
@@ -129,6 +122,16 @@ class LocalCluster:
             self._events.say(f"{name} can no longer start: it waits for {target}, which {not_met(unmet)}")
             self.failure = self.failure or Failure(name, f"it waits in vain for {unmet.check.ref.id}", None)
         self._hopeless.set()
+
+    def _workload_states(self) -> list[WorkloadState]:
+        states = []
+        workloads: tuple[Job | Replicas | Pod, ...] = (*self.jobs, *self.replicas, *self.bare)
+        for workload in workloads:
+            state = work_of(workload, self.services)
+            if workload in self._ends:
+                state = state._replace(is_done=True, has_failed=self._ends[workload] is not None)
+            states.append(state)
+        return states
 
     async def _until_complete(self, finite_tasks: list[asyncio.Task[None]]) -> None:
         """Wait for the end of the `finite_tasks`, and then until the workloads that never end are available."""
@@ -230,9 +233,16 @@ class LocalCluster:
         labels: Mapping[str, str] | None = None,
         owner: Mapping[str, str] | None = None,
     ) -> Pod:
-        host, prefix = self._hosts[spec.namespace], self.namespaces.prefix(spec.namespace)
+        host = self._hosts[spec.namespace]
         identity = Identity(
-            name, spec.namespace, str(uuid.uuid4()), spec.node or host.node, index, labels or {}, prefix, owner or {}
+            name=name,
+            namespace=spec.namespace,
+            uid=str(uuid.uuid4()),
+            node=spec.node or host.node,
+            index=index,
+            labels=labels or {},
+            prefix=self.namespaces.prefix(spec.namespace),
+            owner=owner or {},
         )
         pod = Pod(identity, spec, host, self._events)
         self.pods.append(pod)

@@ -126,7 +126,8 @@ class Runner:
                 is_embedded = self.options.settings is None
                 pipeline = self.documents.pipeline
                 await open_page(stack, settings, pipeline, self.say, self._ended_jobs, is_embedded=is_embedded)
-            outcome = await self._end(await self._run_pods(stack, hosts, settings), hosts[self.options.namespace])
+            outcome = await self._run_pods(stack, hosts, settings)
+            outcome = await self._end(outcome, hosts[self.options.namespace])
         if self.view.broken is not None:
             raise self.view.broken
         return outcome
@@ -182,7 +183,8 @@ class Runner:
         self, stack: contextlib.AsyncExitStack, folder: Path, mode: str
     ) -> tuple[Settings, dict[str, str]]:
         """Return the settings and variables of the external Redis, or start an embedded server."""
-        settings, connection = self.options.settings, dict(self.options.connection)
+        settings = self.options.settings
+        connection = dict(self.options.connection)
         if settings is None:
             server = await EmbeddedServer.start(folder / "server", mode)
             stack.push_async_callback(server.stop)
@@ -199,23 +201,28 @@ class Runner:
         self, stack: contextlib.AsyncExitStack, hosts: Mapping[str, Host], settings: Settings
     ) -> Outcome:
         """Define the objects, run all pods until the run is over, and print the timeline."""
-        keep, namespace = self.options.keep, self.options.namespace
+        keep = self.options.keep
+        namespace = self.options.namespace
+        is_external = self.options.settings is not None
+
+        # Create the objects in Redis.
         client = stack.enter_context(Konductor(namespace=namespace, settings=settings))
         self.objects = objects = RunObjects(client, self.documents)
-        stack.callback(objects.close, delete=self.options.settings is not None and not keep)
+        stack.callback(objects.close, delete=is_external and not keep)
         k = await stack.enter_async_context(AsyncKonductor(namespace=namespace, settings=settings))
         for line in await asyncio.to_thread(objects.define, use_existing=self.options.use_existing):
             self.say(line)
 
         # Set up what the controller and Kubernetes do in a cluster.
         # Guests are the namespaces that may use another's locks. An external Redis gets them from its own controller.
-        guests = GuestLists(k, self.documents.namespaces.declared if self.options.settings is None else {})
+        guests = GuestLists(k, {} if is_external else self.documents.namespaces.declared)
         await guests.note()
         controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=keep)
         self.cluster = cluster = LocalCluster(self.documents, hosts, self, controller.run, controller.arrivals.report)
         controller.arrivals.jobs = cluster.jobs
         self._gates = gates = GateLoop(k, cluster, objects.existing, LocalWaitForTracker(k, cluster, self.say))
-        self._standstill = Standstill(k, lambda: cluster.pods, self.say, self.documents.namespaces.names[1:])
+        other_namespaces = self.documents.namespaces.names[1:]
+        self._standstill = Standstill(k, lambda: cluster.pods, self.say, other_namespaces)
 
         # Start the view and the background loops.
         loop = asyncio.get_running_loop()
@@ -225,9 +232,8 @@ class Runner:
             lambda *change: _call_in_loop(loop, self.view.object_changed, *change),
             lambda: _call_in_loop(loop, gates.wake),
         )
-        specs = [status.spec.to_dict() for status in objects.statuses.values()]
-        may_stop = any(spec.get("onConflict") == "Replace" or spec.get("maxHold") for spec in specs)
-        holds = HoldLoop(k, cluster, self.say, may_stop=may_stop or self.options.settings is not None)
+        # An external Redis may have further objects, whose specs are not known here.
+        holds = HoldLoop(k, cluster, self.say, may_stop=_may_stop_holders(objects) or is_external)
         background = [asyncio.create_task(work) for work in (self._tick(), gates.run(), guests.run(), holds.run())]
 
         # Run the pods, and then stop those that are left.
@@ -288,7 +294,9 @@ class Runner:
             f"{outcome.text}; running until Ctrl-C: {', '.join(still_running)}", is_failure=outcome.is_failure
         )
         await self._over.wait()
-        return dataclasses.replace(outcome, details=()) if self._signal_count else self._outcome or UNREAD
+        if self._signal_count:
+            return dataclasses.replace(outcome, details=())  # the details were printed above
+        return self._outcome or UNREAD  # the server has ended, or the output is broken
 
     async def _end(self, outcome: Outcome, host: Host) -> Outcome:
         """Print the details of a failure, or run the command of `--then`."""
@@ -345,6 +353,12 @@ class Runner:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+
+
+def _may_stop_holders(objects: RunObjects) -> bool:
+    """Return whether an object of the manifests may ask the holder of its lock to stop."""
+    specs = [status.spec.to_dict() for status in objects.statuses.values()]
+    return any(spec.get("onConflict") == "Replace" or spec.get("maxHold") for spec in specs)
 
 
 def _call_in_loop(loop: asyncio.AbstractEventLoop, function: Callable[..., None], *args: object) -> None:
