@@ -1,4 +1,7 @@
-"""Actions of probes and lifecycle hooks: a command, an HTTP request, a connection, or a pause."""
+"""Reads and performs the actions of probes and lifecycle hooks: a command, an HTTP request, a connection or a pause.
+
+Performing an action returns the reason of its failure, or an empty string for success.
+"""
 
 from __future__ import annotations
 
@@ -23,19 +26,20 @@ if TYPE_CHECKING:
     Launcher = Callable[[tuple[str, ...]], Launch]
     """Returns the launch that runs a command in the surroundings of a container."""
 
-_ERROR_STATUS: Final = 400
+_FIRST_ERROR_STATUS: Final = 400
 _SETUP_MS: Final = 2_000
-"""Time beyond its timeout that a command gets for its surroundings, which take long to set up on a busy machine."""
-_LONGEST_COMMAND: Final = 60
+"""Extra time for a command beyond its timeout. Setting up its namespaces and mounts is slow on a busy machine."""
+_MAX_SHOWN_COMMAND_CHARS: Final = 60
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """The address that an action connects to. With an empty `path` the connection is enough, else it is an HTTP GET."""
+    """The address that an action connects to."""
 
     host: str
     port: int
     path: str = ""
+    """The path of an HTTP GET. If it is empty, the action only opens a TCP connection."""
     https: bool = False
     headers: Mapping[str, str] | None = None
 
@@ -46,7 +50,7 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """One action: run `command`, connect to `endpoint`, or else sleep for `sleep_ms`."""
+    """One action of a probe or hook. It runs its command if it has one, else connects to its endpoint, else sleeps."""
 
     command: tuple[str, ...] = ()
     endpoint: Endpoint | None = None
@@ -54,11 +58,11 @@ class Action:
 
     def __str__(self) -> str:
         if self.command:
-            return textwrap.shorten(" ".join(self.command), _LONGEST_COMMAND, placeholder="…")
+            return textwrap.shorten(" ".join(self.command), _MAX_SHOWN_COMMAND_CHARS, placeholder="…")
         return str(self.endpoint or f"sleep {to_text(self.sleep_ms)}")
 
     async def perform(self, launcher: Launcher, timeout_ms: int | None = None) -> str:
-        """Perform it in at most `timeout_ms`; return why it failed, or an empty text. Never raises."""
+        """Perform the action in at most `timeout_ms`. Return why it failed, or an empty string. Never raises."""
         seconds = None if timeout_ms is None else (timeout_ms + _SETUP_MS * bool(self.command)) / 1000
         try:
             async with asyncio.timeout(seconds):
@@ -73,7 +77,7 @@ class Action:
 
     async def _attempt(self, launcher: Launcher, timeout: float | None) -> str:
         if self.command:
-            return await _run(launcher(self.command))
+            return await _run_command(launcher(self.command))
         if self.endpoint is None:
             await asyncio.sleep(self.sleep_ms / 1000)
         elif self.endpoint.path:
@@ -85,35 +89,35 @@ class Action:
 
 
 def read_action(fields: Fields, ports: Mapping[str, int]) -> Action | None:
-    """Parse the action among the fields of a probe or hook; `ports` are the container's by name. None if absent."""
-    found = None
+    """Return the action among the fields of a probe or hook, or None. `ports` are the container's ports by name."""
+    action = None
     if "exec" in fields:
         command = fields.child("exec")
-        found = Action(command.strings("command"))
+        action = Action(command.strings("command"))
         command.done()
     if "sleep" in fields:
         sleep = fields.child("sleep")
-        found = Action(sleep_ms=1000 * (sleep.whole("seconds") or 0))
+        action = Action(sleep_ms=1000 * (sleep.whole("seconds") or 0))
         sleep.done()
     for kind in ("httpGet", "tcpSocket", "grpc"):
         if kind in fields and (endpoint := _read_endpoint(kind, fields.child(kind), ports)):
-            found = Action(endpoint=endpoint)
-    return found
+            action = Action(endpoint=endpoint)
+    return action
 
 
 def _read_endpoint(kind: str, fields: Fields, ports: Mapping[str, int]) -> Endpoint | None:
     """Parse the address of a request. A gRPC server counts as healthy once it accepts connections."""
-    given = fields.whole_or_text("port")
-    port = given if isinstance(given, int) else ports.get(given or "", 0)
-    if not port and isinstance(given, str) and given.isascii() and given.isdigit():
-        port = int(given)
+    number_or_name = fields.whole_or_text("port")
+    port = number_or_name if isinstance(number_or_name, int) else ports.get(number_or_name or "", 0)
+    if not port and isinstance(number_or_name, str) and number_or_name.isascii() and number_or_name.isdigit():
+        port = int(number_or_name)
     if not port:
-        fields.refuse("port", f"{given!r} is neither a port nor the name of one of the container's ports")
+        fields.refuse("port", f"{number_or_name!r} is neither a port nor the name of one of the container's ports")
     host = fields.text("host", "127.0.0.1")
     https, headers, path = False, {}, ""
     if kind == "httpGet":
         https = fields.one_of("scheme", ("HTTP", "HTTPS")) == "HTTPS"
-        headers = {each.text("name"): each.text("value") for each in fields.children("httpHeaders")}
+        headers = {header.text("name"): header.text("value") for header in fields.children("httpHeaders")}
         path = f"/{fields.text('path').removeprefix('/')}"
     elif kind == "grpc":
         fields.ignore("service", note=False)
@@ -121,7 +125,8 @@ def _read_endpoint(kind: str, fields: Fields, ports: Mapping[str, int]) -> Endpo
     return Endpoint(host, port, path, https, headers) if port else None
 
 
-async def _run(launch: Launch) -> str:
+async def _run_command(launch: Launch) -> str:
+    """Run a command and discard its output. Return why it failed, or an empty string. Cancellation kills it."""
     process = await Process.start(launch, lambda _: None)
     try:
         ended = await process.wait()
@@ -148,4 +153,4 @@ def _request(endpoint: Endpoint, timeout: float | None) -> str:
         return str(error) or type(error).__name__
     finally:
         connection.close()
-    return f"status {status}" if status >= _ERROR_STATUS else ""
+    return f"status {status}" if status >= _FIRST_ERROR_STATUS else ""

@@ -1,7 +1,7 @@
 """The first process of every container: namespaces, its own root directory, and the program in it.
 
-It starts the program, forwards signals, and ends all processes of the container with it. `process.py` starts it with
-two inherited descriptors:
+It starts the program, forwards signals, and ends all processes of the container with it. The *runner*, the process of
+`koncli local run`, starts it in `process.py` with two inherited descriptors:
 
     control   eight hex digits (a size) and a marshalled spec of that size, then one byte for each signal to forward;
               its end means: kill the container
@@ -32,10 +32,11 @@ TYPE_CHECKING = False  # type checkers know the name; importing `typing` takes l
 if TYPE_CHECKING:
     from typing import Any
 
+# The modes of isolation. The runner uses the first one that the system allows.
 PLAIN = "plain"
 """Mount and PID namespaces, created as root."""
 USER = "user"
-"""The same inside a user namespace, for all other users."""
+"""Mount and PID namespaces inside a user namespace, for users other than root."""
 MOUNTS = "mounts"
 """A user and a mount namespace only: in many containers a new PID namespace may not mount a /proc of its own."""
 NONE = "none"
@@ -65,13 +66,14 @@ NOT_FOUND, NOT_RUNNABLE = 127, 126
 """Exit codes of a program that does not exist, and of one that cannot be executed."""
 
 Report = dict[str, object]
+"""What is written to the status pipe: `code`, and `signal` or `error`."""
 
 
 def main(control_fd: str, status_fd: str) -> None:
     """Run one container; never returns. This process's own exit code means nothing: read the status."""
     control, status = _renumber(int(control_fd)), _renumber(int(status_fd))
     try:
-        spec = marshal.loads(_read(control, int(_read(control, 8), 16)))
+        spec = marshal.loads(_read_exactly(control, int(_read_exactly(control, 8), 16)))
         mode = spec["mode"]
         os.setsid()
         if has_own_pids(mode):
@@ -91,13 +93,13 @@ def main(control_fd: str, status_fd: str) -> None:
 
 
 def _renumber(fd: int) -> int:
-    """Move a descriptor to the lowest free number. Those of a large run are above the 1023 that `select` takes."""
+    """Move a descriptor to the lowest free number. In a large run it may be above 1023, the limit of `select`."""
     low = os.dup(fd)
     os.close(fd)
     return low
 
 
-def _read(fd: int, size: int) -> bytes:
+def _read_exactly(fd: int, size: int) -> bytes:
     data = b""
     while len(data) < size:
         part = os.read(fd, size - len(data))
@@ -108,45 +110,48 @@ def _read(fd: int, size: int) -> bytes:
 
 
 def _become_first_process(mode: str) -> None:
-    """Fork into the new PID namespace. The outer process only waits: it is the runner's child."""
+    """Fork into a new PID namespace, and return in the child. The outer process, the runner's child, only waits."""
     _enter_namespaces(mode)
     processes.die_with(os.getppid())
-    outer = os.getpid()
-    inner = os.fork()
-    if inner:
+    outer_pid = os.getpid()
+    inner_pid = os.fork()
+    if inner_pid:
         os.closerange(0, 4096)  # or the pipes would not end with the container
-        os.waitpid(inner, 0)
+        os.waitpid(inner_pid, 0)
         os._exit(0)
-    processes.die_with(outer)
+    processes.die_with(outer_pid)
 
 
 def _run(spec: dict[str, Any], control: int) -> Report:
     """Run the program until it ends, or until the runner closes `control`; its descendants end with it."""
-    wake, waker = processes.nonblocking_pipe()
-    processes.write_signals_to(waker, [signal.SIGCHLD])
+    # SIGCHLD is written to a pipe, so that one `select` waits for both the program and the runner.
+    wake_read, wake_write = processes.nonblocking_pipe()
+    processes.write_signals_to(wake_write, [signal.SIGCHLD])
     for ignored in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(ignored, signal.SIG_IGN)
     argv, cwd = spec["argv"], spec["cwd"]
     program = processes.Program(argv[0], argv, new_session=True)
-    what = f"working directory {cwd}"
+    failing_part = f"working directory {cwd}"
     try:
         os.chdir(cwd)
-        what = argv[0]
+        failing_part = argv[0]
         program.start(spec["env"])
     except OSError as error:
         if error.errno == errno.ENOENT:
-            return {"code": NOT_FOUND, "error": f"{what}: not found"}
-        return {"code": NOT_RUNNABLE, "error": f"{what}: {error.strerror}"}
-    listened = [wake, control]
+            return {"code": NOT_FOUND, "error": f"{failing_part}: not found"}
+        return {"code": NOT_RUNNABLE, "error": f"{failing_part}: {error.strerror}"}
+
+    # Forward signals until the program has ended. An empty read means that the runner has closed the pipe.
+    watched_fds = [wake_read, control]
     while program.status is None:
-        ready, _, _ = select.select(listened, [], [])
-        if control in ready:
+        readable, _, _ = select.select(watched_fds, [], [])
+        if control in readable:
             signals = os.read(control, 64)
             for number in signals or (signal.SIGKILL,):
                 program.send(number)
             if not signals:
-                listened.remove(control)
-        if processes.read_signals(wake):
+                watched_fds.remove(control)
+        if processes.read_signals(wake_read):
             program.collect()
     if not has_own_pids(spec["mode"]):  # else the kernel kills the rest when this process ends
         program.kill()
@@ -173,13 +178,13 @@ def _enter_namespaces(mode: str) -> None:
 
 def _change_root(mode: str, hostname: str, mounts: list[Mount], staging: str, workdir: str) -> None:
     """Set up this process's new namespaces: own root, /proc and host name. `staging` is an empty host directory."""
-    _mount(None, "/", flags=_MS_REC | _MS_PRIVATE)
+    _mount(None, "/", flags=_MS_REC | _MS_PRIVATE)  # or the mounts below could propagate to the host
     _NewRoot(staging).build(mounts, workdir)
     if has_own_pids(mode):
         _mount("proc", "/proc", "proc")
     with suppress(OSError):
         name = os.fsencode(hostname[:64])
-        _check(_libc.sethostname(name, ctypes.c_size_t(len(name))), "sethostname")
+        _raise_on_error(_libc.sethostname(name, ctypes.c_size_t(len(name))), "sethostname")
 
 
 class _NewRoot:
@@ -187,44 +192,55 @@ class _NewRoot:
 
     def __init__(self, top: str) -> None:
         self.top = top
+        """The host directory on which the new root is built."""
 
     def build(self, mounts: list[Mount], workdir: str) -> None:
         """Create the root, bind the mounts from the top down, and move this process into it."""
         # Links are followed on the host: an absolute one would lead out of the new root.
         binds = sorted((os.path.realpath(target), source, read_only) for source, target, read_only in mounts)
-        points = {place: os.path.isdir(source) for place, source, _ in binds}
-        points.setdefault(os.path.realpath(workdir), True)
-        self._make([place for place in points if not _inside(place, points)], points)
-        for place, source, read_only in binds:
-            _make_point(self.top + place, directory=points[place])  # exists already, unless it is inside another volume
-            _bind(source, self.top + place, read_only=read_only)
+        # Each mount point, and whether it is a directory or a file.
+        is_directory = {path: os.path.isdir(source) for path, source, _ in binds}
+        is_directory.setdefault(os.path.realpath(workdir), True)
+        self._make_mount_points(
+            [path for path in is_directory if not _is_below_another(path, is_directory)], is_directory
+        )
+        for path, source, read_only in binds:
+            # The mount point exists already, unless it is inside another volume.
+            _make_mount_point(self.top + path, directory=is_directory[path])
+            _bind(source, self.top + path, read_only=read_only)
+
+        # Make the new tree the root of this process.
         os.chdir(self.top)
         _mount(None, ".", flags=_MS_PRIVATE)
         _mount(".", "/", flags=_MS_MOVE)
         os.chroot(".")
         os.makedirs(workdir, exist_ok=True)
 
-    def _make(self, places: list[str], points: dict[str, bool]) -> None:
-        """Mirror `/` and every host directory that lacks a mount point, from the top down, then create the points."""
-        missing = [place for place in places if not os.path.exists(place)]
-        for directory in sorted({"/", *map(_existing, missing)}):
+    def _make_mount_points(self, paths: list[str], is_directory: dict[str, bool]) -> None:
+        """Create the mount points that the host lacks, without changing the host's directories.
+
+        For `/var/data`, both `/` and `/var` are mirrored on a tmpfs, from the top down, and `data` is created there.
+        """
+        missing = [path for path in paths if not os.path.exists(path)]
+        for directory in sorted({"/", *map(_nearest_directory, missing)}):
             _mirror(directory, self.top + directory)
-        for place in missing:
-            _make_point(self.top + place, directory=points[place])
+        for path in missing:
+            _make_mount_point(self.top + path, directory=is_directory[path])
 
 
-def _inside(place: str, points: dict[str, bool]) -> bool:
-    return any(place.startswith(each.rstrip("/") + "/") for each in points if each != "/")
+def _is_below_another(place: str, points: dict[str, bool]) -> bool:
+    """Return whether `place` is below one of the mount points `points`, other than `/`."""
+    return any(place.startswith(point.rstrip("/") + "/") for point in points if point != "/")
 
 
-def _existing(place: str) -> str:
+def _nearest_directory(place: str) -> str:
     """Return the nearest existing directory above a path."""
     while not os.path.isdir(place):
         place = os.path.dirname(place)
     return place
 
 
-def _make_point(place: str, *, directory: bool) -> None:
+def _make_mount_point(place: str, *, directory: bool) -> None:
     if directory:
         os.makedirs(place, exist_ok=True)
     elif not os.path.exists(place):
@@ -255,25 +271,26 @@ def _write(path: str, text: str) -> None:
         file.write(text)
 
 
-def _check(result: int, call: str) -> None:
+def _raise_on_error(result: int, call: str) -> None:
+    """Raise `OSError` with `errno` if a call of libc has failed."""
     if result < 0:
         number = ctypes.get_errno()
         raise OSError(number, f"{call}: {os.strerror(number)}")
 
 
 def _unshare(flags: int) -> None:
-    _check(_libc.unshare(flags), "unshare")
+    _raise_on_error(_libc.unshare(flags), "unshare")
 
 
 def _mount(source: str | None, target: str, fstype: str | None = None, flags: int = 0, data: str | None = None) -> None:
     encoded = [None if text is None else os.fsencode(text) for text in (source, target, fstype, data)]
     result = _libc.mount(encoded[0], encoded[1], encoded[2], ctypes.c_ulong(flags), encoded[3])
-    _check(result, f"mount on {target}")
+    _raise_on_error(result, f"mount on {target}")
 
 
 def _bind(source: str, target: str, *, read_only: bool = False) -> None:
     """Bind `source` with everything mounted below it onto `target`, which must exist and be of the same type."""
     _mount(source, target, flags=_MS_BIND | _MS_REC)
     if read_only:
-        kept = os.statvfs(target).f_flag & _LOCKED_FLAGS
-        _mount(None, target, flags=_MS_REMOUNT | _MS_BIND | _MS_RDONLY | kept)
+        locked_flags = os.statvfs(target).f_flag & _LOCKED_FLAGS
+        _mount(None, target, flags=_MS_REMOUNT | _MS_BIND | _MS_RDONLY | locked_flags)

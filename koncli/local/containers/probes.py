@@ -1,4 +1,8 @@
-"""Startup, readiness and liveness probes of containers."""
+"""Reads and runs the startup, readiness and liveness probes of local containers.
+
+Unlike the kubelet, we try startup and readiness probes after short pauses at first. Otherwise a server that is up after
+one second would hold up the run for a whole `periodSeconds`.
+"""
 
 from __future__ import annotations
 
@@ -26,14 +30,16 @@ PROBES: Final = ("startupProbe", "readinessProbe", "livenessProbe")
 
 @dataclass(frozen=True, slots=True)
 class Probe:
-    """One probe. `failures` and `successes` in a row change the result."""
+    """One probe of a container."""
 
     action: Action
     delay_ms: int
     period_ms: int
     timeout_ms: int
     failures: int
+    """Its `failureThreshold`: the number of failures in a row after which it has failed."""
     successes: int
+    """Its `successThreshold`: the number of successes in a row after which it has succeeded."""
 
     def pauses_ms(self) -> Iterator[int]:
         """Yield the pause before each try until the first success: short at first, then the period."""
@@ -58,6 +64,7 @@ def read_probes(container: Fields, ports: Mapping[str, int]) -> Probes:
 
 
 def _read_probe(fields: Fields, ports: Mapping[str, int]) -> Probe | None:
+    """Parse a probe, with Kubernetes' defaults. Return None if it has no valid action."""
     delay_s, period_s = fields.whole("initialDelaySeconds"), fields.whole("periodSeconds", minimum=1)
     timeout_s, failures = fields.whole("timeoutSeconds", minimum=1), fields.whole("failureThreshold", minimum=1)
     successes = fields.whole("successThreshold", minimum=1)
@@ -98,27 +105,30 @@ class Prober:
         self._say = say
 
     async def run(self) -> str:
-        """Return the reason to stop the container once a startup or liveness probe fails; run until then."""
+        """Probe until a startup or liveness probe fails, and return the reason to stop the container.
+
+        Without a readiness or liveness probe, return an empty string once the container has started.
+        """
         startup = self._probes.startup
         if startup is not None and (why := await self._wait_for_start(startup)):
             return f"did not start in time: {why}"
         self._on_started()
-        following = asyncio.create_task(self._follow_readiness())
+        readiness_task = asyncio.create_task(self._follow_readiness())
         try:
             if self._probes.liveness is not None:
                 async for why in self._results(self._probes.liveness):
                     if why:
                         return f"is not alive any more: {why}"
-            await following
+            await readiness_task
         finally:
-            following.cancel()
-            await asyncio.wait([following])
+            readiness_task.cancel()
+            await asyncio.wait([readiness_task])
         return ""
 
     async def _wait_for_start(self, probe: Probe) -> str:
-        """Probe until the first success; return the last failure once the time for all of them has passed."""
+        """Probe until the first success and return an empty string, or return the last failure when the time is up."""
         await asyncio.sleep(probe.delay_ms / 1000)
-        left_ms, why, report = probe.period_ms * probe.failures, "", _Report(self._say, "startup")
+        left_ms, why, reporter = probe.period_ms * probe.failures, "", _FailureReporter(self._say, "startup")
         for pause_ms in probe.pauses_ms():
             if left_ms <= 0:
                 break
@@ -126,53 +136,54 @@ class Prober:
             left_ms -= pause_ms
             if not (why := await probe.action.perform(self._launcher, probe.timeout_ms)):
                 break
-            report.failed(why)
+            reporter.failed(why)
         return why
 
     async def _follow_readiness(self) -> None:
+        """Call `on_ready` with each change of readiness. A container without the probe is ready at once."""
         probe = self._probes.readiness
         if probe is None:
             self._on_ready(True)  # noqa: FBT003 - a callback
             return
-        known = False
-        async for why in self._results(probe, _Report(self._say, "readiness")):
-            if known == bool(why):
-                known = not why
-                self._on_ready(known)
+        is_ready = False
+        async for why in self._results(probe, _FailureReporter(self._say, "readiness")):
+            if is_ready == bool(why):
+                is_ready = not why
+                self._on_ready(is_ready)
 
-    async def _results(self, probe: Probe, report: _Report | None = None) -> AsyncIterator[str]:
-        """Yield the reason of a failure, or an empty text, whenever enough tries in a row agree.
+    async def _results(self, probe: Probe, reporter: _FailureReporter | None = None) -> AsyncIterator[str]:
+        """Yield the reason of a failure, or an empty string for success, whenever enough tries in a row agree.
 
-        With a `report` the pauses until the first success are short, and failures until then are reported.
+        With a `reporter`, the pauses until the first success are short, and failures until then are reported.
         """
         await asyncio.sleep(probe.delay_ms / 1000)
-        pauses, good, bad = probe.pauses_ms(), 0, 0
+        pauses, successes, failures = probe.pauses_ms(), 0, 0
         while True:
-            await asyncio.sleep((next(pauses) if report else probe.period_ms) / 1000)
+            await asyncio.sleep((next(pauses) if reporter else probe.period_ms) / 1000)
             if why := await probe.action.perform(self._launcher, probe.timeout_ms):
-                good, bad = 0, bad + 1
-                if report is not None:
-                    report.failed(why)
-                if bad >= probe.failures:
+                successes, failures = 0, failures + 1
+                if reporter is not None:
+                    reporter.failed(why)
+                if failures >= probe.failures:
                     yield why
             else:
-                good, bad, report = good + 1, 0, None
-                if good >= probe.successes:
+                successes, failures, reporter = successes + 1, 0, None
+                if successes >= probe.successes:
                     yield ""
 
 
-class _Report:
-    """Reports a probe that has failed for `REPORT_S`, and again each time this has doubled."""
+class _FailureReporter:
+    """Prints a line about a probe that has failed for `REPORT_S`, and again whenever that time has doubled."""
 
     def __init__(self, say: Callable[[str], None], name: str) -> None:
         self._say = say
         self._name = name
         self._begun = time.monotonic()
-        self._after = REPORT_S
+        self._next_report_s = REPORT_S
 
     def failed(self, why: str) -> None:
         """Note a failure."""
-        passed = time.monotonic() - self._begun
-        if passed >= self._after:
-            self._after = 2 * passed
-            self._say(f"still fails its {self._name} probe after {passed:.0f}s: {why}")
+        elapsed_s = time.monotonic() - self._begun
+        if elapsed_s >= self._next_report_s:
+            self._next_report_s = 2 * elapsed_s
+            self._say(f"still fails its {self._name} probe after {elapsed_s:.0f}s: {why}")

@@ -1,7 +1,8 @@
-"""One container as a local process: start it, read its output, signal it, get its exit code.
+"""Runs one container as a local process: starts it, reads its output, signals it, and gets its exit code.
 
-Between the runner and the program runs `isolation.py`. It sets up namespaces, and kills every descendant at the end. It
-ends the container when its pipe to the runner closes, so no process is left however the runner ends.
+The runner does not start the container's program itself, but `isolation.py`, the container's *first process*. That sets
+up Linux namespaces, starts the program, and kills every descendant at the end. It also ends the container when the
+*control pipe* from the runner closes, so no process is left however the runner ends.
 """
 
 from __future__ import annotations
@@ -22,11 +23,12 @@ from koncli.local.containers import isolation
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-_ROOT = Path(__file__).resolve().parents[3]
+_IMPORT_ROOT = Path(__file__).resolve().parents[3]
 _START = (
     "import sys; sys.path.insert(0, sys.argv[1]); "
     "from koncli.local.containers.isolation import main; main(*sys.argv[2:4])"
 )
+"""The Python code that starts the first process. Its arguments are `_IMPORT_ROOT` and two file descriptors."""
 
 LONGEST_LINE = 64 * 1024
 """Bytes after which an unfinished line is printed."""
@@ -37,15 +39,18 @@ _OUTPUT_TIMEOUT_S = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Launch:
-    """A program and its surroundings. `staging` is an empty directory; `mounts` need a mode with namespaces."""
+    """Everything that is needed to start a container: its program and its surroundings."""
 
     argv: Sequence[str]
     env: Mapping[str, str]
     cwd: str
     mode: str = isolation.NONE
+    """The Linux namespaces to use: one of the modes of `isolation`."""
     hostname: str = ""
     mounts: Sequence[isolation.Mount] = ()
+    """The bind mounts. They need a mode with namespaces."""
     staging: str = ""
+    """An empty directory, on which the container's root file system is built."""
     label: str = ""
     """The name that `ps` shows for its first process."""
 
@@ -66,11 +71,13 @@ class Launch:
 
 @dataclass(frozen=True, slots=True)
 class Exit:
-    """The end of a container: the exit code (128 + n for signal n), and `error` if it never started."""
+    """How a container has ended."""
 
     code: int
+    """The exit code, which is 128 + n after signal n."""
     signal: int | None = None
     error: str | None = None
+    """Why the program never started. None if it did."""
 
     def __str__(self) -> str:
         if self.error is not None:
@@ -88,11 +95,16 @@ class Process:
     """A started container. Make it with `start`."""
 
     _process: asyncio.subprocess.Process
+    """The container's first process."""
     _control: int | None
+    """Our end of the control pipe, or None once it is closed. Each byte is a signal; closing it kills the container."""
     _status: int
+    """Our end of the pipe on which the first process reports how the program has ended."""
     _output: int
+    """Our end of the pipe with the container's stdout and stderr."""
     _exit: asyncio.Task[Exit] = field(init=False)
     _terminated: bool = field(init=False, default=False)
+    """True once `stop` has sent TERM."""
 
     @classmethod
     async def start(cls, launch: Launch, on_lines: Callable[[list[str]], None]) -> Process:
@@ -104,10 +116,11 @@ class Process:
         status_read, status_write = os.pipe()
         # With a pipe of asyncio's own, the wait for the process would last until every escaped descendant has ended.
         output_read, output_write = os.pipe()
-        arguments = (str(_ROOT), str(control_read), str(status_write), launch.label)
+        arguments = (str(_IMPORT_ROOT), str(control_read), str(status_write), launch.label)
         try:
             process = await asyncio.create_subprocess_exec(
                 sys.executable,
+                # Ignore the PYTHON… variables and all site packages.
                 *("-E", "-s", "-S", "-c", _START),
                 *arguments,
                 stdin=asyncio.subprocess.DEVNULL,
@@ -164,7 +177,7 @@ class Process:
         return self._exit.result() if done else await self.kill()
 
     async def kill(self) -> Exit:
-        """Kill all processes of the container."""
+        """Kill all processes of the container. The first process does that when the control pipe closes."""
         self._close_control()
         done, _ = await asyncio.wait([self._exit], timeout=processes.KILL_TIMEOUT)
         if not done:  # its first process is stopped or stuck
@@ -178,6 +191,7 @@ class Process:
             self._control = None
 
     async def _finish(self, on_lines: Callable[[list[str]], None]) -> Exit:
+        """Pass on the output until the container has ended, close the pipes, and return the exit."""
         output = asyncio.StreamReader()
         pipe, _ = await asyncio.get_running_loop().connect_read_pipe(
             lambda: asyncio.StreamReaderProtocol(output), os.fdopen(self._output, "rb", buffering=0)
@@ -190,24 +204,26 @@ class Process:
         self._close_control()
         report = _read_report(self._status)
         os.close(self._status)
+        # Without a report, the first process itself was killed.
         return Exit(report["code"], report.get("signal"), report.get("error")) if report else KILLED
 
 
 async def _read_lines(stream: asyncio.StreamReader, on_lines: Callable[[list[str]], None]) -> None:
-    rest = b""
+    """Call `on_lines` with the complete lines of each chunk of output, and at the end with the unfinished line."""
+    unfinished = b""
     while chunk := await stream.read(LONGEST_LINE):
-        *lines, rest = (rest + chunk).split(b"\n")
-        if len(rest) >= LONGEST_LINE:
-            lines.append(rest)
-            rest = b""
+        *lines, unfinished = (unfinished + chunk).split(b"\n")
+        if len(unfinished) >= LONGEST_LINE:
+            lines.append(unfinished)
+            unfinished = b""
         if lines:
-            on_lines([_text(line) for line in lines])
-    if rest:
-        on_lines([_text(rest)])
+            on_lines([_visible_text(line) for line in lines])
+    if unfinished:
+        on_lines([_visible_text(unfinished)])
 
 
-def _text(line: bytes) -> str:
-    """Return a line as a terminal shows it at last: the text after the last carriage return."""
+def _visible_text(line: bytes) -> str:
+    """Return the text after the last carriage return, so that a progress bar shows only its last state."""
     return line.rstrip(b"\r").rpartition(b"\r")[2].decode(errors="replace")
 
 
@@ -217,6 +233,7 @@ def _write_all(fd: int, data: bytes) -> None:
 
 
 def _read_report(fd: int) -> dict[str, Any]:
+    """Return what the first process has written to the status pipe, without blocking. Empty if it wrote nothing."""
     os.set_blocking(fd, False)
     try:
         data = os.read(fd, 65536)
@@ -239,8 +256,8 @@ async def is_allowed(mode: str, folder: Path) -> bool:
     if not processes.LINUX or (mode == isolation.PLAIN and os.geteuid() != 0):
         return False
     volume, stage, target = folder / "volume", folder / "stage", "/konductor-probe"
-    for each in (volume, stage):
-        each.mkdir(parents=True, exist_ok=True)
+    for directory in (volume, stage):
+        directory.mkdir(parents=True, exist_ok=True)
     (volume / "here").touch()
     mounts = [(str(volume), f"{target}/{number}", read_only) for number, read_only in enumerate((False, True))]
     command = ("test", "-e", f"{target}/0/here", "-a", "-e", f"{target}/1/here")

@@ -1,4 +1,7 @@
-"""Parts of a cluster for containers: the names of Services, the service account, and programs that use them."""
+"""Gives local containers what they expect from a cluster: the names of Services, a service account, some programs.
+
+For example, an init container that loops on `nslookup db` would wait for ever without the `nslookup` from here.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ if TYPE_CHECKING:
     from koncli.local.containers.isolation import Mount
 
 HOSTS: Final = "/etc/hosts"
-_ACCOUNT: Final = str(Path(SERVICE_ACCOUNT_NAMESPACE).parent)
+_ACCOUNT_FOLDER: Final = str(Path(SERVICE_ACCOUNT_NAMESPACE).parent)
 PROGRAMS: Final = {
     "nslookup": """\
 # Knows the names of Services, which no name server has here.
@@ -34,19 +37,21 @@ PATH=${{PATH#*:}} exec sysctl "$@"
 test "$(id -u)" != 0 || PATH=${{PATH#*:}} exec chown "$@"
 """,
 }
-"""Programs that init containers often call, and that work differently outside of a cluster."""
+"""Shell scripts, by name, that replace programs which init containers often call. They are templates for
+`str.format`."""
 
 
 class Provided:
-    """The files of one run, in the new directory `folder`. `hosts` is the content of `/etc/hosts`, if not empty."""
+    """Writes these files for one namespace of a run, and says which of them a container needs."""
 
     def __init__(self, folder: Path, namespace: str, hosts: str) -> None:
+        """Write the files into the new directory `folder`. `hosts` is the content of `/etc/hosts`, if not empty."""
         self.programs = folder / "bin"
         """A folder with programs for the beginning of the PATH."""
         self._account = folder / "serviceaccount"
         self._hosts = folder / "hosts" if hosts else None
-        for each in (self.programs, self._account):
-            each.mkdir(parents=True)
+        for directory in (self.programs, self._account):
+            directory.mkdir(parents=True)
         (self._account / "namespace").write_text(namespace, encoding="utf-8")
         if self._hosts is not None:
             self._hosts.write_text(hosts, encoding="utf-8")
@@ -60,8 +65,11 @@ class Provided:
         return (str(self.programs),) if any(name in text for text in argv for name in PROGRAMS) else ()
 
     def mounts(self, argv: Iterable[str], taken: Iterable[str]) -> Iterator[Mount]:
-        """Yield the mounts for a container with this command line. Its own mounts at the paths `taken` stay."""
+        """Yield the read-only mounts for a container with this command line.
+
+        `taken` are the paths of the container's own mounts, which are not replaced.
+        """
         if self._hosts is not None and HOSTS not in taken:
             yield str(self._hosts), HOSTS, True
-        if _ACCOUNT not in taken and any(_ACCOUNT in text for text in argv):
-            yield str(self._account), _ACCOUNT, True
+        if _ACCOUNT_FOLDER not in taken and any(_ACCOUNT_FOLDER in text for text in argv):
+            yield str(self._account), _ACCOUNT_FOLDER, True
