@@ -45,7 +45,8 @@ class Endpoint:
 
     def __str__(self) -> str:
         where = f"{self.host}:{self.port}"
-        return f"GET http{'s' if self.https else ''}://{where}{self.path}" if self.path else where
+        scheme = "https" if self.https else "http"
+        return f"GET {scheme}://{where}{self.path}" if self.path else where
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +64,8 @@ class Action:
 
     async def perform(self, launcher: Launcher, timeout_ms: int | None = None) -> str:
         """Perform the action in at most `timeout_ms`. Return why it failed, or an empty string. Never raises."""
-        seconds = None if timeout_ms is None else (timeout_ms + _SETUP_MS * bool(self.command)) / 1000
+        setup_ms = _SETUP_MS if self.command else 0
+        seconds = None if timeout_ms is None else (timeout_ms + setup_ms) / 1000
         try:
             async with asyncio.timeout(seconds):
                 why = await self._attempt(launcher, seconds)
@@ -100,8 +102,10 @@ def read_action(fields: Fields, ports: Mapping[str, int]) -> Action | None:
         action = Action(sleep_ms=1000 * (sleep.whole("seconds") or 0))
         sleep.done()
     for kind in ("httpGet", "tcpSocket", "grpc"):
-        if kind in fields and (endpoint := _read_endpoint(kind, fields.child(kind), ports)):
-            action = Action(endpoint=endpoint)
+        if kind in fields:
+            endpoint = _read_endpoint(kind, fields.child(kind), ports)
+            if endpoint:
+                action = Action(endpoint=endpoint)
     return action
 
 
@@ -114,7 +118,9 @@ def _read_endpoint(kind: str, fields: Fields, ports: Mapping[str, int]) -> Endpo
     if not port:
         fields.refuse("port", f"{number_or_name!r} is neither a port nor the name of one of the container's ports")
     host = fields.text("host", "127.0.0.1")
-    https, headers, path = False, {}, ""
+    https = False
+    headers = {}
+    path = ""
     if kind == "httpGet":
         https = fields.one_of("scheme", ("HTTP", "HTTPS")) == "HTTPS"
         headers = {header.text("name"): header.text("value") for header in fields.children("httpHeaders")}
@@ -140,7 +146,8 @@ def _request(endpoint: Endpoint, timeout: float | None) -> str:
     """Request the page as the kubelet does: certificates are not verified, and any status below 400 is a success."""
     if endpoint.https:
         context = ssl.create_default_context()
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
         connection: http.client.HTTPConnection = http.client.HTTPSConnection(
             endpoint.host, endpoint.port, timeout=timeout, context=context
         )

@@ -73,7 +73,8 @@ def main(control_fd: str, status_fd: str) -> None:
     """Run one container; never returns. This process's own exit code means nothing: read the status."""
     control, status = _renumber(int(control_fd)), _renumber(int(status_fd))
     try:
-        spec = marshal.loads(_read_exactly(control, int(_read_exactly(control, 8), 16)))
+        spec_size = int(_read_exactly(control, 8), 16)
+        spec = marshal.loads(_read_exactly(control, spec_size))
         mode = spec["mode"]
         os.setsid()
         if has_own_pids(mode):
@@ -222,7 +223,8 @@ class _NewRoot:
         For `/var/data`, both `/` and `/var` are mirrored on a tmpfs, from the top down, and `data` is created there.
         """
         missing = [path for path in paths if not os.path.exists(path)]
-        for directory in sorted({"/", *map(_nearest_directory, missing)}):
+        parents = {_nearest_directory(path) for path in missing}
+        for directory in sorted({"/"} | parents):
             _mirror(directory, self.top + directory)
         for path in missing:
             _make_mount_point(self.top + path, directory=is_directory[path])
@@ -284,7 +286,8 @@ def _unshare(flags: int) -> None:
 
 def _mount(source: str | None, target: str, fstype: str | None = None, flags: int = 0, data: str | None = None) -> None:
     encoded = [None if text is None else os.fsencode(text) for text in (source, target, fstype, data)]
-    result = _libc.mount(encoded[0], encoded[1], encoded[2], ctypes.c_ulong(flags), encoded[3])
+    c_source, c_target, c_fstype, c_data = encoded
+    result = _libc.mount(c_source, c_target, c_fstype, ctypes.c_ulong(flags), c_data)
     _raise_on_error(result, f"mount on {target}")
 
 

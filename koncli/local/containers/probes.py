@@ -65,8 +65,10 @@ def read_probes(container: Fields, ports: Mapping[str, int]) -> Probes:
 
 def _read_probe(fields: Fields, ports: Mapping[str, int]) -> Probe | None:
     """Parse a probe, with Kubernetes' defaults. Return None if it has no valid action."""
-    delay_s, period_s = fields.whole("initialDelaySeconds"), fields.whole("periodSeconds", minimum=1)
-    timeout_s, failures = fields.whole("timeoutSeconds", minimum=1), fields.whole("failureThreshold", minimum=1)
+    delay_s = fields.whole("initialDelaySeconds")
+    period_s = fields.whole("periodSeconds", minimum=1)
+    timeout_s = fields.whole("timeoutSeconds", minimum=1)
+    failures = fields.whole("failureThreshold", minimum=1)
     successes = fields.whole("successThreshold", minimum=1)
     action = read_action(fields, ports)
     fields.ignore("terminationGracePeriodSeconds", note=False)
@@ -110,8 +112,10 @@ class Prober:
         Without a readiness or liveness probe, return an empty string once the container has started.
         """
         startup = self._probes.startup
-        if startup is not None and (why := await self._wait_for_start(startup)):
-            return f"did not start in time: {why}"
+        if startup is not None:
+            why = await self._wait_for_start(startup)
+            if why:
+                return f"did not start in time: {why}"
         self._on_started()
         readiness_task = asyncio.create_task(self._follow_readiness())
         try:
@@ -128,13 +132,17 @@ class Prober:
     async def _wait_for_start(self, probe: Probe) -> str:
         """Probe until the first success and return an empty string, or return the last failure when the time is up."""
         await asyncio.sleep(probe.delay_ms / 1000)
-        left_ms, why, reporter = probe.period_ms * probe.failures, "", _FailureReporter(self._say, "startup")
+        # Count time, not tries: the short first pauses must not use up the `failureThreshold`.
+        left_ms = probe.period_ms * probe.failures
+        why = ""
+        reporter = _FailureReporter(self._say, "startup")
         for pause_ms in probe.pauses_ms():
             if left_ms <= 0:
                 break
             await asyncio.sleep(pause_ms / 1000)
             left_ms -= pause_ms
-            if not (why := await probe.action.perform(self._launcher, probe.timeout_ms)):
+            why = await probe.action.perform(self._launcher, probe.timeout_ms)
+            if not why:
                 break
             reporter.failed(why)
         return why
@@ -147,8 +155,9 @@ class Prober:
             return
         is_ready = False
         async for why in self._results(probe, _FailureReporter(self._say, "readiness")):
-            if is_ready == bool(why):
-                is_ready = not why
+            has_passed = not why
+            if has_passed != is_ready:
+                is_ready = has_passed
                 self._on_ready(is_ready)
 
     async def _results(self, probe: Probe, reporter: _FailureReporter | None = None) -> AsyncIterator[str]:
@@ -157,17 +166,22 @@ class Prober:
         With a `reporter`, the pauses until the first success are short, and failures until then are reported.
         """
         await asyncio.sleep(probe.delay_ms / 1000)
-        pauses, successes, failures = probe.pauses_ms(), 0, 0
+        short_pauses_ms = probe.pauses_ms()
+        successes = failures = 0  # in a row
         while True:
-            await asyncio.sleep((next(pauses) if reporter else probe.period_ms) / 1000)
+            pause_ms = next(short_pauses_ms) if reporter else probe.period_ms
+            await asyncio.sleep(pause_ms / 1000)
             if why := await probe.action.perform(self._launcher, probe.timeout_ms):
-                successes, failures = 0, failures + 1
+                successes = 0
+                failures += 1
                 if reporter is not None:
                     reporter.failed(why)
                 if failures >= probe.failures:
                     yield why
             else:
-                successes, failures, reporter = successes + 1, 0, None
+                successes += 1
+                failures = 0
+                reporter = None  # from now on, keep to the period and report nothing
                 if successes >= probe.successes:
                     yield ""
 

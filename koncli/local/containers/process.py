@@ -255,12 +255,14 @@ async def is_allowed(mode: str, folder: Path) -> bool:
     """Return whether a container in `mode` starts here and sees its volumes, one of them read-only."""
     if not processes.LINUX or (mode == isolation.PLAIN and os.geteuid() != 0):
         return False
-    volume, stage, target = folder / "volume", folder / "stage", "/konductor-probe"
+    volume = folder / "volume"
+    stage = folder / "stage"
+    target = "/konductor-probe"
     for directory in (volume, stage):
         directory.mkdir(parents=True, exist_ok=True)
     (volume / "here").touch()
-    mounts = [(str(volume), f"{target}/{number}", read_only) for number, read_only in enumerate((False, True))]
+    mounts = [(str(volume), f"{target}/0", False), (str(volume), f"{target}/1", True)]
     command = ("test", "-e", f"{target}/0/here", "-a", "-e", f"{target}/1/here")
-    launch = Launch(command, {"PATH": os.defpath}, "/", mode, "probe", mounts, str(stage))
+    launch = Launch(command, {"PATH": os.defpath}, "/", mode, hostname="probe", mounts=mounts, staging=str(stage))
     process = await Process.start(launch, lambda _: None)
     return (await process.wait()).code == 0

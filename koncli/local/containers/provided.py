@@ -62,7 +62,8 @@ class Provided:
 
     def folders(self, argv: Iterable[str]) -> tuple[str, ...]:
         """Return the folder with programs, if a container with this command line may call one."""
-        return (str(self.programs),) if any(name in text for text in argv for name in PROGRAMS) else ()
+        mentions_program = any(name in text for text in argv for name in PROGRAMS)
+        return (str(self.programs),) if mentions_program else ()
 
     def mounts(self, argv: Iterable[str], taken: Iterable[str]) -> Iterator[Mount]:
         """Yield the read-only mounts for a container with this command line.
