@@ -1,4 +1,9 @@
-"""Arrivals and failures in a local run: it reports the same roster to Redis as the controller does."""
+"""Counts the pods of a local run at barriers and wait groups, by the same rules as the controller.
+
+To *arrive* is to be counted at such an object. A *participant* is what counts once there: a Job, an index of a Job, or
+a single pod. An `Attempt` is one pod of a participant. The *roster* of an object says which participants arrive, which
+are still at work, and which have failed.
+"""
 
 from __future__ import annotations
 
@@ -33,29 +38,32 @@ if TYPE_CHECKING:
 
 
 class LocalArrivals:
-    """Reports for the pods of a run, whose `jobs` must be set. Nothing is reported once the run `is_over`."""
+    """Reports the arrivals and failures of a run's pods to Redis. It reports nothing once `is_over` returns True."""
 
     def __init__(
         self, k: AsyncKonductor, namespaces: Namespaces, say: Callable[[str], None], is_over: Callable[[], bool]
     ) -> None:
         self.jobs: Sequence[Job] = ()
+        """The Jobs of the run. The runner sets them before the first report."""
         self._k = k
         self._prefix = namespaces.prefix
         self._say = say
         self._is_over = is_over
-        self._pods: defaultdict[ObjectRef, dict[str, tuple[Attempt, ArrivalTarget]]] = defaultdict(dict)
+        self._attempts: defaultdict[ObjectRef, dict[str, tuple[Attempt, ArrivalTarget]]] = defaultdict(dict)
+        """For each barrier or wait group, the pods that count there, by uid."""
         self._arrived: set[tuple[str, ArrivalTarget]] = set()
-        self._noting = asyncio.Lock()
+        """The arrivals that were sent already, each with the uid of its participant."""
+        self._roster_lock = asyncio.Lock()
 
     async def report(self, pods: Iterable[Pod]) -> None:
-        """Report to the objects of pods that have started or ended, or whose Job has ended."""
+        """Update the barriers and wait groups of these pods. Call it when they start or end, or their Job has ended."""
         objects = {}
         try:
             for attempt in filter(None, (Attempt.of(pod_body(each)) for each in pods if not self._is_over())):
                 for target in attempt.targets:
                     ref = await self._k.driver.run(resolve(attempt.object_of(target), attempt.run))
-                    known = self._pods[ref].get(attempt.uid)
-                    self._pods[ref][attempt.uid] = attempt.after(known[0]) if known else attempt, target
+                    known = self._attempts[ref].get(attempt.uid)
+                    self._attempts[ref][attempt.uid] = attempt.after(known[0]) if known else attempt, target
                     objects[ref] = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
             for ref, keys in objects.items():
                 await self._report(ref, keys)
@@ -64,31 +72,40 @@ class LocalArrivals:
                 self._say(f"arrivals could not be reported: {error}")
 
     async def _report(self, target: ObjectRef, keys: ObjectKeys) -> None:
-        known = {each.spec.uid: jobs.Job.of(job_body(each)) for each in self.jobs}
-        found = roster(self._pods[target].values(), known, Times())
-        for entry in chain(found.done, *found.by_status.values()):
+        """Send the new arrivals of one barrier or wait group, then its roster, and say if it cannot open."""
+        jobs_by_uid = {job.spec.uid: jobs.Job.of(job_body(job)) for job in self.jobs}
+        current = roster(self._attempts[target].values(), jobs_by_uid, Times())
+        for entry in chain(current.done, *current.by_status.values()):
             if entry.is_by_controller and (entry.participant.uid, entry.target) not in self._arrived:
                 self._arrived.add((entry.participant.uid, entry.target))
                 await self._arrive(keys, entry)
-        async with self._noting:  # a roster must not replace a later one
-            found = roster(self._pods[target].values(), known, Times())
-            for pod, own, participant in found.left if keys.kind is Kind.BARRIER else ():
-                await self._k.driver.run(barriers.withdraw(keys, participant, pod.uid if own.on == "gang" else ""))
-            expected = await self._k.driver.run(with_followers(target, found.expected.values()))
-            lost = await self._k.driver.run(pod_arrivals.report(keys, expected, found.unlisted))
-        failures = [row.failure for row in expected if row.failure]
+
+        # Compute the roster again under the lock, so that an older roster cannot replace a newer one in Redis.
+        async with self._roster_lock:
+            current = roster(self._attempts[target].values(), jobs_by_uid, Times())
+            for pod, pod_target, participant in current.left if keys.kind is Kind.BARRIER else ():
+                await self._k.driver.run(
+                    barriers.withdraw(keys, participant, pod.uid if pod_target.on == "gang" else "")
+                )
+            expected = await self._k.driver.run(with_followers(target, current.expected.values()))
+            lost_arrivals = await self._k.driver.run(pod_arrivals.report(keys, expected, current.unlisted))
+
+        # Say if failures keep the object from opening. Work is *superseded* if a mutex's `onConflict` has skipped or
+        # cancelled it in favour of another Job.
+        failures = [participant_state.failure for participant_state in expected if participant_state.failure]
         is_superseded = bool(failures) and await self._k.driver.run(are_superseded(keys.namespace, [target.id]))
         if is_superseded:
             self._say(f"{self._prefix(keys.namespace)}{keys.id} does not open, because its work was superseded")
-        elif lost and (latch := await self._k.driver.run(gated_waiters.latch(keys))):
+        elif lost_arrivals and (latch := await self._k.driver.run(gated_waiters.latch(keys))):
             cause = next((failure.summary for failure in failures if failure.needs_action), "a Job has failed")
             what = "has failed" if latch.phase == "Failed" else "cannot open"
             self._say(f"{self._prefix(keys.namespace)}{keys.id} {what}, because {cause}")
 
     async def _arrive(self, keys: ObjectKeys, entry: Entry) -> None:
+        """Arrive for one participant, and print the result or the error."""
         pod, prefix = entry.pod, self._prefix(keys.namespace)
         try:
-            done = await self._k.driver.run(
+            result = await self._k.driver.run(
                 pod_arrivals.arrive_once(
                     keys, entry.participant, f"pod/{entry.participant.uid}", exist_ms=EXIST_TIMEOUT
                 )
@@ -98,6 +115,6 @@ class LocalArrivals:
         except KonductorError as error:
             self._say(f"pod {prefix}{pod.name} could not arrive at {keys.id}: {error}")
         else:
-            failed = ", but it has failed" if done.phase == "Failed" else ""
-            ended = f"{'job' if pod.is_template else 'pod'} {prefix}{pod.name} has ended"
-            self._say(f"{prefix}{keys.id}: {done.summary}{done.remark}{failed} ({ended})")
+            failure_remark = ", but it has failed" if result.phase == "Failed" else ""
+            cause = f"{'job' if pod.is_template else 'pod'} {prefix}{pod.name} has ended"
+            self._say(f"{prefix}{keys.id}: {result.summary}{result.remark}{failure_remark} ({cause})")

@@ -1,4 +1,7 @@
-"""The pods, Jobs and Deployments of a run as an API server would show them, for the rules that a controller applies."""
+"""Describes the pods, Jobs and Deployments of a local run as an API server would.
+
+The controller's rules read such API objects (*bodies*), so a local run can apply the same rules.
+"""
 
 from __future__ import annotations
 
@@ -19,16 +22,22 @@ if TYPE_CHECKING:
     from koncli.local.workloads.jobs import Job
     from koncli.local.workloads.replicas import Replicas
 
-_ORIGIN: Final = time.time() - time.monotonic()  # noqa: TID251 - API objects have times of the wall clock
+_WALL_CLOCK_OFFSET_S: Final = time.time() - time.monotonic()  # noqa: TID251 - API objects have times of the wall clock
 
 
-def _time(moment: float | None) -> str | None:
-    return None if moment is None else rfc3339(int((_ORIGIN + moment) * 1000))
+def _timestamp(moment: float | None) -> str | None:
+    """Return a moment of the monotonic clock as a timestamp of the API."""
+    return None if moment is None else rfc3339(int((_WALL_CLOCK_OFFSET_S + moment) * 1000))
 
 
 def job_body(job: Job) -> dict[str, Any]:
     """Return a Job."""
-    end = {"type": job.phase, "status": "True", "reason": job.reason, "lastTransitionTime": _time(job.ended)}
+    end_condition = {
+        "type": job.phase,
+        "status": "True",
+        "reason": job.reason,
+        "lastTransitionTime": _timestamp(job.ended),
+    }
     return {
         "metadata": {"name": job.name, "namespace": job.spec.pod.namespace, "uid": job.spec.uid},
         "spec": {
@@ -42,7 +51,7 @@ def job_body(job: Job) -> dict[str, Any]:
             "ready": sum(pod.ready for pod in job.pods),
             "succeeded": job.succeeded,
             "completedIndexes": ",".join(map(str, sorted(job.completed_indexes))),
-            "conditions": [end] if job.phase in {COMPLETE, FAILED} else [],
+            "conditions": [end_condition] if job.phase in {COMPLETE, FAILED} else [],
         },
     }
 
@@ -50,27 +59,32 @@ def job_body(job: Job) -> dict[str, Any]:
 def replicas_body(workload: Replicas) -> dict[str, Any]:
     """Return a Deployment, a StatefulSet or a DaemonSet."""
     wanted, available = workload.spec.replicas, workload.available_replicas
-    pods = sum(pod.ended is None and not pod.stopping for pod in workload.pods)
+    live_pods = sum(pod.ended is None and not pod.stopping for pod in workload.pods)
     if workload.spec.kind == "DaemonSet":
-        counts = {"desiredNumberScheduled": wanted, "updatedNumberScheduled": pods, "numberAvailable": available}
+        counts = {"desiredNumberScheduled": wanted, "updatedNumberScheduled": live_pods, "numberAvailable": available}
         return {"status": counts}
-    counts = {"replicas": pods, "updatedReplicas": pods, "availableReplicas": available, "readyReplicas": available}
+    counts = {
+        "replicas": live_pods,
+        "updatedReplicas": live_pods,
+        "availableReplicas": available,
+        "readyReplicas": available,
+    }
     return {"spec": {"replicas": wanted}, "status": counts}
 
 
 def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
-    """Return a pod."""
+    """Return a pod. `is_bare` leaves out the owner reference."""
     labels = pod.spec.labels
-    job = {"kind": "Job", "name": labels.get(JOB_NAME), "uid": labels[JOB_UID]} if JOB_UID in labels else {}
+    job_owner = {"kind": "Job", "name": labels.get(JOB_NAME), "uid": labels[JOB_UID]} if JOB_UID in labels else {}
     return {
         "metadata": {
             "name": pod.name,
             "namespace": pod.identity.namespace,
             "uid": pod.identity.uid,
             "annotations": _annotations(pod),
-            "ownerReferences": [] if is_bare else [{**pod.identity.owner, **job, "controller": True}],
-            "creationTimestamp": _time(pod.started),
-            "deletionTimestamp": _time(pod.ended or time.monotonic()) if pod.interrupted else None,
+            "ownerReferences": [] if is_bare else [{**pod.identity.owner, **job_owner, "controller": True}],
+            "creationTimestamp": _timestamp(pod.started),
+            "deletionTimestamp": _timestamp(pod.ended or time.monotonic()) if pod.interrupted else None,
         },
         "spec": {
             "restartPolicy": pod.spec.restart_policy,
@@ -79,7 +93,7 @@ def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
         },
         "status": {
             "phase": pod.phase,
-            "conditions": [{"type": "Ready", "status": str(pod.ready), "lastTransitionTime": _time(pod.ended)}],
+            "conditions": [{"type": "Ready", "status": str(pod.ready), "lastTransitionTime": _timestamp(pod.ended)}],
             "initContainerStatuses": [_container_status(pod.containers[container.name]) for container in pod.spec.init],
             "containerStatuses": [_container_status(pod.containers[container.name]) for container in pod.spec.apps],
         },
@@ -87,6 +101,7 @@ def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
 
 
 def _annotations(pod: Pod) -> dict[str, str]:
+    """Return the pod's annotations, with those that the controller would have added by now."""
     annotations = dict(pod.spec.annotations)
     if pod.stop_mark:
         annotations[STOPPED] = pod.stop_mark
@@ -108,10 +123,12 @@ def _container(container: Container) -> dict[str, Any]:
 
 def _container_status(run: ContainerRun) -> dict[str, Any]:
     status = {"name": run.container.name, "restartCount": run.restarts, "ready": run.ready}
-    start = {} if run.started is None else {"startedAt": _time(run.started)}
+    started_at = {} if run.started is None else {"startedAt": _timestamp(run.started)}
     if run.exit is None:  # it is waiting or running
-        return {**status, "state": {run.phase: start}}
-    end = {"terminated": {**start, "exitCode": run.exit.code, "reason": "StartError" if run.exit.error else ""}}
+        return {**status, "state": {run.phase: started_at}}
+    terminated = {
+        "terminated": {**started_at, "exitCode": run.exit.code, "reason": "StartError" if run.exit.error else ""}
+    }
     if run.phase == "backoff":
-        return {**status, "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": end}
-    return {**status, "state": end}
+        return {**status, "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": terminated}
+    return {**status, "state": terminated}

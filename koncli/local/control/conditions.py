@@ -1,4 +1,8 @@
-"""Judges `wait-for` in a local run. No Job is deleted here, so nothing has to remember which Jobs were passed."""
+"""Judges the `wait-for` annotations of pods in a local run.
+
+In a cluster, the controller must remember Jobs that were deleted. A local run deletes no Job, and needs no such
+records.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,8 @@ if TYPE_CHECKING:
     from konductor_core import AsyncKonductor
     from konductor_core.conditions.wait_for import Unmet
 
-_UNJUDGED: Final = "leave this condition out of local runs"
+_LEAVE_OUT: Final = "leave this condition out of local runs"
+"""The advice for a condition that a local run cannot judge."""
 
 
 class LocalWaitForTracker:
@@ -34,12 +39,17 @@ class LocalWaitForTracker:
         self._cluster = cluster
         self._say = say
         self._since_ms: dict[Pod, int] = {}
-        self._noted: set[str] = set()
-        """The namespaces whose note for `koncli explain` lists pods of this run."""
+        """When each pod was first seen waiting, by Redis' clock."""
+        self._listed_namespaces: set[str] = set()
+        """The namespaces for which Redis has a list of this run's waiting pods, for `koncli explain`."""
 
     async def judge(self, state_reader: LocalStateReader) -> None:
-        """Judge all waiting pods once. Call it every heartbeat, or the notes expire. Raises `KonductorError`."""
-        notes: dict[str, list[GatedPod]] = {namespace: [] for namespace in self._noted}
+        """Judge all waiting pods once, and list those that still wait in Redis. Raises `KonductorError`.
+
+        Call it at least once per `HEARTBEAT`, or the lists expire.
+        """
+        # Begin with the namespaces of the last round, so that a list is emptied when its last pod stops waiting.
+        waiting_pods: dict[str, list[GatedPod]] = {namespace: [] for namespace in self._listed_namespaces}
         for pod in list(self._cluster.pods):
             if pod.conditions_met.is_set() or pod.stopping:
                 continue
@@ -54,26 +64,28 @@ class LocalWaitForTracker:
                 continue
             if has_changed(before, pod.unmet):
                 self._say(f"pod {pod.label} waits for {pod.awaited}")
-            notes.setdefault(namespace, []).append(GatedPod(pod.name, self._since_ms[pod], tuple(pod.unmet)))
-        for namespace, pods in notes.items():
+            waiting_pods.setdefault(namespace, []).append(GatedPod(pod.name, self._since_ms[pod], tuple(pod.unmet)))
+        for namespace, pods in waiting_pods.items():
             await self._k.driver.run(gated_pods.publish(namespace, pods))
-        self._noted = {namespace for namespace, pods in notes.items() if pods}
+        self._listed_namespaces = {namespace for namespace, pods in waiting_pods.items() if pods}
         self._cluster.end_if_hopeless()
 
     async def _unmet(self, pod: Pod, state_reader: LocalStateReader) -> list[Unmet]:
+        """Return the conditions of a pod's `wait-for` that are not met now."""
         namespace, requested = pod.identity.namespace, pod.spec.requested
-        key = ObjectRef("Pod", namespace, pod.name)
+        pod_ref = ObjectRef("Pod", namespace, pod.name)
+        # In a condition on a keyed object, the pod's `run` annotation, such as tonight's date, becomes the key.
         conditions = await self._k.driver.run(
-            resolve_and_create_keys(requested.conditions, key, pod.identity.uid, requested.run)
+            resolve_and_create_keys(requested.conditions, pod_ref, pod.identity.uid, requested.run)
         )
         unmet = []
         for condition in conditions:
             target = reference_of(condition, namespace)
             if isinstance(condition, JobSelector):
-                known = {target: await state_reader.of_selector(target, pod)}
+                observed_states = {target: await state_reader.of_selector(target, pod)}
             elif isinstance(condition, StatusField):
-                known = {target: ObservedState("a local run cannot judge a status field", remedy=_UNJUDGED)}
+                observed_states = {target: ObservedState("a local run cannot judge a status field", remedy=_LEAVE_OUT)}
             else:
-                known = await state_reader.of([target], _UNJUDGED)
-            unmet += unmet_conditions([condition], namespace, requested.run, known)
+                observed_states = await state_reader.of([target], _LEAVE_OUT)
+            unmet += unmet_conditions([condition], namespace, requested.run, observed_states)
         return unmet

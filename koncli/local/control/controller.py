@@ -1,4 +1,9 @@
-"""The controller's part in a local run: scheduling gates, and the arrivals and leases of ended pods."""
+"""Does for each pod of a local run what Konductor's controller does for it in a cluster.
+
+It holds the pod back while it has the scheduling gate, stops it if it loses a *lease* (a granted lock or permit), and
+releases its leases when it has ended. It also *arrives* for the pod: it has the pod counted at its barriers and wait
+groups. The *keeper* is the sidecar that renews a pod's leases.
+"""
 
 from __future__ import annotations
 
@@ -28,14 +33,15 @@ if TYPE_CHECKING:
     from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
 
-_GRANT_CHECK_S: Final = 0.25
-"""Seconds between two reads of the state that a pod's keeper writes."""
+_POLL_S: Final = 0.25
+"""Seconds between two checks of a pod, or of the state files that its keeper writes."""
 
 
 class LocalController:
     """Runs pods as a cluster with Konductor's controller does.
 
-    `is_over` tells whether the run has been ended: errors of Redis are not reported then.
+    `is_over` returns whether the run has been ended: errors of Redis are not reported then. With `keep`, the volumes of
+    ended pods are not deleted.
     """
 
     def __init__(
@@ -59,41 +65,44 @@ class LocalController:
         await self._publish(pod)
         await self.arrivals.report([pod])
         await self._schedule(pod)
-        if pod.waited:
+        if pod.waited:  # the history shows what it has waited for
             await self._publish(pod)
-        watching = asyncio.create_task(self._watch_grants(pod))
-        arriving = asyncio.create_task(self._watch_main_containers(pod))
+        lease_task = asyncio.create_task(self._watch_grants(pod))
+        arrival_task = asyncio.create_task(self._watch_main_containers(pod))
         ended = asyncio.Event()
-        starting = asyncio.create_task(self._publish_start(pod, ended))
+        publish_task = asyncio.create_task(self._publish_start(pod, ended))
         try:
             await pod.run()
         finally:
             ended.set()
-        watching.cancel()
-        await arriving
-        await starting  # or its write could replace that of the result
+        lease_task.cancel()
+        await arrival_task
+        await publish_task  # or its write could replace that of the result
         await self._clean_up(pod)
 
     async def _publish(self, pod: Pod) -> None:
-        """Store the pod's origin, times and result for explanations and histories."""
-        seen = pods.Pod.of(pod_body(pod))
-        seen = replace(seen, origin=seen.origin._replace(waited=tuple(pod.waited), is_local=True))
+        """Store the pod's *origin* in Redis: its workload, times and result, which explanations and histories show."""
+        parsed = pods.Pod.of(pod_body(pod))
+        parsed = replace(parsed, origin=parsed.origin._replace(waited=tuple(pod.waited), is_local=True))
         with suppress(Unavailable):  # explanations then guess its Job
-            for namespace, name in seen.names.items():
-                await self._k.driver.run(origins.publish(namespace, {name: seen.origin_in(namespace)}))
+            # A pod has a name as a holder in its own namespace, and one in the namespace of its locks.
+            for namespace, name in parsed.names.items():
+                await self._k.driver.run(origins.publish(namespace, {name: parsed.origin_in(namespace)}))
 
     async def _publish_start(self, pod: Pod, ended: asyncio.Event) -> None:
+        """Publish the pod when its app has started, and again when `early-release: ready` has released its leases."""
         await self._publish_when(lambda: pod.app_started is not None, pod, ended)
         if pod.spec.requested.releases_when_ready:
             await self._publish_when(lambda: pod.has_released, pod, ended)
 
     async def _publish_when(self, is_due: Callable[[], bool], pod: Pod, ended: asyncio.Event) -> None:
+        """Publish the pod once, as soon as `is_due` returns True, unless it has `ended` before."""
         while not ended.is_set():
             if is_due():
                 await self._publish(pod)
                 return
             with suppress(TimeoutError):
-                async with asyncio.timeout(_GRANT_CHECK_S):
+                async with asyncio.timeout(_POLL_S):
                     await ended.wait()
 
     async def _schedule(self, pod: Pod) -> None:
@@ -107,17 +116,20 @@ class LocalController:
         stopping.cancel()
         while not waiting.done():  # before Python 3.12, `wait_for` may swallow a cancellation
             waiting.cancel()
-            await asyncio.wait({waiting}, timeout=_GRANT_CHECK_S)
+            await asyncio.wait({waiting}, timeout=_POLL_S)
         pod.gated = False
         if not waiting.cancelled() and (why := waiting.result()):
             self._say(f"pod {pod.label} is never scheduled: {why}")
             await pod.fail(f"SchedulingGated: {why}")
 
     async def _wait(self, pod: Pod) -> str:
-        """Return the reason why the pod cannot be scheduled, or an empty text once it can."""
+        """Wait for the pod's `wait-for` conditions, and then for each object that its scheduling gate waits for.
+
+        Return an empty string once the pod can be scheduled, or the reason why it never can.
+        """
         timeout_ms = pod.spec.requested.conditions_timeout_ms
         try:
-            # Without a least time, a very short timeout would fail a pod before its first judgement.
+            # Wait at least a second, or a very short timeout would fail a pod before its conditions were first judged.
             async with asyncio.timeout(None if timeout_ms is None else max(timeout_ms / 1000, 1)):
                 await pod.until_conditions_met()
         except TimeoutError:
@@ -127,6 +139,7 @@ class LocalController:
             timeout = None if wait.timeout_ms is None else wait.timeout_ms / 1000
             try:
                 holder = {"holder": pod.name} if wait.kind is Kind.BARRIER else {}
+                # For a keyed object, the pod's `run` annotation is the default key.
                 ref = await k.driver.run(resolve(wait.ref(k.namespace), pod.spec.requested.run))
                 await getattr(k, wait.kind.key)(ref.name, key=ref.key or None).wait(timeout, **holder)
             except KonductorError as error:
@@ -134,20 +147,20 @@ class LocalController:
         return ""
 
     async def _watch_main_containers(self, pod: Pod) -> None:
-        """Arrive for a pod whose main containers have succeeded while a helper runs on."""
-        runs = [pod.containers.get(name) for name in pod.spec.requested.main_containers]
-        while runs and pod.ended is None:
-            if all(run and run.succeeded for run in runs):
+        """Arrive for a pod once its main containers (annotation `main-container`) succeed, even if others run on."""
+        main_states = [pod.containers.get(name) for name in pod.spec.requested.main_containers]
+        while main_states and pod.ended is None:
+            if all(state and state.succeeded for state in main_states):
                 await self.arrivals.report([pod])
                 return
-            await asyncio.sleep(_GRANT_CHECK_S)
+            await asyncio.sleep(_POLL_S)
 
     async def _watch_grants(self, pod: Pod) -> None:
         """When the pod has lost a lease, delete it or signal its containers, as `on-lost` says."""
         if pod.spec.requested.on_lost == "continue":
             return
         while True:
-            await asyncio.sleep(_GRANT_CHECK_S)
+            await asyncio.sleep(_POLL_S)
             folder = pod.shared(VOLUME_NAME)
             if folder is not None and (lost := await asyncio.to_thread(_lost_grant, folder)):
                 break
@@ -158,7 +171,7 @@ class LocalController:
             self._say(f"pod {pod.label} has lost {lost}: its containers get TERM")
             pod.terminate()
         while not (stop := stop_after_loss(pods.Pod.of(pod_body(pod)))):  # noqa: ASYNC110 - its keeper may end first
-            await asyncio.sleep(_GRANT_CHECK_S)
+            await asyncio.sleep(_POLL_S)
         self._say(f"pod {pod.label} has lost {lost}: it is deleted")
         await pod.evict(stop)
 
@@ -178,7 +191,10 @@ class LocalController:
 
 
 def _lost_grant(folder: Path) -> str:
-    """Return the grant that the pod's keeper has marked as lost, such as `semaphore-load`; empty if there is none."""
+    """Return a lease that the pod's keeper has marked as lost, such as `semaphore-load`; empty if there is none.
+
+    `folder` is the volume that the keeper shares with the app. It has a file `state` for each lease.
+    """
     grants = folder / "grants"
     lost = (each.parent for each in sorted(grants.rglob("state")) if each.read_text(encoding="utf-8").strip() == "lost")
     return next((str(each.relative_to(grants)) for each in lost), "")

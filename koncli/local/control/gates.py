@@ -1,4 +1,7 @@
-"""Evaluation of gates in a local run."""
+"""Evaluates Gates in a local run, as the controller does in a cluster: a Gate opens once its conditions are met.
+
+A *keyed* Gate has an independent copy for each *key*, such as a date. Each copy is evaluated by itself.
+"""
 
 from __future__ import annotations
 
@@ -22,15 +25,17 @@ if TYPE_CHECKING:
     from koncli.local.pipeline import LocalCluster
     from konductor_core import AsyncKonductor
 
-_BY_HAND: Final = "open the gate with koncli gate open"
+_OPEN_BY_HAND: Final = "open the gate with koncli gate open"
+"""The advice for a condition that a local run cannot judge."""
 _BATCH_S: Final = 0.05
 """Seconds between two evaluations of gates, so that simultaneous changes are evaluated together."""
 
 
 class GateLoop:
-    """Evaluates the gates of the run's namespaces, and then the `conditions` of its pods.
+    """Evaluates the Gates of the run's namespaces, and then the `wait-for` conditions of its pods.
 
-    Gates of a custom resource belong to a controller, and those in `existing` must not change.
+    It leaves two sorts of Gates alone. Those of a custom resource belong to a controller, and those in `existing` were
+    in Redis before the run and must not change.
     """
 
     def __init__(
@@ -59,23 +64,27 @@ class GateLoop:
                 await self._conditions.judge(state_reader)
             except Unavailable:
                 state_reader.due_ms = round(RETRY_S * 1000)
+            # Sleep until something changes, or until time alone may change a result.
             waiting = asyncio.create_task(self._wake.wait())
             await asyncio.wait({waiting}, timeout=state_reader.due_ms / 1000)
             waiting.cancel()
             await asyncio.sleep(_BATCH_S)
 
     async def _evaluate(self, gate: ObjectRef, state_reader: LocalStateReader) -> None:
+        """Evaluate a Gate, or each of its keys, if it still waits and no custom resource owns it."""
         with contextlib.suppress(NotFound):
             status: GateStatus = await state_reader.read(gate)
             handle = self._k.in_namespace(gate.namespace).gate(gate.name)
-            for each in (await handle.keys(KEYS)).statuses if status.spec.keyed else (status,):
-                if isinstance(each, GateStatus) and each.verdict == "Waiting" and each.owner == "cli":
-                    await self._judge(each, state_reader)
+            for copy in (await handle.keys(KEYS)).statuses if status.spec.keyed else (status,):
+                if isinstance(copy, GateStatus) and copy.verdict == "Waiting" and copy.owner == "cli":
+                    await self._evaluate_one(copy, state_reader)
 
-    async def _judge(self, status: GateStatus, state_reader: LocalStateReader) -> None:
+    async def _evaluate_one(self, status: GateStatus, state_reader: LocalStateReader) -> None:
+        """Judge one Gate or key. Store the verdict if it has changed, or a waiter has asked for an evaluation."""
+        # In this spec, a condition that names a keyed object without a key has the key of this Gate.
         spec = await self._k.driver.run(gates.in_run(status))
-        known = await state_reader.of(references(spec, status.namespace), _BY_HAND)
-        verdict = judge(spec, status.namespace, known, status.checks)
+        observed_states = await state_reader.of(references(spec, status.namespace), _OPEN_BY_HAND)
+        verdict = judge(spec, status.namespace, observed_states, status.checks)
         if is_news(status, verdict):
             keys = ObjectKeys(status.namespace, Kind.GATE, status.name, status.key)
             await self._k.driver.run(gates.evaluate(keys, status.epoch, status.spec, verdict))

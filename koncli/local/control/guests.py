@@ -1,4 +1,8 @@
-"""Invitations in a local run: Redis grants permits only to the guests that a Namespace document lists."""
+"""Tells the Redis of a local run which namespaces may use the locks of another one.
+
+Such a namespace is a *guest*, and the namespace with the locks is its *host*. Redis grants permits only to the guests
+that the host's Namespace document lists.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class GuestLists:
-    """Keeps the guests of the `declared` namespaces in Redis."""
+    """Keeps the lists of guests in Redis. `declared` has the Namespace document of each host."""
 
     def __init__(self, k: AsyncKonductor, declared: Mapping[str, Document]) -> None:
         self._k = k
@@ -27,12 +31,12 @@ class GuestLists:
 
     async def note(self) -> None:
         """Write the lists. Raises `Unavailable` without Redis."""
-        for host, part in self._declared.items():
-            await self._k.driver.run(note_guests(host, listed(part.shared_with)))
+        for host, document in self._declared.items():
+            await self._k.driver.run(note_guests(host, listed(document.shared_with)))
 
     async def run(self) -> None:
         """Write the lists again before they expire, until cancelled."""
         while True:
             await asyncio.sleep(HEARTBEAT / SECOND)
-            with contextlib.suppress(Unavailable):  # the run says so
+            with contextlib.suppress(Unavailable):  # the run reports that elsewhere
                 await self.note()

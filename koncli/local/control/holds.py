@@ -1,4 +1,9 @@
-"""The controller's part in a local run: holds are renewed and ended, and pods that must stop are deleted."""
+"""Renews and ends the holds of a local run, and deletes pods that must give up their locks, as the controller does.
+
+A *hold* is a lock of `hold-until`. It belongs to a whole Job or pipeline instead of one pod, and lasts until that Job
+ends or a barrier opens. A pod must give up its locks if `onConflict: Replace` or `maxHold` asks it to stop, or if it
+cannot start within its `start-timeout`.
+"""
 
 from __future__ import annotations
 
@@ -30,20 +35,26 @@ _INTERVAL_S: Final = 0.25
 
 
 class HoldLoop:
-    """Looks at the holds and the holders of a run. `may_stop` tells if any object may ask a holder to stop."""
+    """Checks the holds of a run, and the pods that have locks, several times a second.
+
+    `may_stop` is true if any object may ask a holder to stop. Otherwise objects are read only for pods that cannot
+    start.
+    """
 
     def __init__(self, k: AsyncKonductor, cluster: LocalCluster, say: Callable[[str], None], *, may_stop: bool) -> None:
         self._k = k
         self._cluster = cluster
         self._say = say
         self._may_stop = may_stop
-        self._known: dict[str, dict[str, TendedHold]] = {}
+        self._holds: dict[str, dict[str, TendedHold]] = {}
+        """The holds in Redis, by namespace and holder name."""
         self._tending = asyncio.Lock()
-        self._starts: dict[Pod, decisions.FailedStart] = {}
+        self._failed_starts: dict[Pod, decisions.FailedStart] = {}
         self._deleting: dict[Pod, asyncio.Task[None]] = {}
+        """The pods that this loop has deleted, each with the task that stops it."""
 
     async def run(self) -> None:
-        """Look until cancelled."""
+        """Check holds and holders until cancelled."""
         while True:
             await asyncio.sleep(_INTERVAL_S)
             with suppress(Unavailable):  # the pods report that Redis is away
@@ -53,66 +64,73 @@ class HoldLoop:
 
     async def tend(self, *, is_over: bool = False) -> None:
         """Renew the holds of the run's pods, or end them. All of them end if the run `is_over`."""
-        async with self._tending:  # the run can end during a look, and both calls change the known holds
+        async with self._tending:  # the runner's last call can overlap with the loop's, and both change `_holds`
             await self._tend(is_over=is_over)
 
     async def _tend(self, *, is_over: bool) -> None:
-        asking = [pod for pod in self._cluster.pods if pod.spec.requested.hold_until]
-        homes = {pod.identity.namespace for pod in asking}
-        for namespace in {pod.spec.requested.acquire_namespace or pod.identity.namespace for pod in asking}:
-            known = self._known.setdefault(namespace, {})
-            await self._k.driver.run(holds.list_holds(namespace, known))
-            for hold in [each for each in known.values() if each.seen]:
+        holding_pods = [pod for pod in self._cluster.pods if pod.spec.requested.hold_until]
+        pod_namespaces = {pod.identity.namespace for pod in holding_pods}
+        for namespace in {pod.spec.requested.acquire_namespace or pod.identity.namespace for pod in holding_pods}:
+            by_holder = self._holds.setdefault(namespace, {})
+            await self._k.driver.run(holds.list_holds(namespace, by_holder))
+            # `seen` has the objects of a hold, and `end` is the Job or the barrier that ends it.
+            for hold in [hold for hold in by_holder.values() if hold.seen]:
                 end = HoldEnd.of(hold.holder, namespace)
-                if end and end.ref.namespace in homes and self._is_ours(end, asking):
+                if end and end.ref.namespace in pod_namespaces and self._is_ours(end, holding_pods):
                     await self._k.driver.run(holds.renew(hold))
                     verdict = await self._judge(hold, end)
-                    if is_over and verdict != "Opened":  # the run's last pod may just have opened the barrier
+                    # Every hold ends with the run. Keep the reason "Opened": the last pod may just have arrived.
+                    if is_over and verdict != "Opened":
                         verdict = "Unknown"
                     await self._k.driver.run(holds.conclude(hold, verdict))
 
-    def _is_ours(self, end: HoldEnd, asking: Sequence[Pod]) -> bool:
-        """Tell if a hold is one of this run. An external Redis may have others."""
-        if end.uid:
+    def _is_ours(self, end: HoldEnd, holding_pods: Sequence[Pod]) -> bool:
+        """Return whether a hold belongs to this run. An external Redis may have others."""
+        if end.uid:  # a Job ends the hold, and this is the beginning of its uid
             return any(job.spec.uid.startswith(end.uid) for job in self._cluster.jobs)
-        return any(pod.spec.requested.hold_until == end.ref.id for pod in asking)
+        return any(pod.spec.requested.hold_until == end.ref.id for pod in holding_pods)
 
     async def _judge(self, hold: TendedHold, end: HoldEnd) -> Verdict:
-        if not end.uid:
+        """Return "keep", or the reason why a hold ends."""
+        if not end.uid:  # a barrier ends the hold
             return await self._k.driver.run(superseded.judge_hold(hold, end.ref))
-        running = (jobs.Job.of(job_body(job)) for job in self._cluster.jobs if job.ended is None)
-        return "keep" if any(decisions.keeps_hold(job, end) for job in running) else "JobEnded"
+        running_jobs = (jobs.Job.of(job_body(job)) for job in self._cluster.jobs if job.ended is None)
+        return "keep" if any(decisions.keeps_hold(job, end) for job in running_jobs) else "JobEnded"
 
     async def _judge_holders(self) -> None:
         """Delete the pods that are asked to stop, and those that keep permits from others and cannot start."""
         statuses: dict[ObjectRef, PermitStatus] = {}
         for pod in [pod for pod in self._cluster.pods if pod.spec.requested.acquires and not pod.stopping]:
-            seen, now = pods.Pod.of(pod_body(pod)), asyncio.get_running_loop().time()
-            for ref in set(seen.acquires) - statuses.keys():
-                if seen.containers.stuck or self._may_stop:
+            parsed, now = pods.Pod.of(pod_body(pod)), asyncio.get_running_loop().time()
+            for ref in set(parsed.acquires) - statuses.keys():
+                if parsed.containers.stuck or self._may_stop:
                     keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
                     with suppress(NotFound, InvalidInput):  # the pod reports a missing object or a wrong key
                         statuses[ref] = await self._k.driver.run(READERS[keys.kind](keys))
-            held = decisions.held_by(seen, statuses.values())
-            for status in held:
-                if stop := decisions.stop_if_asked(seen, status, status.spec.to_dict()):
+            held_statuses = decisions.held_by(parsed, statuses.values())
+            for status in held_statuses:
+                if stop := decisions.stop_if_asked(parsed, status, status.spec.to_dict()):
                     self._evict(pod, stop, stop.cause)
             # During each attempt to start, a local container counts as running. That must not restart the timeout.
-            if seen.containers.stuck and (start := decisions.follow_start(self._starts.get(pod), seen, now)):
-                self._starts[pod], verdict = decisions.judge_start(start, held, now)
+            if parsed.containers.stuck and (start := decisions.follow_start(self._failed_starts.get(pod), parsed, now)):
+                self._failed_starts[pod], verdict = decisions.judge_start(start, held_statuses, now)
                 if verdict.action == "delete":
-                    await self._give_way(self._starts[pod])
+                    await self._evict_unstarted(self._failed_starts[pod])
 
-    async def _give_way(self, start: decisions.FailedStart) -> None:
-        """Delete a pod that cannot start, with those that share its fate."""
-        stuck = {pod: pods.Pod.of(pod_body(pod)) for pod in self._starts if not pod.stopping}
-        for pod, seen in stuck.items():
-            if decisions.goes_with(start.pod, seen):
+    async def _evict_unstarted(self, start: decisions.FailedStart) -> None:
+        """Delete a pod that cannot start, and the other pods of its hold that cannot start either.
+
+        If they went one at a time, each would leave the hold to the next.
+        """
+        candidates = {pod: pods.Pod.of(pod_body(pod)) for pod in self._failed_starts if not pod.stopping}
+        for pod, parsed in candidates.items():
+            if decisions.goes_with(start.pod, parsed):
                 self._evict(pod, decisions.START_TIMED_OUT, "keeps permits from others and cannot start")
-                if decisions.has_never_run(seen):
-                    await self._k.driver.run(holds.note_unstarted(seen.acquires, seen.hold, seen.uid))
+                if decisions.has_never_run(parsed):
+                    await self._k.driver.run(holds.note_unstarted(parsed.acquires, parsed.hold, parsed.uid))
 
     def _evict(self, pod: Pod, stop: decisions.Stop | None, why: str) -> None:
+        """Begin to delete a pod, unless that has begun already. `why` continues the sentence "pod NAME …"."""
         if stop and pod not in self._deleting:
             self._say(f"pod {pod.label} {why}: it is deleted")
             self._deleting[pod] = asyncio.create_task(pod.evict(stop))

@@ -1,4 +1,8 @@
-"""The objects of a local run: created before it, cleared of ended pods, and read at its end."""
+"""Manages the objects of a local run in Redis: its resources of Konductor's kinds, such as a Mutex or a Barrier.
+
+It creates them, follows their statuses, releases the *leases* (granted locks and permits) of ended pods, and deletes
+them after the run.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,8 @@ RETRY_S: Final = 1.0
 """Pause after an error of Redis."""
 _CLOSING_TIMEOUT_S: Final = 5.0
 KEYS: Final = 1_000
-"""Keys of one object that are read together."""
+"""The most keys that are read of one keyed object. A *key* is an independent copy of the object, such as one per
+table."""
 
 
 class RunObjects:
@@ -33,7 +38,7 @@ class RunObjects:
         self.namespaces = documents.namespaces
         self._client = client
         self._documents = documents
-        self._used = documents.used_namespaces
+        self._used_namespaces = documents.used_namespaces
         self._created: list[ObjectRef] = []
         self._followers = [self._follower(namespace) for namespace in self.namespaces.names]
         self._on_change: Callable[[Status], None] = lambda _: None
@@ -49,15 +54,15 @@ class RunObjects:
         Unless `use_existing` is set, raises `Denied` if an object that the run will change exists already.
         """
         self.existing = set() if use_existing else set(self._listed())
-        if touched := sorted(self.existing & self._documents.changed):
+        if conflicts := sorted(self.existing & self._documents.changed):
             places = " and ".join(
-                f"{', '.join(ref.id for ref in touched if ref.namespace == namespace)} in namespace {namespace}"
-                for namespace in sorted({ref.namespace for ref in touched})
+                f"{', '.join(ref.id for ref in conflicts if ref.namespace == namespace)} in namespace {namespace}"
+                for namespace in sorted({ref.namespace for ref in conflicts})
             )
-            other = "Redis" if len(self._used) > 1 else "namespace with -n"
+            alternative = "Redis" if len(self._used_namespaces) > 1 else "namespace with -n"
             raise Denied(
                 f"{places} of {self._client.settings.redis.display} would be changed by this run",
-                hint=f"choose another {other}, or allow the change with --use-existing",
+                hint=f"choose another {alternative}, or allow the change with --use-existing",
             )
         lines = []
         for ref, manifest in self._documents.objects_by_ref.items():
@@ -69,12 +74,16 @@ class RunObjects:
         return lines
 
     def follow(self, on_change: Callable[[Status], None], on_nudge: Callable[[], None]) -> None:
-        """Keep `statuses` up to date in a thread for each namespace, which calls `on_change` with each new one.
+        """Keep `statuses` up to date in a thread for each namespace, which calls `on_change` with each new status.
 
-        It calls `on_nudge` when any object of its namespace changes, and when such a change may have been missed.
+        The thread calls `on_nudge` when any object of its namespace changes, and when such a change may have been
+        missed.
         """
         self._on_change = on_change
-        self._threads = [threading.Thread(target=_run, args=(each, on_nudge), daemon=True) for each in self._followers]
+        self._threads = [
+            threading.Thread(target=_follow_until_stopped, args=(follower, on_nudge), daemon=True)
+            for follower in self._followers
+        ]
         for thread in self._threads:
             thread.start()
 
@@ -108,13 +117,15 @@ class RunObjects:
             self._handle(ref).delete()
 
     def _listed(self) -> list[ObjectRef]:
+        """Return all objects that Redis has in the namespaces that the run uses, also those of others."""
         return [
             ObjectRef(kind, namespace, name)
-            for namespace in self._used
+            for namespace in self._used_namespaces
             for kind, name in self._client.in_namespace(namespace).objects()
         ]
 
     def _follower(self, namespace: str) -> Follower:
+        """Return a `Follower` that reads the manifests' objects of one namespace, and no others, when they change."""
         return Follower(
             self._client.in_namespace(namespace),
             lambda: [(Kind(ref.kind), ref.name) for ref in self.statuses if ref.namespace == namespace],
@@ -133,10 +144,12 @@ class RunObjects:
         return status.next_change_ms
 
     def _handle(self, ref: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own class
+        """Return the client's handle of an object, such as `client.mutex(name)`."""
         return getattr(self._client.in_namespace(ref.namespace), ref.kind.lower())(ref.name, key=ref.key or None)
 
 
-def _run(follower: Follower, on_nudge: Callable[[], None]) -> None:
+def _follow_until_stopped(follower: Follower, on_nudge: Callable[[], None]) -> None:
+    """Run a follower in this thread, and begin again after an error of Redis."""
     while not follower.stopped.is_set():
         with contextlib.suppress(Unavailable):
             for changed in follower.rounds():

@@ -1,4 +1,8 @@
-"""The states of the objects that conditions name in a local run."""
+"""Reads the states of the objects that the conditions of Gates and of `wait-for` name, in a local run.
+
+Konductor's objects are read from Redis. Workloads and Services come from the run itself, in the form that an API server
+would give them. A *remedy* is the advice that is shown for an object that a local run cannot judge.
+"""
 
 from __future__ import annotations
 
@@ -36,32 +40,35 @@ if TYPE_CHECKING:
 
 
 class LocalStateReader:
-    """Reads for one round of evaluations. After `due_ms`, time alone may have changed what was read."""
+    """Reads and caches states for one round of evaluations."""
 
     def __init__(self, k: AsyncKonductor, cluster: LocalCluster) -> None:
         self._k = k
         self._cluster = cluster
         self.due_ms = HEARTBEAT
+        """Milliseconds until the next round is due, because time alone may change what was read, as by a timeout."""
         self._observed_states: dict[tuple[ObjectRef, str], ObservedState | None] = {}
+        """The cache, by object and remedy. None stands for an object that does not exist."""
 
     async def of(self, targets: Iterable[ObjectRef], remedy: str) -> dict[ObjectRef, ObservedState]:
         """Return the states of the objects that exist. `remedy` is for those that a local run cannot judge."""
-        known = {}
+        states = {}
         for target in targets:
             if (target, remedy) not in self._observed_states:  # many pods may wait for one Job
                 self._observed_states[target, remedy] = await self._observed_state(target, remedy)
             if observed_state := self._observed_states[target, remedy]:
-                known[target] = observed_state
-        return known
+                states[target] = observed_state
+        return states
 
     async def of_selector(self, selector: ObjectRef, pod: Pod) -> ObservedState:
         """Return the state of the Jobs that a selector names for a pod. Its own Job is never among them."""
         run = pod.spec.requested.run
-        others = [job.spec for job in self._cluster.jobs if pod not in job.pods]
-        specs = [spec for spec in others if spec.pod.namespace == selector.namespace]
+        other_jobs = [job.spec for job in self._cluster.jobs if pod not in job.pods]
+        specs = [spec for spec in other_jobs if spec.pod.namespace == selector.namespace]
         selected = [selector._replace(name=spec.name) for spec in specs if selects(selector.name, spec.labels)]
-        jobs = await self.of(selected, "")
-        counted = {ref.name: job for ref, job in jobs.items() if is_of_run(job.run, run, is_selected=True)}
+        job_states = await self.of(selected, "")
+        # A Job counts only if its `run` annotation, such as tonight's date, fits that of the pod.
+        counted = {ref.name: job for ref, job in job_states.items() if is_of_run(job.run, run, is_selected=True)}
         return selection_state(counted, run)
 
     async def _observed_state(self, reference: ObjectRef, remedy: str) -> ObservedState | None:
@@ -80,6 +87,7 @@ class LocalStateReader:
             return ObservedState(str(error))
 
     async def _workload_state(self, reference: ObjectRef) -> ObservedState | None:
+        """Return the state of a Job, a Deployment or the like, or a pod. None if the run has no such workload."""
         body = _body(self._cluster, reference)
         if body is None:
             return None
@@ -95,7 +103,7 @@ class LocalStateReader:
         """Read a Konductor object, and note when time changes it. Raises `NotFound`."""
         keys = ObjectKeys(reference.namespace, Kind(reference.kind), reference.name, reference.key)
         status: Status = await self._k.driver.run(snapshots.read_summary(keys))
-        if status.next_change_ms >= 0:
+        if status.next_change_ms >= 0:  # negative if time alone does not change it
             self.due_ms = min(self.due_ms, status.next_change_ms)
         return status
 
@@ -108,18 +116,19 @@ def _service_state(cluster: LocalCluster, reference: ObjectRef, remedy: str) -> 
     try:
         service = KubeObject(body)
         pods = [pod for pod in cluster.pods if pod.spec.namespace == reference.namespace]
-        ready = sum(pod.ready and not pod.stopping and service.selects(pod.spec.labels) for pod in pods)
+        ready_count = sum(pod.ready and not pod.stopping and service.selects(pod.spec.labels) for pod in pods)
     except InvalidInput as error:
         return ObservedState(str(error))
+    # The Service's own body may settle its state. If not, its endpoints decide.
     if (observed_state := service_state(body)) != NO_ENDPOINTS:
         return observed_state
     if not service.spec.get("selector"):
         return ObservedState("a local run cannot judge a Service without a selector", remedy=remedy)
-    return endpoints_state(ready)
+    return endpoints_state(ready_count)
 
 
 def _body(cluster: LocalCluster, reference: ObjectRef) -> Mapping[str, Any] | None:
-    """Return a workload of the run as the API server would, with the fields that gates read."""
+    """Return a workload of the run as the API server would, with the fields that conditions read; None if absent."""
     named = reference.namespace, reference.name
     if reference.kind == "Job":
         return next((job_body(each) for each in cluster.jobs if (each.spec.pod.namespace, each.name) == named), None)
