@@ -59,17 +59,28 @@ class LocalArrivals:
         """Update the barriers and wait groups of these pods. Call it when they start or end, or their Job has ended."""
         objects = {}
         try:
-            for attempt in filter(None, (Attempt.of(pod_body(each)) for each in pods if not self._is_over())):
+            for pod in pods:
+                attempt = None if self._is_over() else Attempt.of(pod_body(pod))
+                if not attempt:
+                    continue
                 for target in attempt.targets:
                     ref = await self._k.driver.run(resolve(attempt.object_of(target), attempt.run))
-                    known = self._attempts[ref].get(attempt.uid)
-                    self._attempts[ref][attempt.uid] = attempt.after(known[0]) if known else attempt, target
+                    self._remember(ref, attempt, target)
                     objects[ref] = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
             for ref, keys in objects.items():
                 await self._report(ref, keys)
         except KonductorError as error:
             if not self._is_over():
                 self._say(f"arrivals could not be reported: {error}")
+
+    def _remember(self, ref: ObjectRef, attempt: Attempt, target: ArrivalTarget) -> None:
+        """Store a pod's state, merged with its last one: a later deletion does not change how it has ended."""
+        attempts = self._attempts[ref]
+        if attempt.uid in attempts:
+            earlier, _ = attempts[attempt.uid]
+            attempts[attempt.uid] = attempt.after(earlier), target
+        else:
+            attempts[attempt.uid] = attempt, target
 
     async def _report(self, target: ObjectRef, keys: ObjectKeys) -> None:
         """Send the new arrivals of one barrier or wait group, then its roster, and say if it cannot open."""
@@ -96,9 +107,12 @@ class LocalArrivals:
         is_superseded = bool(failures) and await self._k.driver.run(are_superseded(keys.namespace, [target.id]))
         if is_superseded:
             self._say(f"{self._prefix(keys.namespace)}{keys.id} does not open, because its work was superseded")
-        elif lost_arrivals and (latch := await self._k.driver.run(gated_waiters.latch(keys))):
+            return
+        if not lost_arrivals:
+            return
+        if status := await self._k.driver.run(gated_waiters.latch(keys)):
             cause = next((failure.summary for failure in failures if failure.needs_action), "a Job has failed")
-            what = "has failed" if latch.phase == "Failed" else "cannot open"
+            what = "has failed" if status.phase == "Failed" else "cannot open"
             self._say(f"{self._prefix(keys.namespace)}{keys.id} {what}, because {cause}")
 
     async def _arrive(self, keys: ObjectKeys, entry: Entry) -> None:
@@ -116,5 +130,6 @@ class LocalArrivals:
             self._say(f"pod {prefix}{pod.name} could not arrive at {keys.id}: {error}")
         else:
             failure_remark = ", but it has failed" if result.phase == "Failed" else ""
-            cause = f"{'job' if pod.is_template else 'pod'} {prefix}{pod.name} has ended"
+            kind = "job" if pod.is_template else "pod"
+            cause = f"{kind} {prefix}{pod.name} has ended"
             self._say(f"{prefix}{keys.id}: {result.summary}{result.remark}{failure_remark} ({cause})")

@@ -53,7 +53,9 @@ class LocalWaitForTracker:
         for pod in list(self._cluster.pods):
             if pod.conditions_met.is_set() or pod.stopping:
                 continue
-            namespace, before, unmet = pod.identity.namespace, pod.unmet, await self._unmet(pod, state_reader)
+            namespace = pod.identity.namespace
+            before = pod.unmet
+            unmet = await self._unmet(pod, state_reader)
             if has_changed(before, unmet):
                 now_ms = await self._k.driver.run(dirty_set.now_ms(namespace))
                 pod.waited += ended_waits(before, unmet, namespace, now_ms)

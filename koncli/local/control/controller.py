@@ -118,7 +118,9 @@ class LocalController:
             waiting.cancel()
             await asyncio.wait({waiting}, timeout=_POLL_S)
         pod.gated = False
-        if not waiting.cancelled() and (why := waiting.result()):
+        if waiting.cancelled():  # the pod is being deleted
+            return
+        if why := waiting.result():
             self._say(f"pod {pod.label} is never scheduled: {why}")
             await pod.fail(f"SchedulingGated: {why}")
 
@@ -141,7 +143,8 @@ class LocalController:
                 holder = {"holder": pod.name} if wait.kind is Kind.BARRIER else {}
                 # For a keyed object, the pod's `run` annotation is the default key.
                 ref = await k.driver.run(resolve(wait.ref(k.namespace), pod.spec.requested.run))
-                await getattr(k, wait.kind.key)(ref.name, key=ref.key or None).wait(timeout, **holder)
+                handle = getattr(k, wait.kind.key)(ref.name, key=ref.key or None)  # such as `k.barrier(name)`
+                await handle.wait(timeout, **holder)
             except KonductorError as error:
                 return error.message
         return ""
@@ -159,15 +162,12 @@ class LocalController:
         """When the pod has lost a lease, delete it or signal its containers, as `on-lost` says."""
         if pod.spec.requested.on_lost == "continue":
             return
-        while True:
-            await asyncio.sleep(_POLL_S)
-            folder = pod.shared(VOLUME_NAME)
-            if folder is not None and (lost := await asyncio.to_thread(_lost_grant, folder)):
-                break
-        if pods.Pod.of(pod_body(pod)).lease_use.has_released:
+        lost = await _until_grant_lost(pod)
+        if pods.Pod.of(pod_body(pod)).lease_use.has_released:  # it needs its leases no more
             return
         pod.stop_mark = pod.stop_mark or LEASE_LOST
         if not stop_after_loss(pods.Pod.of(pod_body(pod))):
+            # In a cluster, the keeper sends this signal. Local containers cannot signal each other.
             self._say(f"pod {pod.label} has lost {lost}: its containers get TERM")
             pod.terminate()
         while not (stop := stop_after_loss(pods.Pod.of(pod_body(pod)))):  # noqa: ASYNC110 - its keeper may end first
@@ -190,11 +190,24 @@ class LocalController:
             await asyncio.to_thread(pod.remove_volumes)
 
 
+async def _until_grant_lost(pod: Pod) -> str:
+    """Wait until the pod's keeper marks a lease as lost, and return the name of that lease."""
+    while True:
+        await asyncio.sleep(_POLL_S)
+        folder = pod.shared(VOLUME_NAME)
+        if folder is not None:
+            lost = await asyncio.to_thread(_lost_grant, folder)
+            if lost:
+                return lost
+
+
 def _lost_grant(folder: Path) -> str:
     """Return a lease that the pod's keeper has marked as lost, such as `semaphore-load`; empty if there is none.
 
     `folder` is the volume that the keeper shares with the app. It has a file `state` for each lease.
     """
     grants = folder / "grants"
-    lost = (each.parent for each in sorted(grants.rglob("state")) if each.read_text(encoding="utf-8").strip() == "lost")
-    return next((str(each.relative_to(grants)) for each in lost), "")
+    for state_file in sorted(grants.rglob("state")):
+        if state_file.read_text(encoding="utf-8").strip() == "lost":
+            return str(state_file.parent.relative_to(grants))
+    return ""

@@ -75,7 +75,8 @@ class GateLoop:
         with contextlib.suppress(NotFound):
             status: GateStatus = await state_reader.read(gate)
             handle = self._k.in_namespace(gate.namespace).gate(gate.name)
-            for copy in (await handle.keys(KEYS)).statuses if status.spec.keyed else (status,):
+            copies = (await handle.keys(KEYS)).statuses if status.spec.keyed else (status,)
+            for copy in copies:
                 if isinstance(copy, GateStatus) and copy.verdict == "Waiting" and copy.owner == "cli":
                     await self._evaluate_one(copy, state_reader)
 

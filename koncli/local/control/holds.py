@@ -101,18 +101,28 @@ class HoldLoop:
         """Delete the pods that are asked to stop, and those that keep permits from others and cannot start."""
         statuses: dict[ObjectRef, PermitStatus] = {}
         for pod in [pod for pod in self._cluster.pods if pod.spec.requested.acquires and not pod.stopping]:
-            parsed, now = pods.Pod.of(pod_body(pod)), asyncio.get_running_loop().time()
+            parsed = pods.Pod.of(pod_body(pod))
+            now = asyncio.get_running_loop().time()
+            cannot_start = bool(parsed.containers.stuck)
+
+            # Read the pod's objects, each once for all pods.
             for ref in set(parsed.acquires) - statuses.keys():
-                if parsed.containers.stuck or self._may_stop:
+                if cannot_start or self._may_stop:
                     keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
                     with suppress(NotFound, InvalidInput):  # the pod reports a missing object or a wrong key
                         statuses[ref] = await self._k.driver.run(READERS[keys.kind](keys))
+
+            # Delete the pod if `onConflict: Replace` or `maxHold` asks it to stop.
             held_statuses = decisions.held_by(parsed, statuses.values())
             for status in held_statuses:
                 if stop := decisions.stop_if_asked(parsed, status, status.spec.to_dict()):
                     self._evict(pod, stop, stop.cause)
-            # During each attempt to start, a local container counts as running. That must not restart the timeout.
-            if parsed.containers.stuck and (start := decisions.follow_start(self._failed_starts.get(pod), parsed, now)):
+
+            # Delete the pod after its `start-timeout`. During each attempt to start, a local container counts as
+            # running. That must not restart the timeout, so `_failed_starts` is left as it is then.
+            if not cannot_start:
+                continue
+            if start := decisions.follow_start(self._failed_starts.get(pod), parsed, now):
                 self._failed_starts[pod], verdict = decisions.judge_start(start, held_statuses, now)
                 if verdict.action == "delete":
                     await self._evict_unstarted(self._failed_starts[pod])

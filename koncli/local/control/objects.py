@@ -90,15 +90,15 @@ class RunObjects:
     def release(self, uid: str) -> list[str]:
         """Release the leases that the ended pod with this uid still holds; return a line for each."""
         lines = []
-        for listed in self._listed():
+        for object_ref in self._listed():
             with contextlib.suppress(NotFound):  # deleted since it was listed
-                status = self._handle(listed).status()
-                found = (status, *(self._handle(listed).keys(KEYS).statuses if status.spec.keyed else ()))
-                for ref, holders in [(each.ref, getattr(each, "holders", ())) for each in found]:
+                for status in self._statuses_with_keys(object_ref):
+                    ref = status.ref
                     keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
-                    for lease in [each for each in holders if any(user.uid == uid for user in each.users)]:
-                        self._client.driver.run(reclaim(keys, lease.holder, lease.token, uid))
-                        lines.append(f"{self.namespaces.label(ref)}: released what {lease.holder} still held")
+                    for lease in getattr(status, "holders", ()):  # not every kind has holders
+                        if any(user.uid == uid for user in lease.users):
+                            self._client.driver.run(reclaim(keys, lease.holder, lease.token, uid))
+                            lines.append(f"{self.namespaces.label(ref)}: released what {lease.holder} still held")
         return lines
 
     def refresh(self) -> None:
@@ -113,8 +113,9 @@ class RunObjects:
             follower.stopped.set()
         for thread in self._threads:
             thread.join(_CLOSING_TIMEOUT_S)
-        for ref in self._created if delete else ():
-            self._handle(ref).delete()
+        if delete:
+            for ref in self._created:
+                self._handle(ref).delete()
 
     def _listed(self) -> list[ObjectRef]:
         """Return all objects that Redis has in the namespaces that the run uses, also those of others."""
@@ -123,6 +124,12 @@ class RunObjects:
             for namespace in self._used_namespaces
             for kind, name in self._client.in_namespace(namespace).objects()
         ]
+
+    def _statuses_with_keys(self, ref: ObjectRef) -> list[Status]:
+        """Return the status of an object and, if it is keyed, those of its keys. Raises `NotFound`."""
+        status = self._handle(ref).status()
+        key_statuses = self._handle(ref).keys(KEYS).statuses if status.spec.keyed else ()
+        return [status, *key_statuses]
 
     def _follower(self, namespace: str) -> Follower:
         """Return a `Follower` that reads the manifests' objects of one namespace, and no others, when they change."""

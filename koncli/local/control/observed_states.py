@@ -91,13 +91,16 @@ class LocalStateReader:
         body = _body(self._cluster, reference)
         if body is None:
             return None
-        pods: list[Attempt] = []
+        # For a Job, the state also depends on its pods, and has its `run` annotation.
+        attempts: list[Attempt] = []
         run = ""
         for job in self._cluster.jobs:
             if ObjectRef("Job", job.spec.pod.namespace, job.name) == reference:
-                pods += filter(None, (Attempt.read(pod_body(pod)) for pod in job.pods))
+                job_attempts = [Attempt.read(pod_body(pod)) for pod in job.pods]
+                attempts += [attempt for attempt in job_attempts if attempt]
                 run = job.spec.pod.requested.run  # unlike the template, it has `--run` and the variables' values
-        return replace(await self._k.driver.run(workload_state(reference.kind, body, pods)), run=run)
+        state = await self._k.driver.run(workload_state(reference.kind, body, attempts))
+        return replace(state, run=run)
 
     async def read(self, reference: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own status
         """Read a Konductor object, and note when time changes it. Raises `NotFound`."""
@@ -129,13 +132,18 @@ def _service_state(cluster: LocalCluster, reference: ObjectRef, remedy: str) -> 
 
 def _body(cluster: LocalCluster, reference: ObjectRef) -> Mapping[str, Any] | None:
     """Return a workload of the run as the API server would, with the fields that conditions read; None if absent."""
-    named = reference.namespace, reference.name
+    namespace_and_name = reference.namespace, reference.name
     if reference.kind == "Job":
-        return next((job_body(each) for each in cluster.jobs if (each.spec.pod.namespace, each.name) == named), None)
+        for job in cluster.jobs:
+            if (job.spec.pod.namespace, job.name) == namespace_and_name:
+                return job_body(job)
+        return None
     if reference.kind != "Pod":
         for workload in cluster.replicas:
             if ObjectRef(workload.spec.kind, workload.spec.pod.namespace, workload.name) == reference:
                 return replicas_body(workload)
         return None
-    pod = next((each for each in cluster.pods if (each.spec.namespace, each.name) == named), None)
-    return None if pod is None else pod_body(pod, is_bare=pod in cluster.bare)
+    for pod in cluster.pods:
+        if (pod.spec.namespace, pod.name) == namespace_and_name:
+            return pod_body(pod, is_bare=pod in cluster.bare)
+    return None
