@@ -20,7 +20,7 @@ from koncli.local.pods.values import Identity
 from koncli.local.workloads.endings import Ending, WorkloadState, is_final
 from koncli.local.workloads.jobs import Job
 from koncli.local.workloads.replicas import SHORTEST_READY_MS, Replicas
-from koncli.local.workloads.snapshots import work_of
+from koncli.local.workloads.snapshots import workload_state_of
 from konductor_core.explain.live.sentences import not_met
 
 if TYPE_CHECKING:
@@ -127,7 +127,7 @@ class LocalCluster:
         states = []
         workloads: tuple[Job | Replicas | Pod, ...] = (*self.jobs, *self.replicas, *self.bare)
         for workload in workloads:
-            state = work_of(workload, self.services)
+            state = workload_state_of(workload, self.services)
             if workload in self._ends:
                 state = state._replace(is_done=True, has_failed=self._ends[workload] is not None)
             states.append(state)

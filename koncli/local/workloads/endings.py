@@ -1,4 +1,11 @@
-"""Decides when a run that cannot complete is over. Pure."""
+"""Decides when a local run that cannot complete is over. Does no I/O.
+
+Suppose that the Job `fetch` has failed. A Job with `wait-for: job/fetch` can never start, and the run must not wait for
+it. But a clean-up with `wait-for: job/fetch=Finished` can start, and the run must let it finish.
+
+A condition is awaited *in vain* if it will never be met. A workload is *stuck* if each of its pods awaits a condition
+in vain. A workload is *endless* if its pods always restart, like those of a Deployment.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +25,7 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 _MET_BY_FAILURE: Final = frozenset({FINISHED, "Failed"})
+"""The awaited states that a failed workload is in."""
 
 
 class WorkloadState(NamedTuple):
@@ -25,12 +33,13 @@ class WorkloadState(NamedTuple):
 
     ref: ObjectRef
     conditions: Collection[Condition]
-    """Those in the `wait-for` of its pods."""
+    """The conditions in the `wait-for` of its pods."""
     unmet: Sequence[Sequence[Unmet]]
     """The unmet conditions of each of its pods that has not ended."""
     labels: Mapping[str, str]
-    """Those of a Job."""
+    """The labels of a Job. Empty for other kinds."""
     run: str = ""
+    """The `run` annotation of its pods, such as tonight's date. It limits the Jobs that a selector names."""
     services: Collection[ObjectRef] = ()
     """The Services that select its pods."""
     is_done: bool = False
@@ -42,82 +51,105 @@ class WorkloadState(NamedTuple):
 
 
 def is_final(unmet: Unmet) -> bool:
-    """Tell if a workload has ended in another state than the awaited one. A failed gate can still be reset."""
+    """Return whether the awaited object is a workload that has ended in another state than the awaited one.
+
+    Other objects are never final: a failed Gate can still be reset.
+    """
     return unmet.outlook == "failed" and unmet.check.type in WORKLOADS
 
 
 class Ending:
-    """Tells whether a run in which something has gone wrong has anything left to wait for."""
+    """Finds out whether a run in which something has gone wrong has anything left to wait for."""
 
-    def __init__(self, works: Sequence[WorkloadState]) -> None:
-        self._works = {work.ref: work for work in works}
-        self.stuck = self._stuck()
+    def __init__(self, workloads: Sequence[WorkloadState]) -> None:
+        self._workloads = {workload.ref: workload for workload in workloads}
+        self.stuck = self._find_stuck()
         """The workloads that can no longer start, each with a condition that will not be met."""
 
     @property
     def is_over(self) -> bool:
-        """True if all that the run waits for is stuck. After a failure, it waits only for the Jobs that await that."""
-        remaining = [work for work in self._works.values() if not work.is_done and work.ref not in self.stuck]
-        if affected := self._behind_failures():
-            return not any(self._awaits_failure(work, affected) for work in remaining)
+        """True if the run has nothing left to wait for.
+
+        After a failure, it waits only for workloads that await that failure, such as a clean-up. Without a failure, it
+        is over if some workloads are stuck and all others are done.
+        """
+        remaining = [
+            workload for workload in self._workloads.values() if not workload.is_done and workload.ref not in self.stuck
+        ]
+        if affected := self._affected_by_failures():
+            return not any(self._awaits_failure(workload, affected) for workload in remaining)
         return bool(self.stuck) and not remaining
 
-    def _stuck(self) -> dict[ObjectRef, Unmet]:
-        # We begin with all that wait and take out those that may start, so that a cycle of waits stays in.
-        suspects = [work.ref for work in self._works.values() if work.unmet and not work.is_done]
+    def _find_stuck(self) -> dict[ObjectRef, Unmet]:
+        """Return the stuck workloads, each with a condition that it awaits in vain."""
+        # Assume that all waiting workloads are stuck, and take out those that may start, until nothing changes. In
+        # this way, workloads that wait for each other in a cycle stay in.
+        suspects = [workload.ref for workload in self._workloads.values() if workload.unmet and not workload.is_done]
         while True:
             stuck, assumed = {}, set(suspects)
-            for work in (self._works[ref] for ref in suspects):
-                in_vain = [[unmet for unmet in pod if self._is_in_vain(work, unmet, assumed)] for pod in work.unmet]
+            for workload in (self._workloads[ref] for ref in suspects):
+                in_vain = [
+                    [unmet for unmet in pod if self._is_in_vain(workload, unmet, assumed)] for pod in workload.unmet
+                ]
                 if all(in_vain):
-                    stuck[work.ref] = in_vain[0][0]
+                    stuck[workload.ref] = in_vain[0][0]
                 else:
-                    assumed.remove(work.ref)
+                    assumed.remove(workload.ref)
             if len(stuck) == len(suspects):
                 return stuck
             suspects = list(stuck)
 
-    def _is_in_vain(self, waiter: WorkloadState, unmet: Unmet, stuck: Collection[ObjectRef]) -> bool:
+    def _is_in_vain(self, dependent: WorkloadState, unmet: Unmet, stuck: Collection[ObjectRef]) -> bool:
+        """Return whether a condition of `dependent` will never be met, assuming that those in `stuck` never start."""
         target = unmet.check.ref
-        awaited = self._awaited(waiter, target)
-        if target.kind == "Service":
-            return all(work.ref in stuck or work.has_failed for work in awaited)
+        awaited = self._awaited(dependent, target)
+        if target.kind == "Service":  # one workload behind it is enough to give it an endpoint
+            return all(workload.ref in stuck or workload.has_failed for workload in awaited)
         if target.kind not in WORKLOADS:  # a person or another process may change the resource
             return False
         if unmet.outlook == "absent":
             return target.kind != "Pod"  # nothing but pods is created after the start
-        if is_final(unmet) or any(work.is_endless and work.has_failed for work in awaited):
+        if is_final(unmet) or any(workload.is_endless and workload.has_failed for workload in awaited):
             return True
+        # A stuck workload with a time limit will fail, and that meets `=Finished` and `=Failed`.
         accepts_failure = unmet.check.state in _MET_BY_FAILURE
-        return any(work.ref in stuck and not (accepts_failure and work.has_time_limit) for work in awaited)
+        return any(workload.ref in stuck and not (accepts_failure and workload.has_time_limit) for workload in awaited)
 
-    def _behind_failures(self) -> set[ObjectRef]:
+    def _affected_by_failures(self) -> set[ObjectRef]:
         """Return the workloads that have failed, and those that wait for one of them, directly or not."""
-        affected = {work.ref for work in self._works.values() if work.has_failed}
+        affected = {workload.ref for workload in self._workloads.values() if workload.has_failed}
+        # Repeat until a round adds nothing.
         count = 0
         while count != len(affected):
             count = len(affected)
-            for work in self._works.values():
-                if any(self._names_one_of(work, condition, affected) for condition in work.conditions):
-                    affected.add(work.ref)
+            for workload in self._workloads.values():
+                if any(self._names_one_of(workload, condition, affected) for condition in workload.conditions):
+                    affected.add(workload.ref)
         return affected
 
-    def _awaits_failure(self, waiter: WorkloadState, affected: Collection[ObjectRef]) -> bool:
-        conditions = [condition for condition in waiter.conditions if condition.wanted in _MET_BY_FAILURE]
-        return not waiter.is_endless and any(self._names_one_of(waiter, each, affected) for each in conditions)
+    def _awaits_failure(self, dependent: WorkloadState, affected: Collection[ObjectRef]) -> bool:
+        """Return whether `dependent` can end, and waits for one of `affected` with `=Finished` or `=Failed`."""
+        conditions = [condition for condition in dependent.conditions if condition.wanted in _MET_BY_FAILURE]
+        return not dependent.is_endless and any(
+            self._names_one_of(dependent, condition, affected) for condition in conditions
+        )
 
-    def _names_one_of(self, waiter: WorkloadState, condition: Condition, refs: Collection[ObjectRef]) -> bool:
-        return any(work.ref in refs for work in self._awaited(waiter, reference_of(condition, waiter.ref.namespace)))
+    def _names_one_of(self, dependent: WorkloadState, condition: Condition, refs: Collection[ObjectRef]) -> bool:
+        """Return whether a condition of `dependent` stands for one of the workloads `refs`."""
+        return any(
+            workload.ref in refs
+            for workload in self._awaited(dependent, reference_of(condition, dependent.ref.namespace))
+        )
 
-    def _awaited(self, waiter: WorkloadState, target: ObjectRef) -> list[WorkloadState]:
+    def _awaited(self, dependent: WorkloadState, target: ObjectRef) -> list[WorkloadState]:
         """Return the workloads that the name, the Service or the selector of a condition stands for."""
         if target.kind == "Service":
-            return [work for work in self._works.values() if target in work.services]
+            return [workload for workload in self._workloads.values() if target in workload.services]
         if not is_selector(target.name):
-            return [self._works[target]] if target in self._works else []
+            return [self._workloads[target]] if target in self._workloads else []
         return [
             job
-            for job in self._works.values()
-            if job is not waiter and (job.ref.kind, job.ref.namespace) == ("Job", target.namespace)
-            if selects(target.name, job.labels) and is_of_run(job.run, waiter.run, is_selected=True)
+            for job in self._workloads.values()
+            if job is not dependent and (job.ref.kind, job.ref.namespace) == ("Job", target.namespace)
+            if selects(target.name, job.labels) and is_of_run(job.run, dependent.run, is_selected=True)
         ]

@@ -1,4 +1,4 @@
-"""Jobs: their specs, and the counting of their pods as by the Job controller."""
+"""Reads Jobs and runs them in a local run. It starts, counts and replaces their pods as the Job controller does."""
 
 from __future__ import annotations
 
@@ -21,64 +21,70 @@ if TYPE_CHECKING:
 
 COMPLETE: Final = "Complete"
 
-_SILENT: Final = ("manualSelector", "podReplacementPolicy", "selector", "template", "ttlSecondsAfterFinished")
+_SILENTLY_IGNORED: Final = ("manualSelector", "podReplacementPolicy", "selector", "template", "ttlSecondsAfterFinished")
 _UNLIMITED: Final = 2**31 - 1
+"""Kubernetes' default for `backoffLimit` in a Job with `backoffLimitPerIndex`."""
 
 
 @dataclass(frozen=True, slots=True)
 class FailureRule:
-    """One rule of a `podFailurePolicy`. An empty `container` means any."""
+    """One rule of a `podFailurePolicy`."""
 
     action: str
     codes: ExitCodes
     container: str = ""
+    """The container whose exit code counts. Empty for any container."""
 
     def applies(self, exits: Mapping[str, int]) -> bool:
-        """Return whether a failed pod with these exit codes meets the rule; container → exit code."""
+        """Return whether a failed pod meets the rule. `exits` has its exit codes by container."""
         return any(self.codes.match(code) for name, code in exits.items() if self.container in ("", name))
 
 
 @dataclass(frozen=True, slots=True)
 class SuccessRule:
-    """One rule of a `successPolicy`: `count` of the `indexes` have succeeded. None means all."""
+    """One rule of a `successPolicy`."""
 
     indexes: frozenset[int] | None
+    """The `succeededIndexes`: the indexes that count. None if all count."""
     count: int | None
+    """The `succeededCount`: how many of them must succeed. None if all of them must."""
 
     def applies(self, succeeded: set[int]) -> bool:
         """Return whether these indexes are enough."""
-        found = succeeded if self.indexes is None else succeeded & self.indexes
-        return len(found) >= (len(self.indexes or ()) if self.count is None else self.count)
+        counted = succeeded if self.indexes is None else succeeded & self.indexes
+        return len(counted) >= (len(self.indexes or ()) if self.count is None else self.count)
 
 
 @dataclass(frozen=True, slots=True)
 class JobSpec:
-    """One Job. Without `completions` it is a work queue: complete after a success, once no pod is left.
-
-    `deadline_ms` counts from its start. `index_limit` limits the failures of each index, `max_failed` the number of
-    indexes that fail; None means no limit. `pod_at` returns the pod of an index, with its values for the variables
-    in the `annotations` of the template. `labels` are the Job's own.
-    """
+    """What a local run reads from the manifest of a Job."""
 
     name: str
     uid: str
     pod: PodSpec
     completions: int | None
+    """None for a work queue, which is complete once a pod has succeeded and no pod is left."""
     parallelism: int
     backoff_limit: int
     deadline_ms: int | None
+    """The `activeDeadlineSeconds`, counted from the Job's start."""
     indexed: bool
     index_limit: int | None = None
+    """The `backoffLimitPerIndex`. None means no limit."""
     max_failed: int | None = None
+    """The `maxFailedIndexes`. None means no limit."""
     failure_rules: tuple[FailureRule, ...] = ()
     success_rules: tuple[SuccessRule, ...] = ()
     annotations: Mapping[str, str] = field(default_factory=dict)
+    """The annotations of the pod template, before their variables are replaced."""
     labels: Mapping[str, str] = field(default_factory=dict)
+    """The Job's own labels."""
     pod_at: Callable[[int], PodSpec] | None = None
+    """Returns the pod of an index, with that index's values for the variables in the annotations."""
 
 
 def read_job(document: Fields, template: Fields, name: str, uid: str) -> JobSpec:
-    """Parse a Job document; `template` is its pod template, prepared already."""
+    """Parse a Job document. `template` is its pod template, into which Konductor's containers are injected already."""
     spec = document.child("spec")
     document.metadata()
     parallelism = spec.whole("parallelism")
@@ -93,9 +99,9 @@ def read_job(document: Fields, template: Fields, name: str, uid: str) -> JobSpec
         spec.refuse("completions", "an Indexed Job needs it")
     if completions is None and parallelism is None:
         completions = 1
-    for each in ("backoffLimitPerIndex", "successPolicy"):
-        if each in spec and not indexed:
-            spec.refuse(each, "needs completionMode: Indexed")
+    for indexed_only_field in ("backoffLimitPerIndex", "successPolicy"):
+        if indexed_only_field in spec and not indexed:
+            spec.refuse(indexed_only_field, "needs completionMode: Indexed")
     if backoff_limit is None:
         backoff_limit = 6 if index_limit is None else _UNLIMITED
     # "" marks that there is no default: the API server refuses a Job without restartPolicy.
@@ -115,7 +121,7 @@ def read_job(document: Fields, template: Fields, name: str, uid: str) -> JobSpec
         success_rules=tuple(_read_success_rules(spec)),
     )
     spec.ignore("suspend", "managedBy")  # a queue such as Kueue would resume the Job; none runs here
-    spec.ignore(*_SILENT, note=False)
+    spec.ignore(*_SILENTLY_IGNORED, note=False)
     spec.done()
     return job
 
@@ -143,7 +149,7 @@ def _read_success_rules(spec: Fields) -> Iterator[SuccessRule]:
         indexes = None
         if given:
             try:
-                indexes = frozenset(_indexes(given))
+                indexes = frozenset(_parse_indexes(given))
             except ValueError:
                 rule.refuse("succeededIndexes", f"{given!r} is not a list of indexes such as 0,2-4")
         yield SuccessRule(indexes, rule.whole("succeededCount"))
@@ -151,7 +157,8 @@ def _read_success_rules(spec: Fields) -> Iterator[SuccessRule]:
     policy.done()
 
 
-def _indexes(text: str) -> Iterator[int]:
+def _parse_indexes(text: str) -> Iterator[int]:
+    """Yield the indexes of a text such as `0,2-4`. Raises `ValueError`."""
     for part in text.split(","):
         first, _, last = part.partition("-")
         yield from range(int(first), int(last or first) + 1)
@@ -169,17 +176,20 @@ class JobProgress:
     _failures: Counter[int] = field(default_factory=Counter)
     """Failures by index, with `backoffLimitPerIndex`."""
     _reason: str = ""
-    """The reason of a failure that no count decides."""
+    """Set once a `FailJob` rule has failed the Job, whatever the counts are."""
 
     def record(self, *, success: bool, index: int | None = None, exits: Mapping[str, int] | None = None) -> str:
-        """Count a pod that has ended, with the exit codes of its containers; return a remark about the count."""
+        """Count a pod that has ended. For a failed pod, return a remark such as `failure 2 of 7`.
+
+        `exits` has the pod's exit codes by container.
+        """
         if success:
             if index is None or index not in self.done_indexes:
                 self.succeeded += 1
             if index is not None:
                 self.done_indexes.add(index)
             return ""
-        rule = next((each for each in self.spec.failure_rules if each.applies(exits or {})), None)
+        rule = next((rule for rule in self.spec.failure_rules if rule.applies(exits or {})), None)
         action = rule.action if rule else "Count"
         if action == "Ignore":
             return "ignored by podFailurePolicy"
@@ -198,22 +208,25 @@ class JobProgress:
         return self.failed if self.spec.index_limit is None or index is None else self._failures[index]
 
     def wanted(self, active: Collection[int | None], delayed: Collection[int | None] = ()) -> list[int | None]:
-        """Return the indexes of the pods to start now, given those that run or back off."""
-        room = self.spec.parallelism - len(active)
-        if self.spec.completions is None:
-            return [None] * room if not self.succeeded else []
+        """Return an index for each pod to start now. `active` are those of running pods, `delayed` those in backoff."""
+        free_slots = self.spec.parallelism - len(active)
+        if self.spec.completions is None:  # a work queue starts no pod after the first success
+            return [None] * free_slots if not self.succeeded else []
         if not self.spec.indexed:
-            return [None] * max(0, min(room, self.spec.completions - self.succeeded - len(active)))
-        unfit = {*self.done_indexes, *self.failed_indexes, *active, *delayed}
-        free = [index for index in range(self.spec.completions) if index not in unfit]
-        return list(free[: max(0, room)])
+            return [None] * max(0, min(free_slots, self.spec.completions - self.succeeded - len(active)))
+        excluded = {*self.done_indexes, *self.failed_indexes, *active, *delayed}
+        startable = [index for index in range(self.spec.completions) if index not in excluded]
+        return list(startable[: max(0, free_slots)])
 
     def verdict(self, active: int, restarts: int = 0) -> tuple[str, str] | None:
-        """Return (`Complete` or `Failed`, reason) once decided; `restarts` is the sum over the `active` pods."""
+        """Return the Job's phase (`Complete` or `Failed`) and its reason, or None while it goes on.
+
+        `active` is the number of running pods, and `restarts` the sum of their containers' restarts.
+        """
         limit, completions = self.spec.backoff_limit, self.spec.completions
         if self._reason:
             return FAILED, self._reason
-        if self.failed > limit or (self._restarts_count and restarts and restarts >= limit):
+        if self.failed > limit or (self._counts_restarts and restarts and restarts >= limit):
             return FAILED, "BackoffLimitExceeded"
         if self.spec.max_failed is not None and len(self.failed_indexes) > self.spec.max_failed:
             return FAILED, "MaxFailedIndexesExceeded"
@@ -226,7 +239,8 @@ class JobProgress:
         return (COMPLETE, "") if self.succeeded >= completions else None
 
     @property
-    def _restarts_count(self) -> bool:
+    def _counts_restarts(self) -> bool:
+        """True if restarts of containers count against the `backoffLimit`."""
         return self.spec.pod.restart_policy == "OnFailure"
 
 
@@ -246,8 +260,8 @@ class Job(PodOwner):
         self.spec = spec
         self._progress = JobProgress(spec)
         self._make_pod = make_pod
-        self._delays: dict[int | None, float] = {}
-        """Index → the moment until which it is not started again; None is for all."""
+        self._backoff_until: dict[int | None, float] = {}
+        """For each index, the moment until which no pod is started for it. The key None delays all pods."""
 
     @property
     def succeeded(self) -> int:
@@ -259,13 +273,14 @@ class Job(PodOwner):
         """The indexes that have succeeded."""
         return self._progress.done_indexes
 
-    async def _work(self) -> tuple[str, str]:
+    async def _manage_pods(self) -> tuple[str, str]:
         while (verdict := self._verdict()) is None:
             self._start_pods()
-            await self._tasks.sleep(*self._delays.values(), self._deadline)
+            await self._tasks.sleep(*self._backoff_until.values(), self._deadline)
         return verdict
 
     def _verdict(self) -> tuple[str, str] | None:
+        """Count the pods that have ended. Return the Job's phase and reason if it has ended, else None."""
         self._collect()
         if self._stopping:
             return STOPPED, ""
@@ -282,6 +297,7 @@ class Job(PodOwner):
         return self.started + self.spec.deadline_ms / 1000
 
     def _collect(self) -> None:
+        """Count the pods that have ended since the last call, and delay the replacement of failed ones."""
         for pod in self._tasks.collect():
             success, index = pod.phase == SUCCEEDED and not pod.interrupted, pod.identity.index
             remark = self._progress.record(success=success, index=index, exits=pod.exits())
@@ -292,16 +308,16 @@ class Job(PodOwner):
         """Delay the replacement of a failed pod, longer each time, and report it."""
         index = pod.identity.index
         delay_ms = back_off_ms(max(1, self._progress.failures(index)))
-        key = None if self.spec.index_limit is None else index
-        self._delays[key] = time.monotonic() + delay_ms / 1000
+        delayed_index = None if self.spec.index_limit is None else index
+        self._backoff_until[delayed_index] = time.monotonic() + delay_ms / 1000
         verdict = self._progress.verdict(len(self._tasks.active))
-        replaced = verdict is None and index not in self._progress.failed_indexes
-        then = f", another one in {to_text(delay_ms)}" if replaced else ""
-        self._say(f"pod {pod.label} has failed ({pod.why}): {remark}{then}")
+        is_replaced = verdict is None and index not in self._progress.failed_indexes
+        replacement_remark = f", another one in {to_text(delay_ms)}" if is_replaced else ""
+        self._say(f"pod {pod.label} has failed ({pod.why}): {remark}{replacement_remark}")
 
     def _start_pods(self) -> None:
-        delayed = [index for index, moment in self._delays.items() if moment > time.monotonic()]
-        if None in delayed:
+        delayed = [index for index, moment in self._backoff_until.items() if moment > time.monotonic()]
+        if None in delayed:  # the whole Job is in backoff
             return
         for index in self._progress.wanted([pod.identity.index for pod in self._tasks.active], delayed):
             base = self.name if index is None else f"{self.name}-{index}"

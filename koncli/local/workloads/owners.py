@@ -1,4 +1,4 @@
-"""The base of Jobs and Deployments: their names, and the tasks that run their pods."""
+"""What Jobs and Deployments have in common in a local run: the names of their pods, and the tasks that run them."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ if TYPE_CHECKING:
 ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 """The characters of Kubernetes' suffixes: no vowels, and none that look alike."""
 
-_LONGEST_BASE = 57
+_MAX_NAME_BASE_CHARS = 57
 
 
 def pod_name(base: str) -> str:
     """Return a new pod name: the base and five random characters, at most 63 long."""
-    return f"{base[:_LONGEST_BASE]}-{''.join(secrets.choice(ALPHABET) for _ in range(5))}"
+    return f"{base[:_MAX_NAME_BASE_CHARS]}-{''.join(secrets.choice(ALPHABET) for _ in range(5))}"
 
 
 class PodTasks:
-    """Running pods, each in a task. `sleep` ends when one has ended, or when `wake` is called."""
+    """Runs the pods of one owner, each in a task, and lets the owner sleep until something changes."""
 
     def __init__(self, run_pod: Callable[[Pod], Coroutine[Any, Any, None]]) -> None:
         """Take `run_pod(pod)`, which runs a pod and cleans up after it."""
@@ -36,6 +36,7 @@ class PodTasks:
         self._active: dict[asyncio.Task[None], Pod] = {}
         self._wake = asyncio.Event()
         self._woke_at = time.monotonic()
+        """When the last `sleep` ended, in monotonic seconds."""
 
     @property
     def active(self) -> list[Pod]:
@@ -53,7 +54,7 @@ class PodTasks:
         """Return the pods that have ended since the last call."""
         ended = [task for task in self._active if task.done()]
         for task in ended:
-            task.result()
+            task.result()  # raises the task's exception, if it has one
         return [self._active.pop(task) for task in ended]
 
     def wake(self) -> None:
@@ -62,8 +63,8 @@ class PodTasks:
 
     async def sleep(self, *moments: float | None) -> None:
         """Sleep until a pod ends, `wake` is called, or the next of the `moments` (monotonic seconds)."""
-        # A moment can pass between the owner's look at the clock and this call. If we ignored every past moment,
-        # nothing would wake the owner for that one.
+        # Ignore only the moments before the last wake-up. A moment can pass after the owner has read the clock and
+        # before this call. If we ignored every past moment, nothing would wake the owner for that one.
         pending = [moment for moment in moments if moment is not None and moment > self._woke_at]
         timeout = max(0.0, min(pending) - time.monotonic()) if pending else None
         with contextlib.suppress(TimeoutError):
@@ -85,10 +86,7 @@ class PodTasks:
 
 
 class PodOwner(abc.ABC):
-    """Base class of Jobs and Deployments. `phase` is empty until the end; a Failed one has a `reason`.
-
-    `started` and `ended` are monotonic seconds.
-    """
+    """The base class of workloads that create pods: Jobs, Deployments and their like."""
 
     def __init__(
         self,
@@ -98,13 +96,16 @@ class PodOwner(abc.ABC):
         say: Callable[[str], None],
         prefix: str,
     ) -> None:
-        """Take `run_pod(pod)`, which runs a pod and cleans up, and `say(line)`."""
+        """`run_pod` runs a pod and cleans up. `say` prints a line. `prefix` is like `team-a/`, or empty."""
         self.name = name
         self.reference = f"{prefix}{kind}/{name}"
         """The kind and the name: `job/extract`, behind the prefix of its namespace."""
         self.phase = ""
+        """Empty until the end, and then Complete, Failed or Stopped."""
         self.reason = ""
+        """Why it has ended, such as `BackoffLimitExceeded`. May be empty unless it has failed."""
         self.started: float | None = None
+        """When it started, in monotonic seconds like `ended`."""
         self.ended: float | None = None
         self._tasks = PodTasks(run_pod)
         self._say = say
@@ -119,13 +120,13 @@ class PodOwner(abc.ABC):
         """Keep its pods running until it is complete, has failed or is stopped. All its pods have ended then."""
         self.started = time.monotonic()
         try:
-            self.phase, self.reason = await self._work()
+            self.phase, self.reason = await self._manage_pods()
             await self._tasks.stop(f"{self.reference} has ended")
         finally:
             self.ended = time.monotonic()
 
     @abc.abstractmethod
-    async def _work(self) -> tuple[str, str]:
+    async def _manage_pods(self) -> tuple[str, str]:
         """Keep the pods running; return phase and reason of the end."""
 
     async def stop(self, reason: str) -> None:

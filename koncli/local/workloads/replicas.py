@@ -1,4 +1,4 @@
-"""Workloads that keep a number of pods running: Deployments, StatefulSets, DaemonSets and their like."""
+"""Reads and runs the workloads of a local run that keep pods running: Deployments, StatefulSets and their like."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ TEMPLATE_HASH: Final = "pod-template-hash"
 SHORTEST_READY_MS: Final = 1_000
 """The least time a pod must be ready to be available, so that a program that fails immediately does not count."""
 
-_SILENT: Final = {
+_SILENTLY_IGNORED: Final = {
     "DaemonSet": ("revisionHistoryLimit", "updateStrategy"),
     "Deployment": ("revisionHistoryLimit",),
     "ReplicaSet": (),
@@ -41,22 +41,23 @@ _DEFAULT_UNAVAILABLE: Final = "25%"
 
 @dataclass(frozen=True, slots=True)
 class ReplicaSpec:
-    """One workload of a `kind`. It is available while `needed` of its pods are, each ready for `min_ready_ms`.
-
-    It fails if it is not available within `deadline_ms`, None without a limit. A StatefulSet's pods are numbered from
-    `first`, None for others; if they are `ordered`, each waits for the one before it.
-    """
+    """What a local run reads from the manifest of a Deployment or the like."""
 
     kind: str
     name: str
     pod: PodSpec
     replicas: int
     needed: int
+    """How many pods must be available for the workload to be available."""
     min_ready_ms: int
+    """How long a pod must be ready before it is available."""
     deadline_ms: int | None
+    """The workload fails if it is not available within this time. None means no limit."""
     template_hash: str
     first: int | None = None
+    """The ordinal of a StatefulSet's first pod. None for other kinds."""
     ordered: bool = False
+    """True for a StatefulSet whose pods each wait until the one before is ready."""
     service: str = ""
     """The headless Service below which a StatefulSet's pods have names."""
 
@@ -64,14 +65,18 @@ class ReplicaSpec:
 def template_hash(template: Mapping[str, Any]) -> str:
     """Return a hash of a pod template in ten characters, as Kubernetes puts it into the pods' names."""
     digest = hashlib.sha256(json.dumps(template, sort_keys=True, default=str).encode()).digest()
-    return "".join(ALPHABET[each % len(ALPHABET)] for each in digest[:10])
+    return "".join(ALPHABET[byte % len(ALPHABET)] for byte in digest[:10])
 
 
 def read_replicas(document: Fields, template: Fields, kind: str, name: str, hashed: str) -> ReplicaSpec:
-    """Parse a document; `template` is its pod template, prepared already, `hashed` its hash."""
+    """Parse a Deployment or the like.
+
+    `template` is its pod template, into which Konductor's containers are injected already. `hashed` is the
+    `template_hash`.
+    """
     spec = document.child("spec")
     document.metadata()
-    spec.ignore("template", *_SILENT[kind], note=False)
+    spec.ignore("template", *_SILENTLY_IGNORED[kind], note=False)
     given = 1 if kind == "DaemonSet" else spec.whole("replicas")  # this machine is the only node
     replicas = 1 if given is None else given
     needed, deadline_s, first, ordered = replicas, None, None, False
@@ -110,6 +115,7 @@ def read_replicas(document: Fields, template: Fields, kind: str, name: str, hash
 
 
 def _check_selector(spec: Fields, pod: PodSpec, kind: str) -> None:
+    """Refuse a missing selector, and `matchLabels` that the pod template does not have."""
     selector = spec.child("selector")
     wanted = selector.pairs("matchLabels")
     if not wanted and "matchExpressions" not in selector:
@@ -143,7 +149,7 @@ def _max_unavailable(spec: Fields, replicas: int) -> int:
 
 
 class Replicas(PodOwner):
-    """Runs one workload, until it is stopped or its deadline passes."""
+    """Runs one Deployment or the like, until it is stopped or is not available by its deadline."""
 
     def __init__(
         self,
@@ -162,25 +168,27 @@ class Replicas(PodOwner):
         self._make_pod = make_pod
         self._ready_since: dict[Pod, float] = {}
         self._failures = 0
+        """The number of pods that have ended since the workload was last available. It decides the backoff."""
         self._not_before = 0.0
         """The moment until which no pod is replaced, in monotonic seconds."""
-        self._due: float | None = None
+        self._deadline: float | None = None
+        """The moment by which it must be available. None without a deadline, and once it has been available."""
 
     @property
     def facts(self) -> str:
         """The number of available pods: `2/3 available`."""
         return f"{self.available_replicas}/{self.spec.replicas} available"
 
-    async def _work(self) -> tuple[str, str]:
+    async def _manage_pods(self) -> tuple[str, str]:
         if self.spec.deadline_ms is not None:
-            self._due = time.monotonic() + self.spec.deadline_ms / 1000
-        while not self._stopping and not self._overdue():
-            self._replace()
-            settling = self._count()
-            await self._tasks.sleep(self._not_before, settling, self._due)
+            self._deadline = time.monotonic() + self.spec.deadline_ms / 1000
+        while not self._stopping and not self._is_past_deadline():
+            self._start_missing_pods()
+            next_available_at = self._update_availability()
+            await self._tasks.sleep(self._not_before, next_available_at, self._deadline)
         return (STOPPED, "") if self._stopping else (FAILED, "ProgressDeadlineExceeded")
 
-    def _replace(self) -> None:
+    def _start_missing_pods(self) -> None:
         """Start the missing pods, with a backoff that grows until enough are available."""
         for pod in self._tasks.collect():
             self._ready_since.pop(pod, None)
@@ -190,13 +198,13 @@ class Replicas(PodOwner):
             then = f"another one {f'in {to_text(delay_ms)}' if delay_ms else 'now'}"
             self._say(f"pod {pod.label} has ended{f' ({pod.why})' if pod.why else ''}: {then}")
         if time.monotonic() >= self._not_before:
-            for name in list(self._missing()):
+            for name in list(self._missing_names()):
                 self._tasks.start(self._make_pod(name, self.spec))
 
-    def _missing(self) -> Iterator[str]:
+    def _missing_names(self) -> Iterator[str]:
         """Yield the names of the pods to start now."""
         active = {pod.name: pod for pod in self._tasks.active}
-        if self.spec.first is None:
+        if self.spec.first is None:  # not a StatefulSet, so the names are random
             base = f"{self.name}-{self.spec.template_hash}" if self.spec.kind == "Deployment" else self.name
             yield from (pod_name(base) for _ in range(self.spec.replicas - len(active)))
             return
@@ -207,23 +215,23 @@ class Replicas(PodOwner):
             if self.spec.ordered and not (name in active and active[name].ready):
                 return
 
-    def _count(self) -> float | None:
+    def _update_availability(self) -> float | None:
         """Count the available pods; return the moment at which the next ready one becomes available."""
         now = time.monotonic()
         ready = [pod for pod in self._tasks.active if pod.ready]
         self._ready_since = {pod: self._ready_since.get(pod, now) for pod in ready}
-        moments = sorted(since + self.spec.min_ready_ms / 1000 for since in self._ready_since.values())
-        available = sum(moment <= now for moment in moments)
+        available_from = sorted(since + self.spec.min_ready_ms / 1000 for since in self._ready_since.values())
+        available = sum(moment <= now for moment in available_from)
         changed = available != self.available_replicas
         self.available_replicas = available
         if changed:
             self._say(f"{self.reference}: {self.facts}")
         if available >= self.spec.needed:
-            self._failures, self._due = 0, None
+            self._failures, self._deadline = 0, None
             self.available.set()
         else:
             self.available.clear()
-        return next((moment for moment in moments if moment > now), None)
+        return next((moment for moment in available_from if moment > now), None)
 
-    def _overdue(self) -> bool:
-        return self._due is not None and time.monotonic() >= self._due
+    def _is_past_deadline(self) -> bool:
+        return self._deadline is not None and time.monotonic() >= self._deadline

@@ -1,4 +1,4 @@
-"""Describes the workloads of a run for the rule in `endings`."""
+"""Describes the running workloads of a local run as plain values, from which `endings.py` decides if it is over."""
 
 from __future__ import annotations
 
@@ -22,25 +22,29 @@ if TYPE_CHECKING:
     Services = Mapping[tuple[str, str], Json]
 
 
-def work_of(workload: Job | Replicas | Pod, services: Services) -> WorkloadState:
-    """Return the present state of a workload, as if it had not ended. `services` are by namespace and name."""
+def workload_state_of(workload: Job | Replicas | Pod, services: Services) -> WorkloadState:
+    """Return the present state of a workload, as if it had not ended. `services` are by namespace and name.
+
+    A workload whose pods always restart is done once it is available or, for a bare Pod, has lost its scheduling gate.
+    """
     if isinstance(workload, Pod):
-        work = _of_pods("Pod", workload.name, workload.spec, [workload], services)
-        return work._replace(is_done=work.is_endless and not workload.gated)
+        state = _of_pods("Pod", workload.name, workload.spec, [workload], services)
+        return state._replace(is_done=state.is_endless and not workload.gated)
     if isinstance(workload, Job):
-        work = _of_pods("Job", workload.name, workload.spec.pod, workload.pods, services)
+        state = _of_pods("Job", workload.name, workload.spec.pod, workload.pods, services)
         has_deadline = workload.spec.deadline_ms is not None
-        return work._replace(labels=workload.spec.labels, has_time_limit=work.has_time_limit or has_deadline)
-    work = _of_pods(workload.spec.kind, workload.name, workload.spec.pod, workload.pods, services)
-    return work._replace(is_done=workload.available.is_set())
+        return state._replace(labels=workload.spec.labels, has_time_limit=state.has_time_limit or has_deadline)
+    state = _of_pods(workload.spec.kind, workload.name, workload.spec.pod, workload.pods, services)
+    return state._replace(is_done=workload.available.is_set())
 
 
 def _of_pods(kind: str, name: str, template: PodSpec, pods: Sequence[Pod], services: Services) -> WorkloadState:
-    selecting = []
+    """Return the part of a workload's state that follows from its pod template and its pods."""
+    selecting_services = []
     for (namespace, service), body in services.items():
         with suppress(InvalidInput):  # a malformed Service selects nothing, and the waits for it say so
             if namespace == template.namespace and KubeObject(body).selects(template.labels):
-                selecting.append(ObjectRef("Service", namespace, service))
+                selecting_services.append(ObjectRef("Service", namespace, service))
     return WorkloadState(
         ObjectRef(kind, template.namespace, name),
         # The pods of an Indexed Job can differ in their conditions.
@@ -48,7 +52,7 @@ def _of_pods(kind: str, name: str, template: PodSpec, pods: Sequence[Pod], servi
         unmet=[pod.unmet for pod in pods if pod.ended is None],
         labels={},
         run=template.requested.run,
-        services=selecting,
+        services=selecting_services,
         is_endless=template.restart_policy == "Always",
         has_time_limit=template.requested.conditions_timeout_ms is not None,
     )
