@@ -86,15 +86,18 @@ class Ending:
         # this way, workloads that wait for each other in a cycle stay in.
         suspects = [workload.ref for workload in self._workloads.values() if workload.unmet and not workload.is_done]
         while True:
-            stuck, assumed = {}, set(suspects)
-            for workload in (self._workloads[ref] for ref in suspects):
-                in_vain = [
-                    [unmet for unmet in pod if self._is_in_vain(workload, unmet, assumed)] for pod in workload.unmet
+            stuck = {}
+            assumed_stuck = set(suspects)
+            for ref in suspects:
+                workload = self._workloads[ref]
+                in_vain_by_pod = [
+                    [unmet for unmet in unmet_of_pod if self._is_in_vain(workload, unmet, assumed_stuck)]
+                    for unmet_of_pod in workload.unmet
                 ]
-                if all(in_vain):
-                    stuck[workload.ref] = in_vain[0][0]
+                if all(in_vain_by_pod):
+                    stuck[ref] = in_vain_by_pod[0][0]
                 else:
-                    assumed.remove(workload.ref)
+                    assumed_stuck.remove(ref)
             if len(stuck) == len(suspects):
                 return stuck
             suspects = list(stuck)
@@ -136,10 +139,8 @@ class Ending:
 
     def _names_one_of(self, dependent: WorkloadState, condition: Condition, refs: Collection[ObjectRef]) -> bool:
         """Return whether a condition of `dependent` stands for one of the workloads `refs`."""
-        return any(
-            workload.ref in refs
-            for workload in self._awaited(dependent, reference_of(condition, dependent.ref.namespace))
-        )
+        target = reference_of(condition, dependent.ref.namespace)
+        return any(workload.ref in refs for workload in self._awaited(dependent, target))
 
     def _awaited(self, dependent: WorkloadState, target: ObjectRef) -> list[WorkloadState]:
         """Return the workloads that the name, the Service or the selector of a condition stands for."""
@@ -147,9 +148,13 @@ class Ending:
             return [workload for workload in self._workloads.values() if target in workload.services]
         if not is_selector(target.name):
             return [self._workloads[target]] if target in self._workloads else []
-        return [
+        other_jobs = [
             job
             for job in self._workloads.values()
             if job is not dependent and (job.ref.kind, job.ref.namespace) == ("Job", target.namespace)
+        ]
+        return [
+            job
+            for job in other_jobs
             if selects(target.name, job.labels) and is_of_run(job.run, dependent.run, is_selected=True)
         ]

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 COMPLETE: Final = "Complete"
 
 _SILENTLY_IGNORED: Final = ("manualSelector", "podReplacementPolicy", "selector", "template", "ttlSecondsAfterFinished")
+_DEFAULT_BACKOFF_LIMIT: Final = 6
 _UNLIMITED: Final = 2**31 - 1
 """Kubernetes' default for `backoffLimit` in a Job with `backoffLimitPerIndex`."""
 
@@ -52,7 +53,8 @@ class SuccessRule:
     def applies(self, succeeded: set[int]) -> bool:
         """Return whether these indexes are enough."""
         counted = succeeded if self.indexes is None else succeeded & self.indexes
-        return len(counted) >= (len(self.indexes or ()) if self.count is None else self.count)
+        needed = len(self.indexes or ()) if self.count is None else self.count
+        return len(counted) >= needed
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +105,7 @@ def read_job(document: Fields, template: Fields, name: str, uid: str) -> JobSpec
         if indexed_only_field in spec and not indexed:
             spec.refuse(indexed_only_field, "needs completionMode: Indexed")
     if backoff_limit is None:
-        backoff_limit = 6 if index_limit is None else _UNLIMITED
+        backoff_limit = _DEFAULT_BACKOFF_LIMIT if index_limit is None else _UNLIMITED
     # "" marks that there is no default: the API server refuses a Job without restartPolicy.
     pod = read_pod(template, ("", "Never", "OnFailure"))
     job = JobSpec(
@@ -213,7 +215,8 @@ class JobProgress:
         if self.spec.completions is None:  # a work queue starts no pod after the first success
             return [None] * free_slots if not self.succeeded else []
         if not self.spec.indexed:
-            return [None] * max(0, min(free_slots, self.spec.completions - self.succeeded - len(active)))
+            missing = self.spec.completions - self.succeeded - len(active)
+            return [None] * max(0, min(free_slots, missing))
         excluded = {*self.done_indexes, *self.failed_indexes, *active, *delayed}
         startable = [index for index in range(self.spec.completions) if index not in excluded]
         return list(startable[: max(0, free_slots)])
@@ -226,7 +229,8 @@ class JobProgress:
         limit, completions = self.spec.backoff_limit, self.spec.completions
         if self._reason:
             return FAILED, self._reason
-        if self.failed > limit or (self._counts_restarts and restarts and restarts >= limit):
+        has_too_many_restarts = self._counts_restarts and restarts and restarts >= limit
+        if self.failed > limit or has_too_many_restarts:
             return FAILED, "BackoffLimitExceeded"
         if self.spec.max_failed is not None and len(self.failed_indexes) > self.spec.max_failed:
             return FAILED, "MaxFailedIndexesExceeded"
@@ -299,8 +303,9 @@ class Job(PodOwner):
     def _collect(self) -> None:
         """Count the pods that have ended since the last call, and delay the replacement of failed ones."""
         for pod in self._tasks.collect():
-            success, index = pod.phase == SUCCEEDED and not pod.interrupted, pod.identity.index
-            remark = self._progress.record(success=success, index=index, exits=pod.exits())
+            # A pod that was told to end may exit with 0 without having done its work.
+            success = pod.phase == SUCCEEDED and not pod.interrupted
+            remark = self._progress.record(success=success, index=pod.identity.index, exits=pod.exits())
             if not success and not self._stopping:
                 self._back_off(pod, remark)
 

@@ -22,7 +22,8 @@ _MAX_NAME_BASE_CHARS = 57
 
 def pod_name(base: str) -> str:
     """Return a new pod name: the base and five random characters, at most 63 long."""
-    return f"{base[:_MAX_NAME_BASE_CHARS]}-{''.join(secrets.choice(ALPHABET) for _ in range(5))}"
+    suffix = "".join(secrets.choice(ALPHABET) for _ in range(5))
+    return f"{base[:_MAX_NAME_BASE_CHARS]}-{suffix}"
 
 
 class PodTasks:

@@ -79,7 +79,7 @@ def read_replicas(document: Fields, template: Fields, kind: str, name: str, hash
     spec.ignore("template", *_SILENTLY_IGNORED[kind], note=False)
     given = 1 if kind == "DaemonSet" else spec.whole("replicas")  # this machine is the only node
     replicas = 1 if given is None else given
-    needed, deadline_s, first, ordered = replicas, None, None, False
+
     pod = read_pod(template, ("Always",), read_claims(spec) if kind == "StatefulSet" else ())
     if pod.deadline_ms is not None:
         template.child("spec").refuse("activeDeadlineSeconds", f"the API server refuses it in a {kind}")
@@ -87,6 +87,12 @@ def read_replicas(document: Fields, template: Fields, kind: str, name: str, hash
         _check_selector(spec, pod, kind)
     else:
         spec.ignore("selector", note=False)
+
+    # The fields that only one kind has.
+    needed = replicas
+    deadline_s = None
+    first = None
+    ordered = False
     if kind == "Deployment":
         spec.unsupported({"paused": "a paused Deployment starts nothing new"})
         deadline_s = spec.whole("progressDeadlineSeconds", minimum=1)
@@ -195,8 +201,9 @@ class Replicas(PodOwner):
             self._failures += 1
             delay_ms = back_off_ms(self._failures - 1)
             self._not_before = time.monotonic() + delay_ms / 1000
-            then = f"another one {f'in {to_text(delay_ms)}' if delay_ms else 'now'}"
-            self._say(f"pod {pod.label} has ended{f' ({pod.why})' if pod.why else ''}: {then}")
+            when = f"in {to_text(delay_ms)}" if delay_ms else "now"
+            cause = f" ({pod.why})" if pod.why else ""
+            self._say(f"pod {pod.label} has ended{cause}: another one {when}")
         if time.monotonic() >= self._not_before:
             for name in list(self._missing_names()):
                 self._tasks.start(self._make_pod(name, self.spec))
@@ -227,7 +234,8 @@ class Replicas(PodOwner):
         if changed:
             self._say(f"{self.reference}: {self.facts}")
         if available >= self.spec.needed:
-            self._failures, self._deadline = 0, None
+            self._failures = 0
+            self._deadline = None
             self.available.set()
         else:
             self.available.clear()
