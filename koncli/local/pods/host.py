@@ -1,6 +1,7 @@
-"""The surroundings that containers share: variables, programs and volumes.
+"""Decides how a container is launched on this machine: with which variables, programs and volumes.
 
-With namespaces the volumes are mounted. Without, mount paths are replaced in command, args, env and working directory.
+Where Linux namespaces are allowed, the volumes are mounted. Elsewhere, each mount path is replaced by the volume's real
+directory in the container's command, args, env and working directory.
 """
 
 from __future__ import annotations
@@ -26,33 +27,35 @@ if TYPE_CHECKING:
     from koncli.local.pods.values import Identity
     from koncli.local.pods.volumes import PodVolumes, Volumes
 
-_KEPT = ("HOME", "LANG", "TERM")
-_KONCLI = (sys.prefix, str(Path(__file__).resolve().parents[3]))
+_INHERITED_VARIABLES = ("HOME", "LANG", "TERM")
+_KONCLI_FOLDERS = (sys.prefix, str(Path(__file__).resolve().parents[3]))
 """The folders that koncli and konductor-sidecar need to run."""
 
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """The surroundings of the containers of one namespace.
-
-    `mode` is one of `isolation`; `connection` has the KONDUCTOR_… variables.
-    """
+    """The surroundings that the containers of one Kubernetes namespace share."""
 
     mode: str
+    """The Linux namespaces that this machine allows: one of the modes of `isolation`."""
     search: tuple[str, ...]
+    """The folders in which programs are searched before this machine's PATH."""
     node: str
     connection: Mapping[str, str]
+    """The KONDUCTOR_… variables with which containers connect to Redis."""
     sources: Sources
     volumes: Volumes
     provided: Provided
+    """The replacements for what a cluster provides, such as the names of Services."""
     inherited: Mapping[str, str] = field(default_factory=lambda: dict(os.environ))
+    """The environment of koncli itself."""
 
     def base_variables(self) -> dict[str, str]:
         """Return the variables of every program: PATH, HOME, LANG, TERM and the connection.
 
         An empty KUBECONFIG keeps a rehearsed `kubectl delete` away from the user's clusters.
         """
-        kept = {name: self.inherited[name] for name in _KEPT if name in self.inherited}
+        kept = {name: self.inherited[name] for name in _INHERITED_VARIABLES if name in self.inherited}
         path = os.pathsep.join((str(self.provided.programs), *self.search, self.inherited.get("PATH", os.defpath)))
         return kept | {"PATH": path, "KUBECONFIG": os.devnull, **self.connection}
 
@@ -75,6 +78,7 @@ class Host:
         argv = [expand(text, variables) for text in (*container.command, *container.args)]
         mounts = volumes.mounts(container, lambda text: expand(text, variables))
         mounts += self.provided.mounts(argv, [target for _, target, _ in mounts])
+        # The termination message gets a file only if the command line mentions its path.
         if any(container.message_path in text for text in argv):
             mounts.append((str(volumes.message(container)), container.message_path, False))
         label = f"{identity.name}/{container.name}"
@@ -82,18 +86,22 @@ class Host:
             mounts += self._hidden_programs(argv, mounts)
             hostname, stage = variables["HOSTNAME"], str(self.volumes.stage)
             return Launch(argv, variables, container.workdir or "/", self.mode, hostname, mounts, stage, label)
+
+        # Without mounts, replace each mount path by the real one.
         rewrite = Rewriter({target: source for source, target, _ in mounts})
-        given = self.base_variables()
+        base_variables = self.base_variables()
         workdir = rewrite(container.workdir) if container.workdir else str(volumes.workdir(container))
         # Variables of the base, such as PATH, contain paths of the host: leave those as they are.
-        variables = {name: text if given.get(name) == text else rewrite(text) for name, text in variables.items()}
+        variables = {
+            name: text if base_variables.get(name) == text else rewrite(text) for name, text in variables.items()
+        }
         return Launch([rewrite(text) for text in argv], variables, workdir, label=label)
 
     def _hidden_programs(self, argv: Sequence[str], mounts: Sequence[Mount]) -> list[Mount]:
         """Return mounts of the folders with programs that a volume would hide, such as one at /tmp."""
-        above = tuple(f"{target}/" for _, target, read_only in mounts if not read_only)
-        folders = (*self.provided.folders(argv), *self.search, *_KONCLI)
-        return [(folder, folder, True) for folder in folders if folder.startswith(above)]
+        writable_prefixes = tuple(f"{target}/" for _, target, read_only in mounts if not read_only)
+        folders = (*self.provided.folders(argv), *self.search, *_KONCLI_FOLDERS)
+        return [(folder, folder, True) for folder in folders if folder.startswith(writable_prefixes)]
 
     def notes(self, specs: Sequence[PodSpec]) -> list[str]:
         """Return notes about volumes that are not mounted."""

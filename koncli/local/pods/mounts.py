@@ -1,4 +1,4 @@
-"""Volumes of a pod and their mounts, as manifests describe them. `volumes.py` makes the directories."""
+"""Parses the volumes of a pod and their mounts for a local run. `volumes.py` creates the directories."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
     from koncli.local.fields import Fields
 
+# The kinds of volumes that a local run tells apart.
 EMPTY = "emptyDir"
 """An empty directory for the pod."""
 FILES = "files"
@@ -26,7 +27,7 @@ HOST = "hostPath"
 ELSEWHERE = "elsewhere"
 """Storage outside of the cluster, such as NFS: a directory that all pods of the run share."""
 
-_ELSEWHERE: Final = (
+_EXTERNAL_STORAGE_TYPES: Final = (
     "awsElasticBlockStore", "azureDisk", "azureFile", "cephfs", "cinder", "csi", "fc", "flexVolume", "flocker",
     "gcePersistentDisk", "gitRepo", "glusterfs", "image", "iscsi", "nfs", "photonPersistentDisk", "portworxVolume",
     "quobyte", "rbd", "scaleIO", "storageos", "vsphereVolume",
@@ -39,29 +40,32 @@ _FILE_TYPES: Final = ("BlockDevice", "CharDevice", "File", "Socket")
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """One file of a volume: the value of `reference` at a relative `path`. A `mode` of None is the volume's."""
+    """One file of a volume, whose content is the value of a reference."""
 
     path: str
+    """Relative to the volume."""
     reference: Reference
     mode: int | None = None
+    """Its permission bits. None for those of the volume."""
 
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """One volume of a `kind`.
-
-    `source` names the claim, the shared directory or the path on the host. With `per_pod` each pod has a claim of its
-    own: `data-search-0` from `data`.
-    """
+    """One volume of a pod."""
 
     name: str
     kind: str = EMPTY
+    """`EMPTY`, `FILES`, `CLAIM`, `HOST` or `ELSEWHERE`."""
     source: str = ""
+    """The name of the claim, the name of the shared directory, or the path on the host."""
     read_only: bool = False
     per_pod: bool = False
+    """True for a claim template of a StatefulSet. Each pod has a claim of its own: `data-search-0` from `data`."""
     files: tuple[File, ...] = ()
     imports: tuple[Import, ...] = ()
+    """The ConfigMaps and Secrets of which every key becomes a file."""
     mode: int | None = None
+    """The `defaultMode` of its files."""
 
     @property
     def references(self) -> list[Import | Reference]:
@@ -71,19 +75,21 @@ class Volume:
 
 @dataclass(frozen=True, slots=True)
 class VolumeMount:
-    """A mount of `volume` at the absolute `path`. With `expand`, `$(NAME)` is replaced in the relative `sub_path`."""
+    """One entry of a container's `volumeMounts`."""
 
     volume: str
     path: str
+    """The absolute `mountPath`."""
     sub_path: str = ""
     expand: bool = False
+    """True if `sub_path` is a `subPathExpr`, in which `$(NAME)` is replaced."""
     read_only: bool = False
 
 
 def read_volumes(spec: Fields) -> Iterator[Volume]:
     """Read each volume of a pod's spec."""
     for fields in spec.children("volumes"):
-        name = fields.name(check=check_namespace)  # a label, as namespaces are
+        name = fields.name(check=check_namespace)  # a DNS label, like the name of a namespace
         yield _read_volume(name, fields)
         fields.ignore(EMPTY, "ephemeral", note=False)
         fields.done()
@@ -110,25 +116,27 @@ def _read_volume(name: str, fields: Fields) -> Volume:
         is_file = host.text("type") in _FILE_TYPES
         host.done()
         return Volume(name, HOST, posixpath.normpath(path), read_only=is_file)
-    for kind in _ELSEWHERE:
+    for kind in _EXTERNAL_STORAGE_TYPES:
         if kind in fields:
+            # Volumes with equal settings are the same storage, so they get the same directory.
             shared = f"{kind}-{hashlib.sha256(fields.json(kind).encode()).hexdigest()[:8]}"
             return Volume(name, ELSEWHERE, shared)
     for kind in ("configMap", "secret", "downwardAPI", "projected"):
         if kind in fields:
             return _read_files(name, kind, fields.child(kind))
-    return Volume(name)
+    return Volume(name)  # an emptyDir, or a volume that is treated like one
 
 
 def _read_files(name: str, kind: str, fields: Fields) -> Volume:
+    """Read a volume of the type `kind`, whose files come from ConfigMaps, Secrets or the pod's fields."""
     files: list[File] = []
     imports: list[Import] = []
     if kind == "projected":
         for source in fields.children("sources"):
-            for each in ("configMap", "secret", "downwardAPI"):
-                if each in source:
-                    part = source.child(each)
-                    _read_source(each, part, "name", files, imports)
+            for source_kind in ("configMap", "secret", "downwardAPI"):
+                if source_kind in source:
+                    part = source.child(source_kind)
+                    _read_source(source_kind, part, "name", files, imports)
                     part.done()
             source.ignore("serviceAccountToken", "clusterTrustBundle", "podCertificate")
             source.done()
@@ -139,20 +147,23 @@ def _read_files(name: str, kind: str, fields: Fields) -> Volume:
     return Volume(name, FILES, read_only=True, files=tuple(files), imports=tuple(imports), mode=mode)
 
 
-def _read_source(kind: str, fields: Fields, named: str, files: list[File], imports: list[Import]) -> None:
-    """Read one ConfigMap, Secret or list of the pod's fields. Without `items`, all keys become files."""
+def _read_source(kind: str, fields: Fields, name_field: str, files: list[File], imports: list[Import]) -> None:
+    """Read one ConfigMap, Secret or list of the pod's fields, and append its files to `files`.
+
+    Without `items`, all keys become files, and the whole source is appended to `imports`.
+    """
     if kind == "downwardAPI":
         for item in fields.children("items"):
             if reference := read_field(item):
-                files.append(File(_relative(item, "path"), reference, item.whole("mode")))
+                files.append(File(_relative_path(item, "path"), reference, item.whole("mode")))
             item.done()
         return
-    source, name, optional = SECRET if kind == "secret" else CONFIG, fields.name(named), fields.flag("optional")
+    source, name, optional = SECRET if kind == "secret" else CONFIG, fields.name(name_field), fields.flag("optional")
     if "items" not in fields:
         imports.append(Import(source, name, optional=optional))
     for item in fields.children("items"):
         reference = Reference(source, name, item.text("key"), optional)
-        files.append(File(_relative(item, "path"), reference, item.whole("mode")))
+        files.append(File(_relative_path(item, "path"), reference, item.whole("mode")))
         item.done()
 
 
@@ -165,9 +176,9 @@ def read_mounts(container: Fields, volumes: Mapping[str, Volume]) -> tuple[Volum
             fields.refuse("name", f"the pod has no volume called {volume!r}")
         if not path.startswith("/") or posixpath.normpath(path) == "/":
             fields.refuse("mountPath", f"{path!r} is not an absolute path below /")
-            path = "/refused"
+            path = "/refused"  # a placeholder, so that the other fields are still checked
         expand = "subPathExpr" in fields
-        sub_path = _relative(fields, "subPathExpr" if expand else "subPath")
+        sub_path = _relative_path(fields, "subPathExpr" if expand else "subPath")
         fields.ignore("subPath", "recursiveReadOnly", "mountPropagation", note=False)
         read_only = fields.flag("readOnly") or (volume in volumes and volumes[volume].read_only)
         mounts.append(VolumeMount(volume, posixpath.normpath(path), sub_path, expand, read_only))
@@ -182,7 +193,7 @@ def _refuse_twice(container: Fields, mounts: list[VolumeMount]) -> None:
         container.refuse("volumeMounts", f"{path} is mounted twice")
 
 
-def _relative(fields: Fields, name: str) -> str:
+def _relative_path(fields: Fields, name: str) -> str:
     """Return a normalised path inside the volume, empty where absent; refuse one that leads out of it."""
     path = fields.text(name)
     if path.startswith("/") or ".." in path.split("/"):

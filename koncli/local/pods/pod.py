@@ -1,4 +1,16 @@
-"""Runs one pod in the order of Kubernetes: init containers one by one with sidecars, then the app containers."""
+"""Runs one pod of a local run in Kubernetes' order: the init containers and sidecars one by one, then the app.
+
+The *app* containers are those in the spec's `containers`. A *sidecar* is an init container that runs as long as the
+pod. One of them may be Konductor's *keeper*, which renews the pod's *leases*: its granted locks and permits. The
+*grace* is the pod's `terminationGracePeriodSeconds`.
+
+A pod can be ended early in four ways:
+
+- `fail`: it has failed for a reason of its own, such as its deadline.
+- `evict`: Konductor deletes it, for example because it has lost a lease.
+- `stop`: its owner or the runner deletes it.
+- `kill`: the runner ends it without grace.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +57,7 @@ _LEAST_GRACE_MS: Final = 2_000
 
 PENDING, RUNNING, SUCCEEDED, FAILED = "Pending", "Running", "Succeeded", "Failed"
 STOPPED = "Stopped"
+"""The phase of a Job or Deployment that the runner has stopped. No pod has it."""
 
 
 def back_off_ms(failures: int) -> int:
@@ -67,17 +80,21 @@ class PodEvents(Protocol):
 
 @dataclass(slots=True)
 class ContainerRun:
-    """The state of one container. `phase` is waiting, running, backoff or ended; moments are monotonic seconds."""
+    """The state of one container of a pod, across its restarts."""
 
     container: Container
     phase: str = "waiting"
+    """`waiting`, `running`, `backoff` or `ended`."""
     restarts: int = 0
     started: float | None = None
+    """When it first started, in monotonic seconds like `ended`."""
     ended: float | None = None
     exit: Exit | None = None
+    """How it has ended. None before its first end, and while it runs again."""
     tail: deque[str] = field(default_factory=lambda: deque(maxlen=LAST_LINES))
+    """The last lines of its output."""
     has_started: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set once its startup probe has succeeded: the containers after a sidecar start then."""
+    """Set once its startup probe has succeeded. The containers after a sidecar wait for this."""
     ready: bool = False
     succeeded: bool = False
     """True once it has ended with exit code 0."""
@@ -93,39 +110,44 @@ class Pod:
         self.spec = spec
         self.phase = PENDING
         self.reason = ""
+        """Why it was ended early, such as `DeadlineExceeded`. Empty if it was not."""
         self.deleted = False
         """True if it was stopped before it ended by itself."""
         self.evicted = False
         """True if Konductor has deleted it."""
         self.stop_mark = ""
-        """Its annotation `stopped`: why Konductor has deleted or signalled it."""
+        """The value of its annotation `stopped`: why Konductor has deleted or signalled it."""
         self.has_released = False
-        """True once a pod with `early-release: ready` has been ready."""
+        """True once a pod with `early-release: ready` has been ready, and so has given up its leases."""
         self.started: float | None = None
+        """When it began to wait for scheduling or to run, in monotonic seconds like `ended`."""
         self.ended: float | None = None
-        self.containers = {each.name: ContainerRun(each) for each in spec.containers}
+        self.containers = {container.name: ContainerRun(container) for container in spec.containers}
         self._host = host
         self._events = events
         self._volumes: PodVolumes | None = None
         self._running: dict[str, Process] = {}
+        """The processes of the running containers, by name."""
         self._stopping = asyncio.Event()
         self._expired = False
+        """True once its `activeDeadlineSeconds` have passed."""
         self._grace_ms = spec.grace_ms
         self.scheduling_gate = Plan.of(spec.requested).scheduling_gate
-        self.gated = bool(
-            self.scheduling_gate.conditions or self.scheduling_gate.waits
-        )  # the runner acquires for no pod
-        """True while it is held back until its waits have ended."""
+        """What must happen before the pod is scheduled."""
+        # Locks do not count here: in a local run, a pod's own containers acquire them.
+        self.gated = bool(self.scheduling_gate.conditions or self.scheduling_gate.waits)
+        """True while the scheduling gate holds it back."""
         self.unmet: list[Unmet] = []
-        self.waited: list[PastWait] = []
         """The conditions of `wait-for` that were not met when they were last judged."""
+        self.waited: list[PastWait] = []
+        """Its waits for conditions of `wait-for` that have ended, for its history."""
         self.conditions_met = asyncio.Event()
         if not self.scheduling_gate.conditions:
             self.conditions_met.set()
 
     @property
     def awaited(self) -> str:
-        """Its unmet conditions: `job/migrate: Running, 0/1 completions`."""
+        """Its unmet conditions as text: `job/migrate: Running, 0/1 completions`."""
         return "; ".join(condition.describe(self.identity.namespace) for condition in self.unmet)
 
     @property
@@ -146,7 +168,7 @@ class Pod:
 
     @property
     def interrupted(self) -> bool:
-        """True if it was told to end, so that an exit code of 0 says nothing."""
+        """True if it was told to end. An exit code of 0 then does not mean that its work is done."""
         return self.deleted or self.evicted
 
     @property
@@ -158,17 +180,21 @@ class Pod:
     def ready(self) -> bool:
         """True while all its app containers and sidecars run and pass their readiness probes."""
         runs = [run for run in self.containers.values() if run.container in self.spec.apps or run.container.sidecar]
-        return self.phase == RUNNING and not self.stopping and all(run.ready or self._is_dismissed(run) for run in runs)
+        return (
+            self.phase == RUNNING
+            and not self.stopping
+            and all(run.ready or self._is_released_keeper(run) for run in runs)
+        )
 
     @property
     def has_worked(self) -> bool:
         """True once each of its app containers has succeeded, even if they run again."""
-        return all(self.containers[each.name].succeeded for each in self.spec.apps)
+        return all(self.containers[app.name].succeeded for app in self.spec.apps)
 
     @property
     def app_started(self) -> float | None:
         """The moment at which its first app container started."""
-        moments = [self.containers[each.name].started for each in self.spec.apps]
+        moments = [self.containers[app.name].started for app in self.spec.apps]
         return min((moment for moment in moments if moment is not None), default=None)
 
     @property
@@ -176,23 +202,23 @@ class Pod:
         """The moment at which the first container started that `acquire-for` covers, or else the app."""
         if self.spec.requested.acquire_for:
             for earlier, container in pairwise(self.spec.init):
-                if earlier.name == ACQUIRER:
+                if earlier.name == ACQUIRER:  # `acquire-for` covers what follows the init container that acquires
                     return self.containers[container.name].started
         return self.app_started
 
     async def run(self) -> None:
         """Run the pod until it has succeeded or failed. A failing program raises no error."""
         self.started = self.started or time.monotonic()
-        deadline = asyncio.create_task(self._expire()) if self.spec.deadline_ms is not None else None
-        sidecars: list[asyncio.Task[None]] = []
-        if await self._run_init(sidecars):
-            self._set(RUNNING)
-            await asyncio.gather(*(self._run_app(self.containers[each.name]) for each in self.spec.apps))
-        if deadline is not None:
-            deadline.cancel()
-        await self._stop_sidecars(sidecars)
+        deadline_task = asyncio.create_task(self._fail_at_deadline()) if self.spec.deadline_ms is not None else None
+        sidecar_tasks: list[asyncio.Task[None]] = []
+        if await self._run_init(sidecar_tasks):
+            self._set_phase(RUNNING)
+            await asyncio.gather(*(self._run_app(self.containers[app.name]) for app in self.spec.apps))
+        if deadline_task is not None:
+            deadline_task.cancel()
+        await self._stop_sidecars(sidecar_tasks)
         self.ended = time.monotonic()
-        self._set(SUCCEEDED if self._all_succeeded() and not self._expired else FAILED)
+        self._set_phase(SUCCEEDED if self._all_succeeded() and not self._expired else FAILED)
 
     async def fail(self, reason: str) -> None:
         """Fail the pod with a reason: TERM to every app and init container, KILL after the grace."""
@@ -200,18 +226,21 @@ class Pod:
             self.reason = self.reason or reason
             self._stopping.set()
             self._events.changed()
-        apps = {name: each for name, each in self._running.items() if not self.containers[name].container.sidecar}
-        await asyncio.gather(*(self._end(name, process) for name, process in apps.items()))
+        non_sidecars = {
+            name: process for name, process in self._running.items() if not self.containers[name].container.sidecar
+        }
+        await asyncio.gather(*(self._end_container(name, process) for name, process in non_sidecars.items()))
 
     async def evict(self, stop: Stop) -> None:
         """Carry out Konductor's decision to delete the pod."""
         self.evicted = True
+        # `is_marked` says whether the pod gets the annotation `stopped`.
         if stop.is_marked and not self.stopping:
             self.stop_mark = stop.reason
         await self.fail(stop.reason)
 
     async def until_conditions_met(self) -> None:
-        """Have its `wait-for` judged, and wait until that is met."""
+        """Wait until the conditions of its `wait-for` are met. The announced change makes the runner judge them."""
         self._events.changed()
         await self.conditions_met.wait()
 
@@ -221,16 +250,16 @@ class Pod:
 
     def terminate(self) -> None:
         """Send TERM to its app containers, without a KILL after it: they decide whether to end."""
-        for each in self.spec.apps:
-            if each.name in self._running:
-                self._running[each.name].signal(signal.SIGTERM)
+        for app in self.spec.apps:
+            if app.name in self._running:
+                self._running[app.name].signal(signal.SIGTERM)
 
     def shared(self, volume: str) -> Path | None:
         """Return the directory of one of its volumes, None until it exists."""
         return None if self._volumes is None else self._volumes.directory(volume)
 
     async def stop(self, reason: str = "") -> None:
-        """Delete the pod, with the same grace; `run` then ends."""
+        """Delete the pod. Its containers are ended as by `fail`, and `run` then returns."""
         if not self.stopping:
             self.deleted = True
         await self.fail(reason)
@@ -244,7 +273,7 @@ class Pod:
 
     @property
     def stopping(self) -> bool:
-        """True once it is being deleted."""
+        """True once it is being ended, or has ended."""
         return self._stopping.is_set()
 
     def remove_volumes(self) -> None:
@@ -254,18 +283,22 @@ class Pod:
 
     def failure(self) -> ContainerRun | None:
         """Return the container that failed the pod: the last one with an exit code other than 0."""
-        bad = [run for run in self.containers.values() if run.exit and run.exit.code]
-        return max(bad, key=lambda run: run.ended or 0.0, default=None)
+        failed_runs = [run for run in self.containers.values() if run.exit and run.exit.code]
+        return max(failed_runs, key=lambda run: run.ended or 0.0, default=None)
 
     def exits(self) -> dict[str, int]:
         """Return the exit codes of the containers that have ended."""
         return {name: run.exit.code for name, run in self.containers.items() if run.exit is not None}
 
-    async def _run_init(self, sidecars: list[asyncio.Task[None]]) -> bool:
+    async def _run_init(self, sidecar_tasks: list[asyncio.Task[None]]) -> bool:
+        """Run the init containers in order, and return whether the app may start.
+
+        The task of each sidecar that was started is appended to `sidecar_tasks`.
+        """
         for container in self.spec.init:
             run = self.containers[container.name]
             if container.sidecar:
-                sidecars.append(asyncio.create_task(self._run_sidecar(run)))
+                sidecar_tasks.append(asyncio.create_task(self._run_sidecar(run)))
                 await self._unless_stopping(run.has_started.wait())
                 if self.stopping:
                     return False
@@ -281,30 +314,37 @@ class Pod:
             task.cancel()
 
     async def _run_until_success(self, run: ContainerRun) -> bool:
-        while (ended := await self._once(run)) is not None:
+        """Run an init container, with the restarts that its policy allows. Return whether it has succeeded."""
+        while (ended := await self._run_once(run)) is not None:
             if ended.code == 0:
                 return True
-            if not self._restarts(run, ended) or not await self._back_off(run):
+            if not self._should_restart(run, ended) or not await self._back_off(run):
                 break
         return False
 
     async def _run_app(self, run: ContainerRun) -> None:
-        while (ended := await self._once(run)) is not None:
-            if not self._restarts(run, ended) or not await self._back_off(run):
+        """Run an app container, with the restarts that its policy allows."""
+        while (ended := await self._run_once(run)) is not None:
+            if not self._should_restart(run, ended) or not await self._back_off(run):
                 return
 
-    def _restarts(self, run: ContainerRun, ended: Exit) -> bool:
+    def _should_restart(self, run: ContainerRun, ended: Exit) -> bool:
         return run.container.restarts_after(ended.code, self.spec.restart_policy)
 
     async def _run_sidecar(self, run: ContainerRun) -> None:
+        """Run a sidecar, and restart it until the pod ends."""
         try:
-            while await self._once(run) is not None and not self._is_dismissed(run) and await self._back_off(run):
+            while (
+                await self._run_once(run) is not None
+                and not self._is_released_keeper(run)
+                and await self._back_off(run)
+            ):
                 pass
         finally:
             run.has_started.set()  # also after an unexpected error, or the pod would wait for ever
 
-    async def _once(self, run: ContainerRun) -> Exit | None:
-        """Run a container once; None if the pod is being deleted."""
+    async def _run_once(self, run: ContainerRun) -> Exit | None:
+        """Run a container once and return its exit. Return None without starting it if the pod is being ended."""
         if self.stopping:
             return None
 
@@ -312,23 +352,32 @@ class Pod:
             run.tail.extend(texts)
             self._events.lines(self.label, run.container.name, texts)
 
-        before = run.exit
+        previous_exit = run.exit
         run.phase, run.started, run.ended, run.exit = "running", run.started or time.monotonic(), None, None
         run.ending = False
         self._events.changed()
         ended = await self._run_process(run, on_lines)
-        run.exit = self._cause(before, ended)
+        run.exit = self._exit_to_report(previous_exit, ended)
         run.phase, run.ended, run.succeeded = "ended", time.monotonic(), run.succeeded or ended.code == 0
         if ended.error is not None:
             on_lines([f"did not start: {ended.error}"])
         self._events.changed()
         return ended
 
-    def _cause(self, before: Exit | None, ended: Exit) -> Exit:
-        """Return the exit to report: the container's own failure, not the signal that stopped its restart."""
-        return before if self.stopping and before is not None and before.code and ended.code else ended
+    def _exit_to_report(self, previous_exit: Exit | None, ended: Exit) -> Exit:
+        """Return the exit to record for a container that has just `ended`.
+
+        If a failed container was restarted and then stopped with its pod, the earlier failure explains more than the
+        signal.
+        """
+        return (
+            previous_exit
+            if self.stopping and previous_exit is not None and previous_exit.code and ended.code
+            else ended
+        )
 
     async def _run_process(self, run: ContainerRun, on_lines: Callable[[list[str]], None]) -> Exit:
+        """Start a container's process and wait for its exit. The pod's volumes are created for its first container."""
         name = run.container.name
         try:
             self._volumes = self._volumes or self._host.volumes.make(self.identity, self.spec)
@@ -336,19 +385,19 @@ class Pod:
                 self._host.launch(run.container, self.spec, self.identity, self._volumes), on_lines
             )
         except (KonductorError, OSError) as error:
-            run.has_started.set()
+            run.has_started.set()  # or the pod would wait for ever for a sidecar that cannot start
             return Exit(NOT_RUNNABLE, error=str(error))
         self._running[name] = process
-        watching = asyncio.create_task(self._watch(run, process))
-        if self.stopping:  # since the start of the process
-            await self._end(name, process)
+        watching = asyncio.create_task(self._run_hook_and_probes(run, process))
+        if self.stopping:  # it began while the process was starting, so `fail` has missed this process
+            await self._end_container(name, process)
         await process.while_running(watching)
         ended = await process.wait()
         run.ready = False
         del self._running[name]
         return ended
 
-    async def _watch(self, run: ContainerRun, process: Process) -> None:
+    async def _run_hook_and_probes(self, run: ContainerRun, process: Process) -> None:
         """Run a container's postStart hook and its probes, and end it when one of them requires it."""
 
         def on_ready(ready: bool) -> None:  # noqa: FBT001 - a callback
@@ -366,7 +415,7 @@ class Pod:
             why = await Prober(container.probes, launcher, run.has_started.set, on_ready, say).run()
         if why:
             say(why)
-            await self._end(container.name, process)
+            await self._end_container(container.name, process)
 
     def _release_if_ready(self) -> None:
         """Carry out `early-release: ready`. The keeper releases the pod's leases when it is stopped."""
@@ -375,7 +424,8 @@ class Pod:
             if keeper := self._running.get(KEEPER):
                 keeper.signal(signal.SIGTERM)
 
-    def _is_dismissed(self, run: ContainerRun) -> bool:
+    def _is_released_keeper(self, run: ContainerRun) -> bool:
+        """Return whether this is the keeper, stopped by `early-release: ready`. It need not be ready, or restart."""
         return self.has_released and run.container.name == KEEPER
 
     def _launcher(self, container: Container) -> Launcher:
@@ -383,23 +433,23 @@ class Pod:
 
         def launch(command: tuple[str, ...]) -> Launch:
             assert self._volumes is not None  # noqa: S101 - made before the container started
-            other = dataclasses.replace(container, command=command, args=())
-            return self._host.launch(other, self.spec, self.identity, self._volumes)
+            with_command = dataclasses.replace(container, command=command, args=())
+            return self._host.launch(with_command, self.spec, self.identity, self._volumes)
 
         return launch
 
-    async def _end(self, name: str, process: Process) -> None:
+    async def _end_container(self, name: str, process: Process) -> None:
         """End a container: preStop hook, then TERM, then KILL. The pod's grace covers all of it."""
         run, begun = self.containers[name], time.monotonic()
-        if run.ending:
+        if run.ending:  # another call is ending it already
             await process.wait()
             return
         run.ending = True
         hook, left_ms = run.container.pre_stop, self._grace_ms
         if hook is not None and left_ms:
-            hooking = asyncio.create_task(hook.perform(self._launcher(run.container), left_ms))
-            await process.while_running(hooking)
-            if not hooking.cancelled() and (why := hooking.result()):
+            hook_task = asyncio.create_task(hook.perform(self._launcher(run.container), left_ms))
+            await process.while_running(hook_task)
+            if not hook_task.cancelled() and (why := hook_task.result()):
                 self._events.say(f"pod {self.label}: container {name} failed its preStop hook: {why}")
             left_ms = max(left_ms - round(1000 * (time.monotonic() - begun)), _LEAST_GRACE_MS)
         await process.stop(left_ms)
@@ -418,22 +468,23 @@ class Pod:
             await asyncio.wait_for(self._stopping.wait(), delay_ms / 1000)
         return not self.stopping
 
-    async def _expire(self) -> None:
+    async def _fail_at_deadline(self) -> None:
         await asyncio.sleep((self.spec.deadline_ms or 0) / 1000)
         self._expired = True
         await self.fail("DeadlineExceeded")
 
     async def _stop_sidecars(self, tasks: list[asyncio.Task[None]]) -> None:
+        """Stop the sidecars one by one, the last one first, as the kubelet does."""
         self._stopping.set()
         for container in reversed(self.spec.init):
             if (process := self._running.get(container.name)) is not None:
-                await self._end(container.name, process)
+                await self._end_container(container.name, process)
         await asyncio.gather(*tasks)
 
     def _all_succeeded(self) -> bool:
-        exits = [self.containers[each.name].exit for each in self.spec.apps]
-        return all(each is not None and each.code == 0 for each in exits)
+        exits = [self.containers[app.name].exit for app in self.spec.apps]
+        return all(ended is not None and ended.code == 0 for ended in exits)
 
-    def _set(self, phase: str) -> None:
+    def _set_phase(self, phase: str) -> None:
         self.phase = phase
         self._events.changed()

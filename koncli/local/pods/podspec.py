@@ -1,4 +1,8 @@
-"""A pod's spec as a local run reads it: every field is used, ignored on purpose, or refused by name."""
+"""Parses a pod's spec for a local run. Every field is used, ignored on purpose, or refused by name.
+
+A refused field does not raise: it is recorded as a reason why the manifests cannot run, and parsing goes on. The output
+has a note about the `_IGNORED` fields that are set, and none about the `_SILENT` ones.
+"""
 
 from __future__ import annotations
 
@@ -42,10 +46,11 @@ _SILENT_IN_POD: Final = (
 
 @dataclass(frozen=True, slots=True)
 class ExitCodes:
-    """A condition on exit codes: one of `values`, or with `others` a failure with any other code."""
+    """A condition on exit codes, with the operator `In` or `NotIn`. Exit code 0 never meets it."""
 
     values: frozenset[int] = frozenset()
     others: bool = False
+    """True for `NotIn`: the codes that are not in `values` meet the condition."""
 
     def match(self, code: int) -> bool:
         """Return whether a container that ended with `code` meets the condition."""
@@ -60,11 +65,12 @@ def read_exit_codes(fields: Fields) -> ExitCodes:
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """One container. `command` is empty if nothing is known to run in place of the image. `place` is for messages."""
+    """What a local run reads from the spec of a container."""
 
     name: str
     image: str
     command: tuple[str, ...]
+    """Empty if no program of this machine is known to run in place of the image."""
     args: tuple[str, ...]
     env: tuple[Variable, ...]
     env_from: tuple[Import, ...]
@@ -80,10 +86,11 @@ class Container:
     post_start: Action | None
     pre_stop: Action | None
     message_path: str
-    """The file for the reason of its end."""
+    """Its `terminationMessagePath`."""
     amounts: Mapping[str, str]
     """Requests and limits, such as `limits.cpu`."""
     place: str
+    """Where it stands in the manifests, for messages."""
 
     def restarts_after(self, code: int, policy: str) -> bool:
         """Return whether it runs again after this exit code, in a pod with the restart policy `policy`."""
@@ -93,14 +100,17 @@ class Container:
 
 @dataclass(frozen=True, slots=True)
 class PodSpec:
-    """A pod, or the pods of a Job or Deployment. `deadline_ms` counts from the pod's start."""
+    """What a local run reads from a Pod, or from the pod template of a Job or Deployment."""
 
     init: tuple[Container, ...]
+    """Its `initContainers`, sidecars included."""
     apps: tuple[Container, ...]
+    """Its `containers`."""
     volumes: Mapping[str, Volume]
     restart_policy: str
     grace_ms: int
     deadline_ms: int | None
+    """Its `activeDeadlineSeconds`, counted from the pod's start."""
     hostname: str
     subdomain: str
     aliases: tuple[str, ...]
@@ -110,7 +120,9 @@ class PodSpec:
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
     requested: ParsedAnnotations
+    """What its annotations ask of Konductor."""
     place: str
+    """Where it stands in the manifests, for messages."""
     namespace: str
     containers: tuple[Container, ...] = field(init=False)
     """All containers in the order they start."""
@@ -120,14 +132,15 @@ class PodSpec:
 
     @property
     def is_guest(self) -> bool:
-        """True if its annotations acquire in another namespace than its own."""
+        """True if its annotations acquire locks in another namespace than its own."""
         return self.requested.acquire_namespace not in {"", self.namespace}
 
 
 def read_pod(pod: Fields, restart_policies: tuple[str, ...], claims: Iterable[Volume] = ()) -> PodSpec:
-    """Parse a pod or a pod template: `{metadata, spec}`. The first of `restart_policies` is the default.
+    """Parse a pod or a pod template: `{metadata, spec}`.
 
-    `claims` are further volumes, which the pod's owner adds.
+    `restart_policies` are the allowed ones. The first is the default, and `""` there means that there is none. `claims`
+    are further volumes, which the pod's owner adds.
     """
     spec = pod.child("spec")
     metadata = pod.metadata()
@@ -135,20 +148,20 @@ def read_pod(pod: Fields, restart_policies: tuple[str, ...], claims: Iterable[Vo
     grace_s = spec.whole("terminationGracePeriodSeconds")
     deadline_s = spec.whole("activeDeadlineSeconds", minimum=1)
     parsed = PodSpec(
-        init=tuple(_read_container(each, volumes, init=True) for each in spec.children("initContainers")),
-        apps=tuple(_read_container(each, volumes, init=False) for each in spec.children("containers")),
+        init=tuple(_read_container(item, volumes, init=True) for item in spec.children("initContainers")),
+        apps=tuple(_read_container(item, volumes, init=False) for item in spec.children("containers")),
         volumes=volumes,
         restart_policy=_restart_policy(spec, restart_policies),
         grace_ms=DEFAULT_GRACE_MS if grace_s is None else grace_s * 1000,
         deadline_ms=None if deadline_s is None else deadline_s * 1000,
         hostname=spec.text("hostnameOverride") or spec.text("hostname"),
         subdomain=spec.text("subdomain"),
-        aliases=tuple(_read_alias(each) for each in spec.children("hostAliases")),
+        aliases=tuple(_read_alias(alias) for alias in spec.children("hostAliases")),
         node=spec.text("nodeName"),
         service_account=spec.text("serviceAccountName", "default"),
         labels=metadata.pairs("labels"),
         annotations=metadata.pairs("annotations"),
-        requested=_coordination(metadata.pairs("annotations")),
+        requested=_parse_annotations(metadata.pairs("annotations")),
         place=pod.place(),
         namespace=metadata.text("namespace"),
     )
@@ -156,18 +169,19 @@ def read_pod(pod: Fields, restart_policies: tuple[str, ...], claims: Iterable[Vo
     spec.ignore(*_IGNORED_IN_POD)
     spec.ignore(*_SILENT_IN_POD, note=False)
     _check_names(spec, parsed)
-    _check_gates(spec)
+    _note_other_scheduling_gates(spec)
     spec.done()
     return parsed
 
 
 def _read_alias(fields: Fields) -> str:
+    """Return an entry of `hostAliases` as a line of `/etc/hosts`."""
     line = " ".join((fields.text("ip"), *fields.strings("hostnames")))
     fields.done()
     return line
 
 
-def _coordination(annotations: Mapping[str, str]) -> ParsedAnnotations:
+def _parse_annotations(annotations: Mapping[str, str]) -> ParsedAnnotations:
     """Parse the annotations; admission has already refused invalid ones."""
     try:
         return ParsedAnnotations.from_annotations(annotations)
@@ -175,8 +189,8 @@ def _coordination(annotations: Mapping[str, str]) -> ParsedAnnotations:
         return ParsedAnnotations()
 
 
-def _check_gates(spec: Fields) -> None:
-    """Note other scheduling gates: a queue or another controller would remove them."""
+def _note_other_scheduling_gates(spec: Fields) -> None:
+    """Note scheduling gates other than Konductor's as ignored: in a cluster, another controller would remove them."""
     for gate in spec.children("schedulingGates"):
         if gate.text("name") != SCHEDULING_GATE:
             spec.ignore("schedulingGates")
@@ -184,8 +198,9 @@ def _check_gates(spec: Fields) -> None:
 
 
 def _restart_policy(spec: Fields, allowed: tuple[str, ...]) -> str:
+    """Return the pod's `restartPolicy`. If `allowed` has `""`, as for a Job, refuse a pod that has none."""
     if "restartPolicy" in spec or "" not in allowed:
-        return spec.one_of("restartPolicy", tuple(each for each in allowed if each))
+        return spec.one_of("restartPolicy", tuple(policy for policy in allowed if policy))
     spec.refuse(
         "restartPolicy", "a Job's pods need Never or OnFailure; the default, Always, is refused by the API server"
     )
@@ -193,6 +208,7 @@ def _restart_policy(spec: Fields, allowed: tuple[str, ...]) -> str:
 
 
 def _check_names(spec: Fields, pod: PodSpec) -> None:
+    """Refuse a pod without containers, and one in which two containers have the same name."""
     if not pod.apps:
         spec.refuse("containers", "a pod needs at least one container")
     seen: set[str] = set()
@@ -203,7 +219,7 @@ def _check_names(spec: Fields, pod: PodSpec) -> None:
 
 
 def _read_container(fields: Fields, volumes: Mapping[str, Volume], *, init: bool) -> Container:
-    name = fields.name(check=check_namespace)  # a label, as namespaces are
+    name = fields.name(check=check_namespace)  # a DNS label, like the name of a namespace
     restart = fields.one_of("restartPolicy", ("", "Always", "OnFailure", "Never"))
     sidecar = init and restart == "Always"
     if init and not sidecar:
@@ -211,7 +227,7 @@ def _read_container(fields: Fields, volumes: Mapping[str, Volume], *, init: bool
     fields.ignore(*_IGNORED_IN_CONTAINER)
     fields.ignore(*_SILENT_IN_CONTAINER, note=False)
     fields.unsupported(_UNSUPPORTED_IN_CONTAINER)
-    ports = {each.text("name"): each.whole("containerPort") or 0 for each in fields.children("ports")}
+    ports = {port.text("name"): port.whole("containerPort") or 0 for port in fields.children("ports")}
     hooks = fields.child("lifecycle")
     hooks.ignore("stopSignal")
     container = Container(
@@ -219,12 +235,12 @@ def _read_container(fields: Fields, volumes: Mapping[str, Volume], *, init: bool
         image=fields.text("image"),
         command=fields.strings("command"),
         args=fields.strings("args"),
-        env=tuple(read_variable(each) for each in fields.children("env")),
-        env_from=tuple(each for entry in fields.children("envFrom") for each in read_imports(entry)),
+        env=tuple(read_variable(entry) for entry in fields.children("env")),
+        env_from=tuple(imported for entry in fields.children("envFrom") for imported in read_imports(entry)),
         mounts=read_mounts(fields, volumes),
         workdir=fields.text("workingDir"),
         restart_policy=restart,
-        restart_codes=_read_rules(fields),
+        restart_codes=_read_restart_rules(fields),
         sidecar=sidecar,
         probes=read_probes(fields, ports),
         post_start=_read_hook(hooks, "postStart", ports),
@@ -245,15 +261,15 @@ def _read_hook(hooks: Fields, name: str, ports: Mapping[str, int]) -> Action | N
     return action
 
 
-def _read_rules(container: Fields) -> ExitCodes:
+def _read_restart_rules(container: Fields) -> ExitCodes:
     """Return the exit codes after which `restartPolicyRules` restart a container."""
     codes: set[int] = set()
     for rule in container.children("restartPolicyRules"):
         rule.one_of("action", ("Restart",))
-        found = read_exit_codes(rule.child("exitCodes"))
-        if found.others:
+        condition = read_exit_codes(rule.child("exitCodes"))
+        if condition.others:
             rule.refuse("exitCodes", "only the operator In is supported here")
-        codes |= found.values
+        codes |= condition.values
         rule.done()
     return ExitCodes(frozenset(codes))
 

@@ -1,4 +1,4 @@
-"""References of a manifest to values elsewhere: fields and resources of the pod, ConfigMaps and Secrets.
+"""Parses the references of a manifest to values elsewhere: the pod's fields and resources, ConfigMaps and Secrets.
 
 Variables and the files of volumes use the same references.
 """
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
     from koncli.local.fields import Fields
 
+# The sources of values.
 CONFIG, SECRET = "ConfigMap", "Secret"
 FIELD, RESOURCE = "field", "resource"
 
@@ -23,39 +24,41 @@ Files = Mapping[str, Mapping[str, bytes]]
 
 @dataclass(frozen=True, slots=True)
 class Sources:
-    """The ConfigMaps and Secrets of one namespace. In messages, their names begin with `prefix`."""
+    """The ConfigMaps and Secrets of one namespace."""
 
     configs: Files
     secrets: Files
     prefix: str = ""
+    """What stands before their names in messages: `team-a/`, or nothing if the run has one namespace."""
 
     def keys(self, source: str, name: str) -> Mapping[str, bytes] | None:
-        """Return the content of one ConfigMap or Secret, None if it is missing."""
+        """Return the content of a ConfigMap or Secret, or None if it is missing. `source` is CONFIG or SECRET."""
         return (self.configs if source == CONFIG else self.secrets).get(name)
 
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """The source of one value.
-
-    `source` is FIELD with the field's path as `name`; RESOURCE with `limits.cpu` as `name`, the divisor as `key` and
-    perhaps another `container`; or CONFIG or SECRET with a name and a key.
-    """
+    """Says where one value comes from."""
 
     source: str
+    """`FIELD`, `RESOURCE`, `CONFIG` or `SECRET`."""
     name: str
+    """The field's path, the resource (such as `limits.cpu`), or the name of the ConfigMap or Secret."""
     key: str = ""
+    """The key in a ConfigMap or Secret. For a resource, the divisor."""
     optional: bool = False
     container: str = ""
+    """For a resource, the container whose resource is meant. Empty for the container that has the variable."""
 
 
 @dataclass(frozen=True, slots=True)
 class Import:
-    """All keys of a ConfigMap or Secret, in `envFrom` with a prefix."""
+    """A reference to all keys of a ConfigMap or Secret, in `envFrom` or in a volume."""
 
     source: str
     name: str
     prefix: str = ""
+    """In `envFrom`, what stands before each key in the name of its variable."""
     optional: bool = False
 
 
@@ -75,33 +78,33 @@ def read_variable(fields: Fields) -> Variable:
         fields.refuse("name", "a variable needs a name without =")
     reference = None
     if "valueFrom" in fields:
-        given = fields.child("valueFrom")
-        reference = read_field(given)
+        value_from = fields.child("valueFrom")
+        reference = read_field(value_from)
         for key, source in (("configMapKeyRef", CONFIG), ("secretKeyRef", SECRET)):
-            if key in given:
-                ref = given.child(key)
+            if key in value_from:
+                ref = value_from.child(key)
                 reference = Reference(source, ref.text("name"), ref.text("key"), ref.flag("optional"))
                 ref.done()
-        given.unsupported({"fileKeyRef": "variables cannot be read from files of a volume here"})
-        given.done()
+        value_from.unsupported({"fileKeyRef": "variables cannot be read from files of a volume here"})
+        value_from.done()
     fields.done()
     return Variable(name, value, reference)
 
 
 def read_field(fields: Fields) -> Reference | None:
     """Parse a `fieldRef` or `resourceFieldRef`; return None if there is neither."""
-    found = None
+    reference = None
     if "fieldRef" in fields:
         ref = fields.child("fieldRef")
-        found = Reference(FIELD, ref.text("fieldPath"))
+        reference = Reference(FIELD, ref.text("fieldPath"))
         ref.ignore("apiVersion", note=False)
         ref.done()
     if "resourceFieldRef" in fields:
         ref = fields.child("resourceFieldRef")
         divisor = ref.quantity("divisor")
-        found = Reference(RESOURCE, ref.text("resource"), divisor, container=ref.text("containerName"))
+        reference = Reference(RESOURCE, ref.text("resource"), divisor, container=ref.text("containerName"))
         ref.done()
-    return found
+    return reference
 
 
 _IMPORTS: Final = (("configMapRef", CONFIG), ("secretRef", SECRET))

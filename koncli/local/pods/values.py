@@ -1,4 +1,4 @@
-"""Values of a pod's variables and files: fields and resources of the pod, keys of ConfigMaps and Secrets."""
+"""Computes the values of a local pod's variables and files: from the downward API, ConfigMaps and Secrets."""
 
 from __future__ import annotations
 
@@ -35,18 +35,18 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """The identity of a pod. `index` is its completion index in an Indexed Job.
-
-    `labels` are those that its owner gives to this pod alone. In the output, its name begins with `prefix`.
-    """
+    """What tells one pod from the other pods of its template."""
 
     name: str
     namespace: str
     uid: str
     node: str
     index: int | None = None
+    """Its completion index in an Indexed Job."""
     labels: Mapping[str, str] = field(default_factory=dict)
+    """The labels that its owner gives to this pod alone."""
     prefix: str = ""
+    """What stands before its name in the output: `team-a/`, or nothing if the run has one namespace."""
     owner: Mapping[str, str] = field(default_factory=dict)
     """The `kind` and `name` of its Deployment, or of another owner of replicas."""
 
@@ -57,12 +57,12 @@ def field_value(path: str, identity: Identity, pod: PodSpec) -> str | None:
     if identity.index is not None:
         for mapping in (labels, annotations):
             mapping["batch.kubernetes.io/job-completion-index"] = str(identity.index)
-    plain = {
+    values_by_path = {
         "metadata.name": identity.name,
         "metadata.namespace": identity.namespace,
         "metadata.uid": identity.uid,
-        "metadata.labels": _lines(labels),
-        "metadata.annotations": _lines(annotations),
+        "metadata.labels": _as_file_content(labels),
+        "metadata.annotations": _as_file_content(annotations),
         "spec.nodeName": identity.node,
         "spec.serviceAccountName": pod.service_account,
         "status.podIP": "127.0.0.1",
@@ -70,20 +70,23 @@ def field_value(path: str, identity: Identity, pod: PodSpec) -> str | None:
         "status.hostIP": "127.0.0.1",
         "status.hostIPs": "127.0.0.1",
     }
-    if path in plain:
-        return plain[path]
+    if path in values_by_path:
+        return values_by_path[path]
     if not (match := _SUBSCRIPT.fullmatch(path)):
         return None
     return (labels if match[1] == "labels" else annotations).get(match[2], "")
 
 
-def _lines(mapping: Mapping[str, str]) -> str:
+def _as_file_content(mapping: Mapping[str, str]) -> str:
     """Return labels or annotations as the kubelet writes them into a file: `key="value"`."""
     return "\n".join(f"{key}={json.dumps(value, ensure_ascii=False)}" for key, value in sorted(mapping.items()))
 
 
 def resource_value(reference: Reference, containers: Mapping[str, Container], own: str) -> str:
-    """Return a request or limit in multiples of the divisor, rounded up; without a limit, that of this machine.
+    """Return the value of a `resourceFieldRef`: a request or limit in multiples of the divisor, rounded up.
+
+    `own` names the container that is meant if the reference names none. A missing request is the limit, or else 0. A
+    missing limit is what this machine has.
 
     Raises `InvalidInput` for an unknown container or resource, and for a malformed quantity.
     """
@@ -95,14 +98,14 @@ def resource_value(reference: Reference, containers: Mapping[str, Container], ow
     if amount is None and kind == "requests":
         return "0"
     if amount is None:
-        amount = {"cpu": str(os.cpu_count() or 1), "memory": str(_memory())}.get(resource)
+        amount = {"cpu": str(os.cpu_count() or 1), "memory": str(_machine_memory_bytes())}.get(resource)
     if amount is None:
         raise InvalidInput(f"the container has no {reference.name}")
     divisor = reference.key if reference.key not in ("", "0") else "1"
     return str(-(-milli(amount, reference.name, may_be_zero=True) // milli(divisor, "divisor")))
 
 
-def _memory() -> int:
+def _machine_memory_bytes() -> int:
     return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
 
 
@@ -112,7 +115,7 @@ def resolve(reference: Reference, pod: PodSpec, identity: Identity, sources: Sou
         value = field_value(reference.name, identity, pod)
         return None if value is None else value.encode()
     if reference.source == RESOURCE:
-        return resource_value(reference, {each.name: each for each in pod.containers}, own).encode()
+        return resource_value(reference, {container.name: container for container in pod.containers}, own).encode()
     return (sources.keys(reference.source, reference.name) or {}).get(reference.key)
 
 

@@ -1,4 +1,8 @@
-"""The directories of a run: volumes, and the paths that replace mount paths where mounts are not allowed."""
+"""Creates and deletes the directories of a local run: its own temporary folder, and the volumes in that.
+
+On a machine that allows no mounts, `Rewriter` replaces a mount path such as `/data` by the volume's real directory in a
+container's command line and variables.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +28,11 @@ if TYPE_CHECKING:
     from koncli.local.pods.references import Sources
     from koncli.local.pods.values import Identity
 
-_BEFORE = r"(?:(?<![\w./~$})\]*?@%+-])|(?<=://))"
-_AFTER = r"(?=/|$|[^\w./-]|\.(?:$|\s))"
+_PATH_START = r"(?:(?<![\w./~$})\]*?@%+-])|(?<=://))"
+"""Matches where an absolute path can begin: in `--out=/data` and `file:///data`, but not in `/var/data` or
+`$DIR/data`."""
+_PATH_END = r"(?=/|$|[^\w./-]|\.(?:$|\s))"
+"""Matches where a mount path can end: after `/data` in `/data/x`, but not in `/database` or `/data.csv`."""
 
 
 class Rewriter:
@@ -36,7 +43,9 @@ class Rewriter:
         self._targets = targets
         self.used: set[str] = set()
         longest_first = sorted(targets, key=len, reverse=True)
-        self._pattern = re.compile(f"{_BEFORE}({'|'.join(map(re.escape, longest_first))}){_AFTER}") if targets else None
+        self._pattern = (
+            re.compile(f"{_PATH_START}({'|'.join(map(re.escape, longest_first))}){_PATH_END}") if targets else None
+        )
 
     def __call__(self, text: str) -> str:
         """Return `text` with every mount path replaced."""
@@ -53,6 +62,7 @@ class Rewriter:
 
 
 def _closes_a_quote(text: str, position: int) -> bool:
+    """Return whether the character before `position` is a closing quote, judging by the quotes on its line."""
     before = text[position - 1 : position]
     line = text[text.rfind("\n", 0, position) + 1 : position]
     return before in ("'", '"') and line.count(before) % 2 == 0
@@ -75,9 +85,10 @@ def host_folder(path: str) -> str | None:
 
 
 class Volumes:
-    """The directories of one namespace of a run, below `root`; those of claims are in `claims`.
+    """Creates the volumes of the pods of one namespace, below the run's folder `root`.
 
-    `written` are the paths of this machine that containers may write to. All namespaces share these.
+    `written` are the `hostPath` paths that some container may write to. Directories replace them, which all namespaces
+    share.
     """
 
     def __init__(self, root: Path, sources: Sources, written: Collection[str] = ()) -> None:
@@ -85,7 +96,9 @@ class Volumes:
         self._sources = sources
         self._written = written
         self.stage = root / "stage"
+        """An empty directory, on which each container's root file system is built."""
         self.claims = root / "claims"
+        """The folder with the directories that pods share: those of claims, external storage and written host paths."""
         for folder in (self.stage, self.claims, root / "pods"):
             folder.mkdir(parents=True, exist_ok=True)
 
@@ -95,8 +108,12 @@ class Volumes:
         if folder.exists():  # kept from an earlier pod of a StatefulSet
             folder = folder.with_name(f"{identity.name}-{identity.uid}")
         folder.mkdir(mode=0o755)
-        made = {name: self._make(folder, volume, identity, spec) for name, volume in spec.volumes.items()}
-        return PodVolumes(folder, {name: place for name, place in made.items() if place is not None}, self.root)
+        directories = {
+            name: self._make_directory(folder, volume, identity, spec) for name, volume in spec.volumes.items()
+        }
+        return PodVolumes(
+            folder, {name: directory for name, directory in directories.items() if directory is not None}, self.root
+        )
 
     def claim(self, name: str) -> Path:
         """Return the directory of a claim, created at its first use."""
@@ -104,7 +121,7 @@ class Volumes:
         folder.mkdir(parents=True, exist_ok=True)
         return folder
 
-    def _make(self, folder: Path, volume: Volume, identity: Identity, spec: PodSpec) -> Path | None:
+    def _make_directory(self, folder: Path, volume: Volume, identity: Identity, spec: PodSpec) -> Path | None:
         """Return the directory of a volume; None for a `hostPath` that this machine lacks and no container writes."""
         if volume.kind in (CLAIM, ELSEWHERE):
             name = f"{volume.source}-{identity.name}" if volume.per_pod else volume.source
@@ -114,16 +131,18 @@ class Volumes:
             if volume.source in self._written and shared is not None:
                 return self.claim(shared)
             return path if path.exists() else None
-        place = folder / volume.name
-        place.mkdir()
+
+        # All other volumes belong to the pod alone. An emptyDir has no files.
+        directory = folder / volume.name
+        directory.mkdir()
         for entry in volume.imports:
             for key, content in (self._sources.keys(entry.source, entry.name) or {}).items():
-                _write(place / key, content, volume.mode)
+                _write(directory / key, content, volume.mode)
         for file in volume.files:
             content_or_none = resolve(file.reference, spec, identity, self._sources)
             if content_or_none is not None:
-                _write(place / file.path, content_or_none, volume.mode if file.mode is None else file.mode)
-        return place
+                _write(directory / file.path, content_or_none, volume.mode if file.mode is None else file.mode)
+        return directory
 
 
 def _write(file: Path, content: bytes, mode: int | None) -> None:
@@ -133,7 +152,7 @@ def _write(file: Path, content: bytes, mode: int | None) -> None:
 
 
 class PodVolumes:
-    """The volumes of one pod, each a directory or, outside of the run's `root`, a path of this machine."""
+    """The volumes of one pod. Each is a directory below the run's folder `root`, or a path of this machine."""
 
     def __init__(self, folder: Path, directories: dict[str, Path], root: Path) -> None:
         self._folder = folder
@@ -146,7 +165,7 @@ class PodVolumes:
             (str(source), mount.path, mount.read_only or not source.is_relative_to(self._root))
             for mount in container.mounts
             if mount.volume in self._directories
-            for source in (self._source(mount, container, expand),)
+            for source in (self._mount_source(mount, container, expand),)
         ]
 
     def directory(self, name: str) -> Path | None:
@@ -170,7 +189,8 @@ class PodVolumes:
         """Delete the pod's directories; those of claims stay."""
         shutil.rmtree(self._folder, ignore_errors=True)
 
-    def _source(self, mount: VolumeMount, container: Container, expand: Callable[[str], str]) -> Path:
+    def _mount_source(self, mount: VolumeMount, container: Container, expand: Callable[[str], str]) -> Path:
+        """Return the path to mount: the volume, or its `subPath`. Create a missing one if it is below `root`."""
         directory = self._directories[mount.volume]
         sub_path = expand(mount.sub_path) if mount.expand else mount.sub_path
         source = directory / sub_path
@@ -181,18 +201,18 @@ class PodVolumes:
         return source
 
 
-_PREFIX = "konductor-run-"
-_LOCK = "lock"
+_RUN_FOLDER_PREFIX = "konductor-run-"
+_LOCK_FILE = "lock"
 
 
 @contextlib.contextmanager
 def run_folder(*, keep: bool) -> Iterator[Path]:
     """Create the folder of a run, and delete it afterwards unless `keep` is set."""
     _delete_abandoned(Path(tempfile.gettempdir()))
-    folder = Path(tempfile.mkdtemp(prefix=_PREFIX))
+    folder = Path(tempfile.mkdtemp(prefix=_RUN_FOLDER_PREFIX))
     try:
         # The kernel releases the lock however this process ends. A kept folder has no lock file and is never deleted.
-        with contextlib.nullcontext() if keep else _locked(folder / _LOCK):
+        with contextlib.nullcontext() if keep else _locked(folder / _LOCK_FILE):
             yield folder
     finally:
         if not keep:
@@ -207,10 +227,10 @@ def _locked(path: Path) -> Iterator[None]:
 
 
 def _delete_abandoned(place: Path) -> None:
-    """Delete folders that runs left behind when they were killed."""
-    for folder in place.glob(f"{_PREFIX}*"):
+    """Delete the folders that killed runs have left behind in `place`: those whose lock file is no longer locked."""
+    for folder in place.glob(f"{_RUN_FOLDER_PREFIX}*"):
         with contextlib.suppress(OSError):  # still locked, deleted meanwhile, or of another user
             if folder.stat().st_uid == os.getuid():
-                with (folder / _LOCK).open("r+") as file:
+                with (folder / _LOCK_FILE).open("r+") as file:
                     fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                     shutil.rmtree(folder, ignore_errors=True)
