@@ -84,8 +84,16 @@ class Host:
         label = f"{identity.name}/{container.name}"
         if self.mode != isolation.NONE:
             mounts += self._hidden_programs(argv, mounts)
-            hostname, stage = variables["HOSTNAME"], str(self.volumes.stage)
-            return Launch(argv, variables, container.workdir or "/", self.mode, hostname, mounts, stage, label)
+            return Launch(
+                argv=argv,
+                env=variables,
+                cwd=container.workdir or "/",
+                mode=self.mode,
+                hostname=variables["HOSTNAME"],
+                mounts=mounts,
+                staging=str(self.volumes.stage),
+                label=label,
+            )
 
         # Without mounts, replace each mount path by the real one.
         rewrite = Rewriter({target: source for source, target, _ in mounts})

@@ -158,7 +158,9 @@ def _read_source(kind: str, fields: Fields, name_field: str, files: list[File], 
                 files.append(File(_relative_path(item, "path"), reference, item.whole("mode")))
             item.done()
         return
-    source, name, optional = SECRET if kind == "secret" else CONFIG, fields.name(name_field), fields.flag("optional")
+    source = SECRET if kind == "secret" else CONFIG
+    name = fields.name(name_field)
+    optional = fields.flag("optional")
     if "items" not in fields:
         imports.append(Import(source, name, optional=optional))
     for item in fields.children("items"):

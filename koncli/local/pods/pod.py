@@ -154,7 +154,9 @@ class Pod:
     def why(self) -> str:
         """The reason of its failure: `container main: exit code 3`."""
         run = self.failure()
-        return self.reason or ("" if run is None else f"container {run.container.name}: {run.exit}")
+        if self.reason or run is None:
+            return self.reason
+        return f"container {run.container.name}: {run.exit}"
 
     @property
     def name(self) -> str:
@@ -334,12 +336,9 @@ class Pod:
     async def _run_sidecar(self, run: ContainerRun) -> None:
         """Run a sidecar, and restart it until the pod ends."""
         try:
-            while (
-                await self._run_once(run) is not None
-                and not self._is_released_keeper(run)
-                and await self._back_off(run)
-            ):
-                pass
+            while await self._run_once(run) is not None:
+                if self._is_released_keeper(run) or not await self._back_off(run):
+                    return
         finally:
             run.has_started.set()  # also after an unexpected error, or the pod would wait for ever
 
@@ -353,12 +352,19 @@ class Pod:
             self._events.lines(self.label, run.container.name, texts)
 
         previous_exit = run.exit
-        run.phase, run.started, run.ended, run.exit = "running", run.started or time.monotonic(), None, None
+        run.phase = "running"
+        run.started = run.started or time.monotonic()
+        run.ended = None
+        run.exit = None
         run.ending = False
         self._events.changed()
+
         ended = await self._run_process(run, on_lines)
+
         run.exit = self._exit_to_report(previous_exit, ended)
-        run.phase, run.ended, run.succeeded = "ended", time.monotonic(), run.succeeded or ended.code == 0
+        run.phase = "ended"
+        run.ended = time.monotonic()
+        run.succeeded = run.succeeded or ended.code == 0
         if ended.error is not None:
             on_lines([f"did not start: {ended.error}"])
         self._events.changed()
@@ -381,9 +387,8 @@ class Pod:
         name = run.container.name
         try:
             self._volumes = self._volumes or self._host.volumes.make(self.identity, self.spec)
-            process = await Process.start(
-                self._host.launch(run.container, self.spec, self.identity, self._volumes), on_lines
-            )
+            launch = self._host.launch(run.container, self.spec, self.identity, self._volumes)
+            process = await Process.start(launch, on_lines)
         except (KonductorError, OSError) as error:
             run.has_started.set()  # or the pod would wait for ever for a sidecar that cannot start
             return Exit(NOT_RUNNABLE, error=str(error))
@@ -408,9 +413,11 @@ class Pod:
         def say(text: str) -> None:
             self._events.say(f"pod {self.label}: container {run.container.name} {text}")
 
-        container, launcher = run.container, self._launcher(run.container)
-        if container.post_start is not None and (why := await container.post_start.perform(launcher)):
-            why = f"failed its postStart hook: {why}"
+        container = run.container
+        launcher = self._launcher(container)
+        hook_failure = "" if container.post_start is None else await container.post_start.perform(launcher)
+        if hook_failure:
+            why = f"failed its postStart hook: {hook_failure}"
         else:
             why = await Prober(container.probes, launcher, run.has_started.set, on_ready, say).run()
         if why:
@@ -440,18 +447,22 @@ class Pod:
 
     async def _end_container(self, name: str, process: Process) -> None:
         """End a container: preStop hook, then TERM, then KILL. The pod's grace covers all of it."""
-        run, begun = self.containers[name], time.monotonic()
+        run = self.containers[name]
+        begun = time.monotonic()
         if run.ending:  # another call is ending it already
             await process.wait()
             return
         run.ending = True
-        hook, left_ms = run.container.pre_stop, self._grace_ms
+        hook = run.container.pre_stop
+        left_ms = self._grace_ms
         if hook is not None and left_ms:
             hook_task = asyncio.create_task(hook.perform(self._launcher(run.container), left_ms))
             await process.while_running(hook_task)
-            if not hook_task.cancelled() and (why := hook_task.result()):
+            why = "" if hook_task.cancelled() else hook_task.result()
+            if why:
                 self._events.say(f"pod {self.label}: container {name} failed its preStop hook: {why}")
-            left_ms = max(left_ms - round(1000 * (time.monotonic() - begun)), _LEAST_GRACE_MS)
+            hook_ms = round(1000 * (time.monotonic() - begun))
+            left_ms = max(left_ms - hook_ms, _LEAST_GRACE_MS)
         await process.stop(left_ms)
 
     async def _back_off(self, run: ContainerRun) -> bool:

@@ -54,7 +54,9 @@ class ExitCodes:
 
     def match(self, code: int) -> bool:
         """Return whether a container that ended with `code` meets the condition."""
-        return code != 0 and (code in self.values) is not self.others
+        if code == 0:
+            return False
+        return code not in self.values if self.others else code in self.values
 
 
 def read_exit_codes(fields: Fields) -> ExitCodes:
@@ -275,9 +277,10 @@ def _read_restart_rules(container: Fields) -> ExitCodes:
 
 
 def _read_amounts(resources: Fields) -> dict[str, str]:
-    return {
-        f"{kind}.{name}": amounts.quantity(name)
-        for kind in ("requests", "limits")
-        for amounts in (resources.child(kind),)
-        for name in amounts.names()
-    }
+    """Return a container's requests and limits, such as `{"limits.cpu": "500m"}`."""
+    amounts = {}
+    for kind in ("requests", "limits"):
+        quantities = resources.child(kind)
+        for name in quantities.names():
+            amounts[f"{kind}.{name}"] = quantities.quantity(name)
+    return amounts

@@ -53,7 +53,8 @@ class Identity:
 
 def field_value(path: str, identity: Identity, pod: PodSpec) -> str | None:
     """Return the value of a downward API field; None for fields without a value here."""
-    labels, annotations = {**pod.labels, **identity.labels}, dict(pod.annotations)
+    labels = {**pod.labels, **identity.labels}
+    annotations = dict(pod.annotations)
     if identity.index is not None:
         for mapping in (labels, annotations):
             mapping["batch.kubernetes.io/job-completion-index"] = str(identity.index)
@@ -74,7 +75,9 @@ def field_value(path: str, identity: Identity, pod: PodSpec) -> str | None:
         return values_by_path[path]
     if not (match := _SUBSCRIPT.fullmatch(path)):
         return None
-    return (labels if match[1] == "labels" else annotations).get(match[2], "")
+    mapping_name, key = match.groups()  # from a path such as `metadata.labels['app']`
+    mapping = labels if mapping_name == "labels" else annotations
+    return mapping.get(key, "")
 
 
 def _as_file_content(mapping: Mapping[str, str]) -> str:
@@ -102,7 +105,9 @@ def resource_value(reference: Reference, containers: Mapping[str, Container], ow
     if amount is None:
         raise InvalidInput(f"the container has no {reference.name}")
     divisor = reference.key if reference.key not in ("", "0") else "1"
-    return str(-(-milli(amount, reference.name, may_be_zero=True) // milli(divisor, "divisor")))
+    amount_milli = milli(amount, reference.name, may_be_zero=True)
+    divisor_milli = milli(divisor, "divisor")
+    return str(-(-amount_milli // divisor_milli))  # integer division that rounds up
 
 
 def _machine_memory_bytes() -> int:

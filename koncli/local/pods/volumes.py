@@ -127,7 +127,8 @@ class Volumes:
             name = f"{volume.source}-{identity.name}" if volume.per_pod else volume.source
             return self.claim(identity.prefix + name if volume.kind == CLAIM else name)
         if volume.kind == HOST:
-            path, shared = Path(volume.source), host_folder(volume.source)
+            path = Path(volume.source)
+            shared = host_folder(volume.source)
             if volume.source in self._written and shared is not None:
                 return self.claim(shared)
             return path if path.exists() else None
@@ -160,13 +161,19 @@ class PodVolumes:
         self._root = root
 
     def mounts(self, container: Container, expand: Callable[[str], str]) -> list[Mount]:
-        """Return the container's mounts. Raises `InvalidInput` for a subPath that leads out of its volume."""
-        return [
-            (str(source), mount.path, mount.read_only or not source.is_relative_to(self._root))
-            for mount in container.mounts
-            if mount.volume in self._directories
-            for source in (self._mount_source(mount, container, expand),)
-        ]
+        """Return the container's mounts. Raises `InvalidInput` for a subPath that leads out of its volume.
+
+        `expand` replaces `$(NAME)` in a `subPathExpr`.
+        """
+        mounts = []
+        for mount in container.mounts:
+            if mount.volume not in self._directories:  # a hostPath that this machine lacks
+                continue
+            source = self._mount_source(mount, container, expand)
+            # Paths of this machine, outside of the run's folder, are always mounted read-only.
+            read_only = mount.read_only or not source.is_relative_to(self._root)
+            mounts.append((str(source), mount.path, read_only))
+        return mounts
 
     def directory(self, name: str) -> Path | None:
         """Return the directory of a volume, None if the pod does not have it."""
