@@ -1,4 +1,8 @@
-"""Admission of manifests in a local run: reviewed and injected as by the webhook in a cluster."""
+"""Validates the manifests of a local run and injects Konductor's containers, with the webhook's own functions.
+
+The result is then adapted to local processes. The *keeper* is the injected sidecar that renews and releases a pod's
+*leases*: its granted locks and permits. The *runner* is the process of `koncli local run`.
+"""
 
 from __future__ import annotations
 
@@ -23,17 +27,20 @@ if TYPE_CHECKING:
     from konductor_webhook.injection.environment import PodJob
 
 RUN_VARIABLE: Final = "KONDUCTOR_RUN_DIRECTORY"
-"""Names the variable that tells the sidecar the path of the shared volume, which differs without mounts."""
+"""The variable that tells the sidecar the path of its shared volume. Where mounts are not allowed, that path
+differs."""
 
 _DEFAULTS: Final = Defaults(image=f"{SLIM_IMAGE}:{__version__}")
-_MEANINGLESS: Final = ("resources", "securityContext")
+_IGNORED_FIELDS: Final = ("resources", "securityContext")
+"""Fields that a local run ignores with a note. The user should get no note about those of injected containers."""
 
 
 class Admission:
-    """Reviews documents in order. `warnings` has each warning once, as kubectl prints them."""
+    """Validates documents in order, as the webhook does."""
 
     def __init__(self, refusals: Refusals) -> None:
         self.warnings: dict[str, None] = {}
+        """The webhook's warnings in order, each only once, as kubectl prints them."""
         self._refusals = refusals
         self._gates: dict[ObjectRef, list[ObjectRef]] = {}
 
@@ -49,7 +56,10 @@ class Admission:
 def as_pod_of(
     template: Mapping[str, Any], added_labels: Mapping[str, str], *, index: int | None = None
 ) -> Mapping[str, Any]:
-    """Return a pod template with the labels that its controller adds; also with a completion `index`."""
+    """Return a pod template with the labels that its controller adds, and with its completion `index` if it has one.
+
+    A template with malformed metadata is returned unchanged.
+    """
     metadata = template.get("metadata")
     if metadata is not None and not isinstance(metadata, Mapping):
         return template
@@ -57,11 +67,11 @@ def as_pod_of(
     labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
     if not isinstance(labels, Mapping) or not isinstance(annotations, Mapping):
         return template
-    added = {**metadata, "labels": {**labels, **added_labels}}
+    new_metadata = {**metadata, "labels": {**labels, **added_labels}}
     if index is not None:
-        added["labels"][JOB_INDEX] = str(index)
-        added["annotations"] = {**annotations, JOB_INDEX: str(index)}
-    return {**template, "metadata": added}
+        new_metadata["labels"][JOB_INDEX] = str(index)
+        new_metadata["annotations"] = {**annotations, JOB_INDEX: str(index)}
+    return {**template, "metadata": new_metadata}
 
 
 def completions_of(spec: Mapping[str, Any]) -> int | None:
@@ -73,7 +83,7 @@ def completions_of(spec: Mapping[str, Any]) -> int | None:
 
 
 def in_run(pod: Mapping[str, Any], run: str) -> Mapping[str, Any]:
-    """Return a pod with the annotation of a run, unless that is empty."""
+    """Return a pod with `run`, such as tonight's date, as its `run` annotation. An empty `run` changes nothing."""
     return _with_annotations(pod, {Annotation.RUN: run}) if run else pod
 
 
@@ -98,52 +108,53 @@ def inject_into(pod: Mapping[str, Any], programs: Programs, job: PodJob) -> Mapp
         own = {each["name"] for each in named(spec, key)}
         if key in changed:
             changed[key] = [
-                _fitted(programs.fit(each) if each["name"] in own else each, added=each["name"] not in own)
+                _adapted(programs.fit(each) if each["name"] in own else each, added=each["name"] not in own)
                 for each in named(changed, key)
             ]
     return {**injected, "spec": changed}
 
 
 def _inject_with_keeper(pod: Mapping[str, Any], job: PodJob) -> Mapping[str, Any]:
-    """Inject as the webhook does, but give a pod that acquires with `sidecar: "false"` a keeper.
+    """Inject as the webhook does, but give a keeper also to a pod that acquires with `sidecar: "false"`.
 
-    The runner acquires for no pod, so that pod would run without its permits. It is first validated as it is written.
+    In a cluster, the controller acquires for such a pod (`Custody.BOUND`). The runner acquires for no pod, so the pod
+    would run without its permits. The pod is first validated as it is written.
     """
     injection = inject(pod, _DEFAULTS, job)
     plan = Plan.of(injection.requested)
     if plan.custody is not Custody.BOUND:
         return injection.pod
-    equivalent: dict[str, str] = {
+    keeper_annotations: dict[str, str] = {
         Annotation.SIDECAR: "true",
         Annotation.WAIT_MODE: "schedule",
         Annotation.ACQUIRE_FOR: ",".join(plan.acquire_for),
         Annotation.ON_LOST: injection.requested.on_lost,  # acquire-for would change the default
         Annotation.EARLY_RELEASE: "false",
     }
-    injected = inject(_with_annotations(pod, equivalent), _DEFAULTS, job).pod
+    injected = inject(_with_annotations(pod, keeper_annotations), _DEFAULTS, job).pod
     if injection.requested.releases_when_ready:  # the runner releases, by stopping the keeper
         return _with_annotations(injected, {Annotation.SIDECAR: "false", Annotation.EARLY_RELEASE: WHEN_READY})
     return injected
 
 
 def _local_args(args: Sequence[str]) -> list[str]:
-    """Drop `signal` and `--init-grace`: the runner stops containers itself."""
+    """Return the arguments of an injected container, with `continue` for `signal` and without `--init-grace`.
+
+    The runner stops containers itself.
+    """
     # Containers cannot signal each other here.
-    local = ["continue" if word == "signal" else word for word in args]
-    if "--init-grace" in local:
+    local_args = ["continue" if word == "signal" else word for word in args]
+    if "--init-grace" in local_args:
         # The runner stops a keeper only after the init containers, so the keeper can release. A lease that the keeper
         # bound to its pod would stay in an external Redis for ever if the runner were killed.
-        at = local.index("--init-grace")
-        del local[at : at + 2]
-    return local
+        position = local_args.index("--init-grace")
+        del local_args[position : position + 2]
+    return local_args
 
 
-def _fitted(container: Mapping[str, Any], *, added: bool) -> Mapping[str, Any]:
-    """Return a container with the path of the shared volume, and injected ones without fields that would be noted.
-
-    The connection does not change during a run, so it needs no files.
-    """
-    fitted = {name: value for name, value in container.items() if not added or name not in _MEANINGLESS}
+def _adapted(container: Mapping[str, Any], *, added: bool) -> Mapping[str, Any]:
+    """Return a container as it runs locally. `added` is true for one that the webhook has injected."""
+    fitted = {name: value for name, value in container.items() if not added or name not in _IGNORED_FIELDS}
     for name, unneeded in (("env", CONNECTION[0]), ("volumeMounts", FILES_MOUNT)):
         if unneeded in (container.get(name) or ()):
             fitted[name] = [each for each in container[name] if each != unneeded]

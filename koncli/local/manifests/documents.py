@@ -1,7 +1,11 @@
-"""Reads manifests for a local run.
+"""Reads the manifests of a local run into `Documents`, and checks that they can run on this machine.
 
-`_READERS` lists the kinds that run, and those whose content the pods use. Others configure a cluster: they are left out
-with a note, unless they have pods with annotations of Konductor.
+`_READERS` lists the kinds that run, and those whose content the pods use. Other kinds configure a cluster: they are
+left out with a note, or refused if they have pods with annotations of Konductor. To *refuse* is to record a reason why
+the manifests cannot run. All reasons are reported together.
+
+A *body* is the parsed YAML of one document. For messages, its *place* is `file:line`, `where` is
+`file:line: Kind name`, and a *path* names a field, such as `spec.template`.
 """
 
 from __future__ import annotations
@@ -51,53 +55,60 @@ if TYPE_CHECKING:
     from datetime import tzinfo
 
 
-_CRON: Final = (
+_CRON_JOB_FIELDS: Final = (
     "schedule", "timeZone", "startingDeadlineSeconds", "concurrencyPolicy", "suspend", "jobTemplate",
     "successfulJobsHistoryLimit", "failedJobsHistoryLimit",
 )  # fmt: skip
-_CONFIGURING: Final = (
+_CONFIGURING_KINDS: Final = (
     "Binding", "ComponentStatus", "ControllerRevision", "Endpoints", "Event", "LimitRange", "Namespace", "Node",
     "PersistentVolume", "PodTemplate", "ResourceQuota", "Service", "ServiceAccount",
 )  # fmt: skip
-"""The other kinds of the groups whose kinds run: any further one is a misspelling."""
+"""The kinds that are left out in the API groups of `_READERS`. Any further kind in those groups is a misspelling."""
 _HOOKS: Final = {
     "helm.sh/hook": {"pre-install", "post-install", "pre-upgrade", "post-upgrade"},
     "argocd.argoproj.io/hook": {"PreSync", "Sync", "PostSync"},
 }
-"""Annotation → the moments of a deployment. Objects for other moments, such as tests and removals, are left out."""
-_KEY: Final = re.compile(r"(?!\.\.?$)[-._a-zA-Z0-9]{1,253}")
+"""The hook annotations of Helm and Argo CD, each with the phases that belong to a deployment. Objects for other phases,
+such as tests and removals, are left out."""
+_DATA_KEY: Final = re.compile(r"(?!\.\.?$)[-._a-zA-Z0-9]{1,253}")
 """A key of a ConfigMap or Secret, which becomes a file's name."""
 
 
 @dataclass(slots=True)
 class Documents:
-    """The content of the manifests, in the order of the files. Secrets and ConfigMaps yield to their `stand_ins`.
+    """The content of the manifests, in the order of the files.
 
-    The names of ConfigMaps, Secrets and claims begin with the prefix of their namespace.
+    If the run has several namespaces, the names of ConfigMaps, Secrets and claims begin with theirs: `team-a/settings`.
     """
 
     stand_ins: StandIns = field(default_factory=StandIns)
+    """What the command line supplies. Its Secrets and ConfigMaps take precedence over those of the manifests."""
     namespaces: Namespaces = field(default_factory=Namespaces)
     configs: dict[str, dict[str, bytes]] = field(default_factory=dict)
     secrets: dict[str, dict[str, bytes]] = field(default_factory=dict)
     refusals: Refusals = field(default_factory=Refusals)
     objects: list[Manifest] = field(default_factory=list)
+    """The resources of Konductor's kinds, such as a Mutex."""
     jobs: list[JobSpec] = field(default_factory=list)
     replicas: list[ReplicaSpec] = field(default_factory=list)
+    """The Deployments, StatefulSets and their like."""
     pods: list[tuple[str, PodSpec]] = field(default_factory=list)
+    """The name and spec of each *bare* Pod: one without an owner."""
     claims: list[str] = field(default_factory=list)
     connection: dict[str, bytes] = field(default_factory=lambda: {URL_KEY: b""})
-    """The content of the Secret with the connection, known once the server runs."""
+    """The content of the Secret with the connection to Redis. The runner fills it in once the server runs."""
     services: dict[tuple[str, str], Mapping[str, Any]] = field(default_factory=dict)
-    """Namespace and name of each Service."""
+    """The body of each Service, by namespace and name."""
     skipped: dict[str, list[str]] = field(default_factory=dict)
     """Kind → names of the objects that are left out."""
     changed: set[ObjectRef] = field(default_factory=set)
-    """The objects that the manifests define, and that annotations and known commands change."""
+    """The objects that the run changes: those of the manifests, and those that annotations and known commands use other
+    than by waiting."""
     pipeline: Pipeline = field(default_factory=Pipeline)
-    """The workloads with the steps of their pods."""
+    """The manifests as `koncli check` sees them: the workloads, and what their pods do with objects."""
     admission: Admission = field(init=False)
     _seen: dict[tuple[str, str, str], tuple[str, Mapping[str, Any]]] = field(default_factory=dict)
+    """The place and body of each document that was added, by namespace, kind and name."""
 
     def __post_init__(self) -> None:
         self.admission = Admission(self.refusals)
@@ -128,13 +139,18 @@ class Documents:
     @property
     def objects_by_ref(self) -> dict[ObjectRef, Manifest]:
         """The `objects`, each under its reference."""
-        return {ObjectRef(each.kind, each.namespace or self.namespaces.home, each.name): each for each in self.objects}
+        return {
+            ObjectRef(manifest.kind, manifest.namespace or self.namespaces.home, manifest.name): manifest
+            for manifest in self.objects
+        }
 
     @property
     def used_namespaces(self) -> list[str]:
         """The namespaces of the manifests, and those in which their pods are known to change objects."""
-        hosts = {pod.requested.acquire_namespace for pod in self.pod_specs if pod.is_guest}
-        return list(dict.fromkeys((*self.namespaces.names, *sorted(hosts | {ref.namespace for ref in self.changed}))))
+        lock_namespaces = {pod.requested.acquire_namespace for pod in self.pod_specs if pod.is_guest}
+        return list(
+            dict.fromkeys((*self.namespaces.names, *sorted(lock_namespaces | {ref.namespace for ref in self.changed})))
+        )
 
     @property
     def left_out(self) -> str:
@@ -146,12 +162,13 @@ class Documents:
         notes = [f"left out: {self.left_out}"] if self.skipped else []
         if self.refusals.ignored:
             notes.append(f"ignored: {', '.join(self.refusals.ignored)}")
-        hosts = {pod.requested.acquire_namespace for pod in self.pod_specs if pod.is_guest}
-        unseen = sorted(hosts - self.namespaces.declared.keys())
-        notes += [f"Namespace {host} is not among the manifests: it counts as shared" for host in unseen]
+        lock_namespaces = {pod.requested.acquire_namespace for pod in self.pod_specs if pod.is_guest}
+        undeclared = sorted(lock_namespaces - self.namespaces.declared.keys())
+        notes += [f"Namespace {name} is not among the manifests: it counts as shared" for name in undeclared]
         return notes + sorted(set(self._volume_notes()))
 
     def _volume_notes(self) -> Iterator[str]:
+        """Yield a note for each volume whose content differs from that in a cluster. Notes may repeat."""
         written = written_paths(self.pod_specs)
         for pod, volume in ((each, volume) for each in self.pod_specs for volume in each.volumes.values()):
             name = (self.namespaces.prefix(pod.namespace) if volume.kind == CLAIM else "") + volume.source
@@ -176,16 +193,18 @@ class Documents:
         where = f"{place}: {kind} {name}" if isinstance(name, str) else f"{place}: {kind}"
         group = str(body.get("apiVersion", "")).rpartition("/")[0]
         namespace = self.namespaces.of(body)
-        first, known = self._seen.setdefault((namespace, kind, str(name)), (place, body))
-        if first != place:  # the same content again changes nothing
-            if known != body:
-                self.refusals.refuse(where, f"stands in {first} already, with other content")
+        first_place, first_body = self._seen.setdefault((namespace, kind, str(name)), (place, body))
+        if first_place != place:  # the same content again changes nothing
+            if first_body != body:
+                self.refusals.refuse(where, f"stands in {first_place} already, with other content")
             return
+        # A manifest for another product called Konductor goes this way too, so that the parser refuses it.
         if group == GROUP or is_of_other_group(body):
             self._add_object(placed(body, namespace), place, where)
-        elif (why := _why_not(group, kind, name, body)) is not None:
+        elif (why := _reason_to_refuse(group, kind, name, body)) is not None:
             self.refusals.refuse(where, why)
-        elif not _runs(body):
+        elif not _is_used(body):
+            # A Namespace that decides who may use its locks has an effect, so it is not listed as left out.
             if kind != "Namespace" or str(name) not in self.namespaces.declared:
                 self.skipped.setdefault(kind, []).append(str(name))
             if (group, kind) == ("", "Service"):
@@ -194,6 +213,7 @@ class Documents:
             _READERS[group, kind](self, str(name), body, where)
 
     def _add_object(self, body: Mapping[str, Any], place: str, where: str) -> None:
+        """Add a resource of one of Konductor's kinds, unless it is invalid or the webhook refuses it."""
         try:
             manifest = Manifest.from_dict(body)
         except InvalidInput as error:
@@ -205,7 +225,7 @@ class Documents:
     def add_cron_job(self, name: str, body: Mapping[str, Any], where: str) -> None:
         """Add the Job that the CronJob controller would create now."""
         spec = Fields(body, where, self.refusals).child("spec")
-        spec.ignore(*_CRON, note=False)
+        spec.ignore(*_CRON_JOB_FIELDS, note=False)
         name_of_zone = spec.text("timeZone")
         if (zone := _zone(name_of_zone)) is None:
             spec.refuse("timeZone", f"{quoted(name_of_zone)} is not a time zone: write one like Europe/Berlin")
@@ -228,23 +248,29 @@ class Documents:
         owner_labels: Mapping[str, str] | None = None,
     ) -> None:
         """Add the Job at `path` of a document. Its owner adds `owner_labels` to its pods."""
-        spec, place = _mapping(body, "spec"), f"{path}.spec.template".removeprefix(".")
-        if template := self._template(spec, where, place):
+        spec, template_path = _mapping(body, "spec"), f"{path}.spec.template".removeprefix(".")
+        if template := self._template(spec, where, template_path):
             uid = str(uuid.uuid4())
-            scheduled = _scheduled(_mapping(_mapping(body, "metadata"), "annotations").get(SCHEDULED))
+            scheduled = _scheduled_time(_mapping(_mapping(body, "metadata"), "annotations").get(SCHEDULED))
 
-            def injected(index: int | None) -> Fields:
+            def injected_template(index: int | None) -> Fields:
+                """Return the pod of a completion index, with its labels and the webhook's containers."""
                 pod = as_pod_of(template, {**job_labels(name, uid), **(owner_labels or {})}, index=index)
-                of_job = PodJob(completions_of(spec), scheduled, parallelism=KubeJob({"spec": spec}).parallelism)
-                return self._inject(pod, body, where, place, of_job)
+                pod_job = PodJob(completions_of(spec), scheduled, parallelism=KubeJob({"spec": spec}).parallelism)
+                return self._inject(pod, body, where, template_path, pod_job)
 
-            first = injected(0 if spec.get("completionMode") == "Indexed" else None)
-            job = read_job(Fields(body, where, self.refusals, path), first, name, uid)
+            first_pod = injected_template(0 if spec.get("completionMode") == "Indexed" else None)
+            job = read_job(Fields(body, where, self.refusals, path), first_pod, name, uid)
             annotations = _mapping(_mapping(template, "metadata"), "annotations")
             policy = (job.pod.restart_policy,)
             labels = _mapping(_mapping(body, "metadata"), "labels") or job.pod.labels  # the API server's default
             self.jobs.append(
-                replace(job, annotations=annotations, labels=labels, pod_at=lambda at: read_pod(injected(at), policy))
+                replace(
+                    job,
+                    annotations=annotations,
+                    labels=labels,
+                    pod_at=lambda index: read_pod(injected_template(index), policy),
+                )
             )
 
     def add_job_set(self, name: str, body: Mapping[str, Any], where: str) -> None:
@@ -252,12 +278,12 @@ class Documents:
         spec = Fields(body, where, self.refusals).child("spec")
         labels = {"jobset.sigs.k8s.io/jobset-uid": str(uuid.uuid4())}
         for fields in spec.children("replicatedJobs"):
-            group, replicas = fields.name(), fields.whole("replicas")
+            job_group, replicas = fields.name(), fields.whole("replicas")
             fields.ignore("dependsOn", "groupName")
             for number in range(1 if replicas is None else replicas):
-                path = f"spec.replicatedJobs[{group}].template"
+                path = f"spec.replicatedJobs[{job_group}].template"
                 job = placed(fields.mapping("template"), self.namespaces.of(body))
-                self.add_job(f"{name}-{group}-{number}", job, where, path, labels)
+                self.add_job(f"{name}-{job_group}-{number}", job, where, path, labels)
             fields.done()
 
     def add_replicas(self, name: str, body: Mapping[str, Any], where: str) -> None:
@@ -274,38 +300,41 @@ class Documents:
 
     def add_claim(self, name: str, body: Mapping[str, Any], _where: str) -> None:
         """Add the name of a PersistentVolumeClaim; its directory is made at its first use."""
-        self.claims.append(self._own(name, body))
+        self.claims.append(self._qualified_name(name, body))
 
     def add_config(self, name: str, body: Mapping[str, Any], where: str) -> None:
         """Add the content of a ConfigMap."""
         fields = Fields(body, where, self.refusals)
-        self.configs[self._own(name, body)] = _text_data(fields, "data") | _binary_data(fields, "binaryData")
+        self.configs[self._qualified_name(name, body)] = _text_data(fields, "data") | _binary_data(fields, "binaryData")
         fields.ignore("immutable", note=False)
         fields.metadata()
 
     def add_secret(self, name: str, body: Mapping[str, Any], where: str) -> None:
         """Add the content of a Secret."""
         fields = Fields(body, where, self.refusals)
-        self.secrets[self._own(name, body)] = _binary_data(fields, "data") | _text_data(fields, "stringData")
+        self.secrets[self._qualified_name(name, body)] = _binary_data(fields, "data") | _text_data(fields, "stringData")
         fields.ignore("immutable", "type", note=False)
         fields.metadata()
 
-    def _own(self, name: str, body: Mapping[str, Any]) -> str:
+    def _qualified_name(self, name: str, body: Mapping[str, Any]) -> str:
+        """Return the name of a ConfigMap, Secret or claim, behind the prefix of its namespace."""
         return self.namespaces.prefix(self.namespaces.of(body)) + name
 
-    def _template(self, spec: Mapping[str, Any], where: str, place: str) -> Mapping[str, Any] | None:
+    def _template(self, spec: Mapping[str, Any], where: str, path: str) -> Mapping[str, Any] | None:
+        """Return the pod template of a workload's spec. If it is missing, refuse the workload and return None."""
         template = spec.get("template")
         if isinstance(template, Mapping):
             return template
-        self.refusals.refuse(where, f"{place} is missing")
+        self.refusals.refuse(where, f"{path} is missing")
         return None
 
     def _inject(
         self, pod: Mapping[str, Any], owner: Mapping[str, Any], where: str, path: str = "", job: PodJob = NO_JOB
     ) -> Fields:
-        """Return the pod, or the pod template at `path` of a document, with the webhook's containers.
+        """Return a pod, or the pod template at `path` of a document, with the webhook's containers.
 
-        It is in the namespace of its `owner`. `job` is its Job, as for `inject`.
+        The pod is put into the namespace of the document `owner`. `job` describes its Job, if it has one. If the
+        injection fails, the pod is refused, and returned without those containers.
         """
         pod = placed(pod, self.namespaces.of(owner))
         try:
@@ -326,9 +355,9 @@ _READERS: Final[Mapping[tuple[str, str], Callable[[Documents, str, Mapping[str, 
     ("", "ConfigMap"): Documents.add_config,
     ("", "Secret"): Documents.add_secret,
 }
-"""Group and kind → the method that reads (name, document, place). Kubernetes' own kinds are of version v1."""
+"""For each API group and kind, the method that takes (name, body, where). Kubernetes' own kinds are of version v1."""
 
-_GROUPS: Final = {kind: group for group, kind in _READERS}
+_GROUP_OF_KIND: Final = {kind: group for group, kind in _READERS}
 
 
 def read_documents(
@@ -336,10 +365,11 @@ def read_documents(
 ) -> Documents:
     """Read all manifests of files and folders, without subfolders. Raises `InvalidInput` if one cannot run.
 
-    Those without a namespace are in that of the `flag` -n, else in that of the others, else in the `default`.
+    A manifest without a namespace is in the only namespace that the others name. If there is no such namespace, it is
+    in `flag`, the value of `-n`, or else in `default`.
     """
     parts = [part for source, text in read_texts(map(str, paths)) for part in split_documents(text, source)]
-    namespaces = Namespaces.read([part for part in parts if part.declares or _runs(part.body)], flag, default)
+    namespaces = Namespaces.read([part for part in parts if part.declares or _is_used(part.body)], flag, default)
     documents = Documents(stand_ins or StandIns(), namespaces)
     for part in parts:
         line = part.line_of("apiVersion") if is_of_other_group(part.body) else part.line
@@ -347,17 +377,21 @@ def read_documents(
     for warning in documents.admission.warnings:
         message(f"Warning: {warning}")
     _check(documents, paths)
+
+    # Print the findings of `koncli check`, and note the objects that the run will change.
     documents.pipeline = pipeline = read_pipeline(parts, namespaces.home)
     for finding in check(pipeline).findings:
         message(str(finding))
-    steps = (step for workload in pipeline.workloads for step in workload.steps if step.verb != "wait")
-    named = {each.parent for step in steps for each in step.objects}
-    documents.changed = {each for each in named if each.namespace in listed(each.namespace)}  # not `-n $VARIABLE`
+    changing_steps = (step for workload in pipeline.workloads for step in workload.steps if step.verb != "wait")
+    changed_refs = {ref.parent for step in changing_steps for ref in step.objects}
+    # `listed` returns only valid names, so this drops the objects of a command with `-n $VARIABLE`.
+    documents.changed = {ref for ref in changed_refs if ref.namespace in listed(ref.namespace)}
     documents.changed |= set(documents.objects_by_ref)
     return documents
 
 
 def _check(documents: Documents, paths: list[Path]) -> None:
+    """Check the manifests as a whole. Raise `InvalidInput` if anything was refused, or if there is nothing to run."""
     programs = documents.stand_ins.programs
     check_sharing(documents.pod_specs, documents.namespaces.declared, documents.objects_by_ref, documents.refusals)
     for namespace in documents.namespaces.names:
@@ -368,25 +402,30 @@ def _check(documents: Documents, paths: list[Path]) -> None:
         programs.check([container.name for pod in documents.pod_specs for container in pod.containers])
     documents.refusals.raise_if_any()
     if not documents.pod_specs:
-        found = f"only {documents.left_out}" if documents.skipped else "no Job, Deployment or Pod"
-        raise InvalidInput(f"nothing to run in {', '.join(map(str, paths))}: there is {found}")
+        content = f"only {documents.left_out}" if documents.skipped else "no Job, Deployment or Pod"
+        raise InvalidInput(f"nothing to run in {', '.join(map(str, paths))}: there is {content}")
 
 
-def _runs(body: Mapping[str, Any]) -> bool:
+def _is_used(body: Mapping[str, Any]) -> bool:
     """Return whether a document is an object of Konductor, runs here, or has content that pods use."""
     group = str(body.get("apiVersion", "")).rpartition("/")[0]
     return group == GROUP or ((group, str(body.get("kind"))) in _READERS and not _is_for_later(body))
 
 
-def _why_not(group: str, kind: str, name: object, body: Mapping[str, Any]) -> str | None:
+def _reason_to_refuse(group: str, kind: str, name: object, body: Mapping[str, Any]) -> str | None:
     """Return the reason why a document cannot run here; None if it runs or is left out."""
-    version, known = body.get("apiVersion"), _GROUPS.get(kind)
-    if known is not None and "." not in group and version != (right := f"{known}/v1".removeprefix("/")):
-        return f"apiVersion {quoted(version)} is unknown for a {kind}: write {right}"
+    version, right_group = body.get("apiVersion"), _GROUP_OF_KIND.get(kind)
+    if (
+        right_group is not None
+        and "." not in group
+        and version != (right_version := f"{right_group}/v1".removeprefix("/"))
+    ):
+        return f"apiVersion {quoted(version)} is unknown for a {kind}: write {right_version}"
     if (group, kind) not in _READERS:
-        if group in _GROUPS.values() and kind not in _CONFIGURING:
-            close = did_you_mean(kind, (*_GROUPS, *_CONFIGURING))
-            return f"{quoted(version)} has no kind {kind}" + (f": did you mean {close}?" if close else "")
+        if group in _GROUP_OF_KIND.values() and kind not in _CONFIGURING_KINDS:
+            similar_kind = did_you_mean(kind, (*_GROUP_OF_KIND, *_CONFIGURING_KINDS))
+            return f"{quoted(version)} has no kind {kind}" + (f": did you mean {similar_kind}?" if similar_kind else "")
+        # Another kind is left out, unless it seems to have pods with annotations of Konductor.
         text = json.dumps(body, default=str)
         if f'"{GROUP}/' in text and '"containers"' in text:
             return f"{kind} can't run here, and its pods take part: write them as Jobs, Deployments or Pods"
@@ -410,8 +449,11 @@ def _zone(name: str) -> tzinfo | None:
         return None
 
 
-def _scheduled(stamp: object) -> datetime | str:
-    """Return the time of a Job's annotation, or the reason why there is none. Without the annotation, it is now."""
+def _scheduled_time(stamp: object) -> datetime | str:
+    """Return the time in a Job's annotation `SCHEDULED`, or as a string the reason why it is invalid.
+
+    Without the annotation, return the present minute.
+    """
     try:
         return _present_minute(UTC) if stamp is None else datetime.fromisoformat(str(stamp))
     except ValueError:
@@ -439,25 +481,27 @@ def _name(body: Mapping[str, Any]) -> object:
 
 
 def _mapping(body: Mapping[str, Any], key: str) -> Mapping[str, Any]:
+    """Return the mapping under `key`, or an empty one if the field is absent or of another type."""
     value = body.get(key)
     return value if isinstance(value, Mapping) else {}
 
 
-def _pairs(fields: Fields, name: str) -> Iterator[tuple[str, str]]:
+def _valid_pairs(fields: Fields, name: str) -> Iterator[tuple[str, str]]:
+    """Yield the keys and values in the field `name` of a ConfigMap or Secret. Refuse invalid keys."""
     for key, text in fields.pairs(name).items():
-        if _KEY.fullmatch(key):
+        if _DATA_KEY.fullmatch(key):
             yield key, text
         else:
             fields.refuse(f"{name}[{key}]", "a key has letters, digits, '-', '_' and '.' only")
 
 
 def _text_data(fields: Fields, name: str) -> dict[str, bytes]:
-    return {key: text.encode() for key, text in _pairs(fields, name)}
+    return {key: text.encode() for key, text in _valid_pairs(fields, name)}
 
 
 def _binary_data(fields: Fields, name: str) -> dict[str, bytes]:
     decoded = {}
-    for key, text in _pairs(fields, name):
+    for key, text in _valid_pairs(fields, name):
         try:
             decoded[key] = base64.b64decode("".join(text.split()), validate=True)
         except binascii.Error:

@@ -1,4 +1,7 @@
-"""Names of Services and their pods. They lead to this machine, where all pods listen."""
+"""Writes `/etc/hosts` for local containers, so that the names of Services and their pods lead to 127.0.0.1.
+
+All pods of a local run listen on this machine's network.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,9 @@ def hosts_file(documents: Documents, namespace: str) -> str:
     """Return the content of `/etc/hosts` in the containers of a namespace; empty if the manifests add nothing."""
     aliases = [line for pod in documents.pods_of(namespace) for line in pod.aliases]
     local = [
-        name for home, short in (*documents.services, *_pod_names(documents)) for name in _forms(short, home, namespace)
+        name
+        for home, short in (*documents.services, *_pod_names(documents))
+        for name in _dns_names(short, home, namespace)
     ]
     added = list(dict.fromkeys([*aliases, *(f"127.0.0.1 {name}" for name in local)]))
     if not added:
@@ -27,17 +32,18 @@ def hosts_file(documents: Documents, namespace: str) -> str:
 
 def _pod_names(documents: Documents) -> Iterator[tuple[str, str]]:
     """Yield namespace and name of pods with stable host names below a headless Service: `search-0.search`."""
-    for each in documents.replicas:
-        if each.first is not None and each.service:
-            numbers = range(each.first, each.first + each.replicas)
-            yield from ((each.pod.namespace, f"{each.name}-{number}.{each.service}") for number in numbers)
+    for workload in documents.replicas:
+        if workload.first is not None and workload.service:  # a StatefulSet with a `serviceName`
+            numbers = range(workload.first, workload.first + workload.replicas)
+            yield from ((workload.pod.namespace, f"{workload.name}-{number}.{workload.service}") for number in numbers)
     for job in documents.jobs:
         if job.indexed and job.pod.subdomain:
             indexes = range(job.completions or 0)
             yield from ((job.pod.namespace, f"{job.name}-{index}.{job.pod.subdomain}") for index in indexes)
 
 
-def _forms(name: str, namespace: str, seen_from: str) -> Iterator[str]:
+def _dns_names(name: str, namespace: str, seen_from: str) -> Iterator[str]:
+    """Yield the DNS names by which a pod in the namespace `seen_from` reaches `name` in `namespace`."""
     if namespace == seen_from:
         yield name
     for domain in ("", ".svc", ".svc.cluster.local"):

@@ -1,4 +1,4 @@
-"""The namespaces of a run: where each document is, and how the output tells them apart."""
+"""Decides which Kubernetes namespace each document of a local run is in, and how the output tells them apart."""
 
 from __future__ import annotations
 
@@ -19,27 +19,36 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Namespaces:
-    """The `names` of the namespaces that have documents. Documents that name none are at `home`."""
+    """The namespaces of a run."""
 
     home: str = "default"
+    """The namespace of the documents that name none."""
     names: tuple[str, ...] = ("default",)
+    """The namespaces that have documents. `home` comes first if it is among them."""
     declared: Mapping[str, Document] = field(default_factory=dict)
-    """The Namespace documents that decide who is invited, by name."""
+    """The Namespace documents, by name, that decide which other namespaces may use their locks."""
 
     @classmethod
     def read(cls, parts: Sequence[Document], flag: str | None, default: str) -> Namespaces:
-        """Read the documents that run, and those of Namespaces. `flag` is that of `-n`. Raises `InvalidInput`."""
-        named: dict[str, str] = {}
+        """Find the namespaces of `parts`: the documents that the run uses, and the Namespace documents.
+
+        `flag` is the value of `-n`. Raises `InvalidInput` for an invalid name, and for a `flag` that no document is in.
+        """
+        first_places: dict[str, str] = {}
         for part in parts:
             if part.namespace and not part.declares:
                 place = f"{part.source}:{part.line}"
-                named.setdefault(check_namespace(part.namespace, f"{place}: metadata.namespace"), place)
+                first_places.setdefault(check_namespace(part.namespace, f"{place}: metadata.namespace"), place)
         home = home_of(parts, flag) or default
-        is_used = any(not (part.namespace or part.declares) for part in parts)
-        if flag is not None and named and flag not in named and not (is_used and home == flag):
-            places = ", ".join(f"{name} ({place})" for name, place in named.items())
+        has_unplaced = any(not (part.namespace or part.declares) for part in parts)
+        if flag is not None and first_places and flag not in first_places and not (has_unplaced and home == flag):
+            places = ", ".join(f"{name} ({place})" for name, place in first_places.items())
             raise InvalidInput(f"-n {flag} is none of the manifests' namespaces, {places}: leave it out")
-        names = tuple(dict.fromkeys((home, *named) if is_used or home in named or not named else named))
+        names = tuple(
+            dict.fromkeys(
+                (home, *first_places) if has_unplaced or home in first_places or not first_places else first_places
+            )
+        )
         declared = {part.declares: part for part in parts if part.declares}
         if len(names) == 1:
             declared = {name: declared[name] for name in hosts_of(parts) & declared.keys()}
@@ -51,7 +60,10 @@ class Namespaces:
         return len(self.names) > 1
 
     def of(self, body: Mapping[str, Any]) -> str:
-        """Return the namespace of a document. If the run has only one, those that are left out count as in that."""
+        """Return the namespace of a document.
+
+        If the run has only one namespace, every document counts as in it, even a left-out one that names another.
+        """
         return (Document(body, "", 1).namespace or self.home) if self.are_several else self.names[0]
 
     def prefix(self, namespace: str) -> str:
@@ -64,7 +76,7 @@ class Namespaces:
 
 
 def placed(body: Mapping[str, Any], namespace: str) -> Mapping[str, Any]:
-    """Return a document or a template in a namespace. Malformed metadata stays, to be refused."""
+    """Return a document or a template with `metadata.namespace` set. Malformed metadata stays, to be refused later."""
     metadata = body.get("metadata") or {}
     if not isinstance(metadata, Mapping) or not isinstance(metadata.get("namespace") or "", str):
         return body

@@ -1,4 +1,8 @@
-"""Stand-ins for parts of a cluster that the manifests only name: programs inside images, Secrets and ConfigMaps."""
+"""Supplies *stand-ins* for what manifests only name: the programs inside images, and Secrets and ConfigMaps.
+
+A local run pulls no images, so each container needs a program of this machine. The user can give stand-ins with
+`--path`, `--command`, `--secret` and `--configmap`.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +24,11 @@ from konductor_core.errors import InvalidInput, instead, quoted
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
-_HERE: Final = tuple(str(Path(each).parent) for each in (shutil.which(sys.argv[0]), sys.executable) if each)
+_OWN_FOLDERS: Final = tuple(str(Path(path).parent) for path in (shutil.which(sys.argv[0]), sys.executable) if path)
+"""The folders of koncli and of Python."""
 
 REST: Final = "*"
-"""The name that stands for all containers without a program."""
+"""The name in `--command` that stands for all containers without a program."""
 
 _PLAIN_IMAGES: Final = frozenset((
     "almalinux", "alpine", "amazonlinux", "archlinux", "busybox", "centos", "debian", "eclipse-temurin", "fedora",
@@ -35,19 +40,18 @@ _PLAIN_IMAGES: Final = frozenset((
 
 @dataclass(frozen=True, slots=True)
 class Programs:
-    """Gives containers a command of this machine.
-
-    `search` are folders with programs. `given` maps names of containers, or `REST`, to commands. A given program gets
-    the container's arguments, and a program with arguments is the whole command line.
-    """
+    """Gives containers a command of this machine."""
 
     search: tuple[str, ...] = ()
+    """The folders with programs: those of `--path`, and the `bin` folders next to the manifests."""
     given: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The commands of `--command`, by the name of a container or `REST`. A program alone gets the container's `args`. A
+    program with arguments is the whole command line."""
 
     @property
     def folders(self) -> tuple[str, ...]:
         """The folders that are searched before the host's PATH: also those of koncli and Python."""
-        return tuple(dict.fromkeys((*self.search, *_HERE)))
+        return tuple(dict.fromkeys((*self.search, *_OWN_FOLDERS)))
 
     @property
     def path(self) -> str:
@@ -55,22 +59,22 @@ class Programs:
         return os.pathsep.join((*self.folders, os.environ.get("PATH", os.defpath)))
 
     def fit(self, container: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return a container of a manifest with its command, as far as one is known.
+        """Return a container of a manifest with a command of this machine, or unchanged if none is known.
 
-        That is the given command, else the manifest's, else a program named after the container or its image. Probes
-        and hooks are meant for the image: a container with a given command has none.
+        The first of these counts: the command given for its name, the manifest's, a program named after the container
+        or its image, its `args` if they are a command, and the command given for `REST`.
         """
         name, command, args = str(container.get("name")), container.get("command"), container.get("args")
         if name in self.given:
-            return self._replaced(container, self.given[name])
+            return self._with_command(container, self.given[name])
         if isinstance(command, list) and command:
-            program = self._present(str(command[0]), container)
-            return {**container, "command": [program, *command[1:]]} if program else self._rest(container)
+            program = self._local_program(str(command[0]), container)
+            return {**container, "command": [program, *command[1:]]} if program else self._with_fallback(container)
         if program := self._find(name) or self._find(short_name(container.get("image"))):
             return {**container, "command": [program]}
         if isinstance(args, list) and args and _is_command(str(args[0]), container.get("image")):
             return {**container, "command": args, "args": []}
-        return self._rest(container)
+        return self._with_fallback(container)
 
     def check(self, names: Collection[str]) -> None:
         """Raise `InvalidInput` for a given command whose container is not among `names`."""
@@ -78,24 +82,31 @@ class Programs:
             if name not in {*names, REST}:
                 raise InvalidInput(f"--command {name}: no container is called {quoted(name)}: {instead(name, names)}")
 
-    def _rest(self, container: Mapping[str, Any]) -> Mapping[str, Any]:
-        return self._replaced(container, self.given[REST]) if REST in self.given else container
+    def _with_fallback(self, container: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return a container with the command given for `REST`, or unchanged if there is none."""
+        return self._with_command(container, self.given[REST]) if REST in self.given else container
 
-    def _present(self, program: str, container: Mapping[str, Any]) -> str | None:
-        """Return a program, or one of the search folders in place of a path inside the image; None if it is missing."""
+    def _local_program(self, program: str, container: Mapping[str, Any]) -> str | None:
+        """Return the program to run for the first word of a container's command, or None if it is missing.
+
+        The word stays if this machine has that program, or a volume may have it. A path inside the image, such as
+        `/app/load`, is replaced by a program `load` of the search folders.
+        """
         mounts = container.get("volumeMounts")
-        listed = mounts if isinstance(mounts, list) else []
-        paths = [str(each.get("mountPath")) for each in listed if isinstance(each, Mapping)]
+        mount_list = mounts if isinstance(mounts, list) else []
+        mount_paths = [str(mount.get("mountPath")) for mount in mount_list if isinstance(mount, Mapping)]
         is_here = program in PROGRAMS or shutil.which(program, path=self.path) is not None
-        if is_here or program.startswith(tuple(f"{path}/" for path in paths)):
+        if is_here or program.startswith(tuple(f"{path}/" for path in mount_paths)):
             return program
         return self._find(Path(program).name) if "/" in program else None
 
     def _find(self, name: str) -> str | None:
+        """Return the path of a program in the search folders, or None. The PATH is not searched."""
         return shutil.which(name, path=os.pathsep.join(self.search)) if self.search and name else None
 
     @staticmethod
-    def _replaced(container: Mapping[str, Any], command: tuple[str, ...]) -> Mapping[str, Any]:
+    def _with_command(container: Mapping[str, Any], command: tuple[str, ...]) -> Mapping[str, Any]:
+        """Return a container with a given command. Its probes and hooks are dropped: they are meant for the image."""
         unwanted = (*PROBES, "lifecycle", *(("args",) if len(command) > 1 else ()))
         kept = {key: value for key, value in container.items() if key not in unwanted}
         return {**kept, "command": list(command)}
@@ -103,12 +114,14 @@ class Programs:
 
 @dataclass(frozen=True, slots=True)
 class StandIns:
-    """Programs, ConfigMaps and Secrets (name → key → content), and the run of all pods, empty for that of each."""
+    """What the command line supplies in addition to the manifests."""
 
     programs: Programs = field(default_factory=Programs)
     configs: Mapping[str, Mapping[str, bytes]] = field(default_factory=dict)
+    """The ConfigMaps of `--configmap`: name → key → content. `secrets` has the same form."""
     secrets: Mapping[str, Mapping[str, bytes]] = field(default_factory=dict)
     run: str = ""
+    """The value of `--run`, such as a date, for the `run` annotation of all pods. If empty, each pod keeps its own."""
 
 
 def short_name(image: object) -> str:
@@ -138,21 +151,22 @@ def read_commands(given: Iterable[str]) -> dict[str, tuple[str, ...]]:
 
 def read_keys(given: Iterable[str], option: str) -> dict[str, dict[str, bytes]]:
     """Read the stand-ins for Secrets or ConfigMaps: each `NAME=FILE`. Raises `InvalidInput`."""
-    found = {}
+    contents = {}
     for text in given:
         name, _, path = text.partition("=")
         if not name or not path:
             raise InvalidInput(f"{option} {quoted(text)} is not valid: write NAME=FILE")
         try:
-            found[name] = _read_content(Path(path), option)
+            contents[name] = _read_content(Path(path), option)
         except OSError as error:
             raise InvalidInput(f"{option} {name}: cannot read {quoted(path)}: {error.strerror}") from None
-    return found
+    return contents
 
 
 def _read_content(path: Path, option: str) -> dict[str, bytes]:
+    """Return the keys of a stand-in: one for each file of a folder, or for each line of a file."""
     if path.is_dir():
-        return {each.name: each.read_bytes() for each in sorted(path.iterdir()) if each.is_file()}
+        return {file.name: file.read_bytes() for file in sorted(path.iterdir()) if file.is_file()}
     if path.suffix in SUFFIXES:
         raise InvalidInput(f"{option}: {path} is a manifest: give it as an argument, like the others")
     return _read_lines(path, option)
