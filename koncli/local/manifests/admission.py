@@ -102,16 +102,21 @@ def inject_into(pod: Mapping[str, Any], programs: Programs, job: PodJob) -> Mapp
     if not isinstance(spec, Mapping):
         return pod
     injected = _inject_with_keeper({**pod, "spec": {**spec, "hostNetwork": True}}, job)
-    changed = {name: value for name, value in injected["spec"].items() if name != "hostNetwork" or name in spec}
-    changed["volumes"] = [each for each in named(changed, "volumes") if each != FILES]
+    # Drop `hostNetwork` again unless the user wrote it, and the volume with the connection's files (see `_adapted`).
+    local_spec = {name: value for name, value in injected["spec"].items() if name != "hostNetwork" or name in spec}
+    local_spec["volumes"] = [volume for volume in named(local_spec, "volumes") if volume != FILES]
     for key in ("initContainers", "containers"):
-        own = {each["name"] for each in named(spec, key)}
-        if key in changed:
-            changed[key] = [
-                _adapted(programs.fit(each) if each["name"] in own else each, added=each["name"] not in own)
-                for each in named(changed, key)
-            ]
-    return {**injected, "spec": changed}
+        own_names = {container["name"] for container in named(spec, key)}
+        if key not in local_spec:
+            continue
+        containers = []
+        for container in named(local_spec, key):
+            if container["name"] in own_names:
+                containers.append(_adapted(programs.fit(container), added=False))
+            else:
+                containers.append(_adapted(container, added=True))
+        local_spec[key] = containers
+    return {**injected, "spec": local_spec}
 
 
 def _inject_with_keeper(pod: Mapping[str, Any], job: PodJob) -> Mapping[str, Any]:
@@ -154,15 +159,22 @@ def _local_args(args: Sequence[str]) -> list[str]:
 
 def _adapted(container: Mapping[str, Any], *, added: bool) -> Mapping[str, Any]:
     """Return a container as it runs locally. `added` is true for one that the webhook has injected."""
-    fitted = {name: value for name, value in container.items() if not added or name not in _IGNORED_FIELDS}
-    for name, unneeded in (("env", CONNECTION[0]), ("volumeMounts", FILES_MOUNT)):
+    adapted = {name: value for name, value in container.items() if not added or name not in _IGNORED_FIELDS}
+
+    # The connection does not change during a run, so it needs no files: drop their mount, and the variable with
+    # their directory.
+    directory_variable = CONNECTION[0]
+    for name, unneeded in (("env", directory_variable), ("volumeMounts", FILES_MOUNT)):
         if unneeded in (container.get(name) or ()):
-            fitted[name] = [each for each in container[name] if each != unneeded]
+            adapted[name] = [entry for entry in container[name] if entry != unneeded]
+
     if added:
-        fitted["args"] = _local_args(container.get("args", ()))
+        adapted["args"] = _local_args(container.get("args", ()))
+
     mounts = container.get("volumeMounts")
-    if isinstance(mounts, list) and any(
-        isinstance(each, Mapping) and each.get("name") == VOLUME_NAME for each in mounts
-    ):
-        fitted["env"] = [*fitted.get("env", ()), {"name": RUN_VARIABLE, "value": RUN_DIRECTORY}]
-    return fitted
+    has_shared_volume = isinstance(mounts, list) and any(
+        isinstance(mount, Mapping) and mount.get("name") == VOLUME_NAME for mount in mounts
+    )
+    if has_shared_volume:
+        adapted["env"] = [*adapted.get("env", ()), {"name": RUN_VARIABLE, "value": RUN_DIRECTORY}]
+    return adapted

@@ -69,7 +69,8 @@ def check_sources(pods: Iterable[PodSpec], sources: Sources, refusals: Refusals)
                 key = "" if isinstance(reference, Import) else reference.key
                 if content is None:
                     _, keys = missing.setdefault((reference.source, reference.name), (where, {}))
-                    keys |= {key: None} if key else {}
+                    if key:
+                        keys[key] = None
                 elif key and key not in content:
                     refusals.refuse(where, f"{reference.source} {reference.name} has no key {key!r}")
                 continue
@@ -80,7 +81,8 @@ def check_sources(pods: Iterable[PodSpec], sources: Sources, refusals: Refusals)
             except InvalidInput as error:
                 refusals.refuse(where, error.message)
     for (source, name), (where, keys) in missing.items():
-        lines = f" with lines {', '.join(f'{key}=…' for key in keys)}" if keys else ""
+        needed_lines = ", ".join(f"{key}=…" for key in keys)
+        lines = f" with lines {needed_lines}" if keys else ""
         remedy = f"add it, or give {_STAND_IN_OPTIONS[source]} {name}=FILE{lines}"
         refusals.refuse(where, f"{source} {sources.prefix}{name} is not among the manifests: {remedy}")
 
@@ -126,7 +128,8 @@ def _missing_program(container: Container, variables: Mapping[str, str]) -> str:
     """Return the program that a container lacks, or an empty text."""
     if not container.command:
         return short_name(container.image) or container.name
-    program, search = expand(container.command[0], variables), variables["PATH"]
+    program = expand(container.command[0], variables)
+    search = variables["PATH"]
     mount_prefixes = tuple(f"{mount.path}/" for mount in container.mounts)
     if program.startswith(mount_prefixes) or any(
         f"{folder}/".startswith(mount_prefixes) for folder in search.split(os.pathsep)
@@ -137,7 +140,9 @@ def _missing_program(container: Container, variables: Mapping[str, str]) -> str:
 
 def check_mounts(pods: Iterable[PodSpec], host: Host, refusals: Refusals) -> None:
     """Refuse volumes and working directories that need mounts, where none are allowed."""
-    for pod in pods if host.mode == isolation.NONE else ():
+    if host.mode != isolation.NONE:
+        return
+    for pod in pods:
         for container in pod.containers:
             _check_paths(container, pod, host.variables(container, pod, _SAMPLE_IDENTITY), refusals)
             _check_files(container, pod, host.sources, refusals)
@@ -155,7 +160,8 @@ def _check_paths(container: Container, pod: PodSpec, variables: Mapping[str, str
     for text in (*container.command, *container.args, container.workdir, *own_values):
         rewriter(expand(text, variables))
     for path, volume in mounts.items():
-        kind, source = pod.volumes[volume].kind, pod.volumes[volume].source
+        kind = pod.volumes[volume].kind
+        source = pod.volumes[volume].source
         is_usable_as_is = (kind == HOST and source == path) or (kind == EMPTY and path in _SCRATCH_FOLDERS)
         if path not in rewriter.used and not is_usable_as_is:
             refusals.refuse(

@@ -116,10 +116,8 @@ class Documents:
     def sources(self, namespace: str) -> Sources:
         """Return the ConfigMaps and Secrets of a namespace, with those that every namespace has."""
         prefix = self.namespaces.prefix(namespace)
-        configs, secrets = (
-            {name.removeprefix(prefix): keys for name, keys in each.items() if name.startswith(prefix)}
-            for each in (self.configs, self.secrets)
-        )
+        configs = _without_prefix(self.configs, prefix)
+        secrets = _without_prefix(self.secrets, prefix)
         authorities = {"kube-root-ca.crt": {"ca.crt": b""}}
         return Sources(
             {**authorities, **configs, **self.stand_ins.configs},
@@ -134,7 +132,10 @@ class Documents:
     @property
     def pod_specs(self) -> list[PodSpec]:
         """The pods of all Jobs and Deployments, and the bare ones."""
-        return [*(job.pod for job in self.jobs), *(each.pod for each in self.replicas), *(pod for _, pod in self.pods)]
+        of_jobs = [job.pod for job in self.jobs]
+        of_replicas = [workload.pod for workload in self.replicas]
+        bare = [pod for _, pod in self.pods]
+        return of_jobs + of_replicas + bare
 
     @property
     def objects_by_ref(self) -> dict[ObjectRef, Manifest]:
@@ -170,23 +171,23 @@ class Documents:
     def _volume_notes(self) -> Iterator[str]:
         """Yield a note for each volume whose content differs from that in a cluster. Notes may repeat."""
         written = written_paths(self.pod_specs)
-        for pod, volume in ((each, volume) for each in self.pod_specs for volume in each.volumes.values()):
-            name = (self.namespaces.prefix(pod.namespace) if volume.kind == CLAIM else "") + volume.source
-            if volume.kind == CLAIM and not volume.per_pod and name not in self.claims:
-                yield f"PersistentVolumeClaim {name} is not among the manifests: it starts as an empty directory"
-            elif volume.kind == ELSEWHERE:
-                yield f"volume {volume.name} ({volume.source.partition('-')[0]}) starts as an empty directory"
-            elif volume.kind == HOST and name in written and host_folder(name):
-                yield f"hostPath {name} starts as an empty directory: pods do not write to this machine"
-            elif volume.kind == HOST:
-                here = (
-                    "is read from this machine" if Path(name).exists() else "is left out: this machine does not have it"
-                )
-                yield f"hostPath {name} {here}"
+        for pod in self.pod_specs:
+            for volume in pod.volumes.values():
+                if volume.kind == CLAIM:
+                    name = self.namespaces.prefix(pod.namespace) + volume.source
+                    if not volume.per_pod and name not in self.claims:
+                        consequence = "it starts as an empty directory"
+                        yield f"PersistentVolumeClaim {name} is not among the manifests: {consequence}"
+                elif volume.kind == ELSEWHERE:
+                    storage_type = volume.source.partition("-")[0]
+                    yield f"volume {volume.name} ({storage_type}) starts as an empty directory"
+                elif volume.kind == HOST:
+                    yield _host_path_note(volume.source, is_written=volume.source in written)
 
     def add(self, body: Mapping[str, Any], place: str) -> None:
         """Add one document, or the reason why it cannot run to `refusals`."""
-        kind, name = body.get("kind"), _name(body)
+        kind = body.get("kind")
+        name = _name(body)
         if not isinstance(kind, str):
             self.refusals.refuse(place, "a manifest needs a kind")
             return
@@ -209,8 +210,10 @@ class Documents:
                 self.skipped.setdefault(kind, []).append(str(name))
             if (group, kind) == ("", "Service"):
                 self.services[namespace, str(name)] = body
-        elif self.admission.allows(body := placed(body, namespace), where):
-            _READERS[group, kind](self, str(name), body, where)
+        else:
+            body = placed(body, namespace)
+            if self.admission.allows(body, where):
+                _READERS[group, kind](self, str(name), body, where)
 
     def _add_object(self, body: Mapping[str, Any], place: str, where: str) -> None:
         """Add a resource of one of Konductor's kinds, unless it is invalid or the webhook refuses it."""
@@ -248,7 +251,8 @@ class Documents:
         owner_labels: Mapping[str, str] | None = None,
     ) -> None:
         """Add the Job at `path` of a document. Its owner adds `owner_labels` to its pods."""
-        spec, template_path = _mapping(body, "spec"), f"{path}.spec.template".removeprefix(".")
+        spec = _mapping(body, "spec")
+        template_path = f"{path}.spec.template".removeprefix(".")
         if template := self._template(spec, where, template_path):
             uid = str(uuid.uuid4())
             scheduled = _scheduled_time(_mapping(_mapping(body, "metadata"), "annotations").get(SCHEDULED))
@@ -278,7 +282,8 @@ class Documents:
         spec = Fields(body, where, self.refusals).child("spec")
         labels = {"jobset.sigs.k8s.io/jobset-uid": str(uuid.uuid4())}
         for fields in spec.children("replicatedJobs"):
-            job_group, replicas = fields.name(), fields.whole("replicas")
+            job_group = fields.name()
+            replicas = fields.whole("replicas")
             fields.ignore("dependsOn", "groupName")
             for number in range(1 if replicas is None else replicas):
                 path = f"spec.replicatedJobs[{job_group}].template"
@@ -289,7 +294,8 @@ class Documents:
     def add_replicas(self, name: str, body: Mapping[str, Any], where: str) -> None:
         """Add a Deployment or another workload that keeps pods running."""
         if template := self._template(_mapping(body, "spec"), where, "spec.template"):
-            kind, hashed = str(body["kind"]), template_hash(template)
+            kind = str(body["kind"])
+            hashed = template_hash(template)
             pod = as_pod_of(template, {TEMPLATE_HASH: hashed} if kind == "Deployment" else {})
             injected = self._inject(pod, body, where, "spec.template")
             self.replicas.append(read_replicas(Fields(body, where, self.refusals), injected, kind, name, hashed))
@@ -395,7 +401,8 @@ def _check(documents: Documents, paths: list[Path]) -> None:
     programs = documents.stand_ins.programs
     check_sharing(documents.pod_specs, documents.namespaces.declared, documents.objects_by_ref, documents.refusals)
     for namespace in documents.namespaces.names:
-        pods, sources = documents.pods_of(namespace), documents.sources(namespace)
+        pods = documents.pods_of(namespace)
+        sources = documents.sources(namespace)
         check_sources(pods, sources, documents.refusals)
         check_programs(pods, sources, programs.path, documents.refusals)
     if documents.pod_specs:
@@ -404,6 +411,19 @@ def _check(documents: Documents, paths: list[Path]) -> None:
     if not documents.pod_specs:
         content = f"only {documents.left_out}" if documents.skipped else "no Job, Deployment or Pod"
         raise InvalidInput(f"nothing to run in {', '.join(map(str, paths))}: there is {content}")
+
+
+def _host_path_note(path: str, *, is_written: bool) -> str:
+    if is_written and host_folder(path):  # a directory of the run replaces it
+        return f"hostPath {path} starts as an empty directory: pods do not write to this machine"
+    if Path(path).exists():
+        return f"hostPath {path} is read from this machine"
+    return f"hostPath {path} is left out: this machine does not have it"
+
+
+def _without_prefix(contents: Mapping[str, dict[str, bytes]], prefix: str) -> dict[str, dict[str, bytes]]:
+    """Return the ConfigMaps or Secrets whose names begin with a namespace's prefix, under their plain names."""
+    return {name.removeprefix(prefix): keys for name, keys in contents.items() if name.startswith(prefix)}
 
 
 def _is_used(body: Mapping[str, Any]) -> bool:

@@ -26,8 +26,8 @@ def hosts_file(documents: Documents, namespace: str) -> str:
     if not added:
         return ""
     hosts = Path("/etc/hosts")
-    own = hosts.read_text(encoding="utf-8", errors="replace") if hosts.exists() else ""
-    return "\n".join([own.rstrip("\n"), *added, ""])
+    machine_hosts = hosts.read_text(encoding="utf-8", errors="replace") if hosts.exists() else ""
+    return "\n".join([machine_hosts.rstrip("\n"), *added, ""])
 
 
 def _pod_names(documents: Documents) -> Iterator[tuple[str, str]]:

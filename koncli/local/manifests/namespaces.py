@@ -34,6 +34,8 @@ class Namespaces:
 
         `flag` is the value of `-n`. Raises `InvalidInput` for an invalid name, and for a `flag` that no document is in.
         """
+        # The namespaces that documents name, each with the first `file:line` that does. `part.declares` is the name
+        # of a Namespace document, and empty for other kinds.
         first_places: dict[str, str] = {}
         for part in parts:
             if part.namespace and not part.declares:
@@ -41,7 +43,8 @@ class Namespaces:
                 first_places.setdefault(check_namespace(part.namespace, f"{place}: metadata.namespace"), place)
         home = home_of(parts, flag) or default
         has_unplaced = any(not (part.namespace or part.declares) for part in parts)
-        if flag is not None and first_places and flag not in first_places and not (has_unplaced and home == flag):
+        is_flag_used = flag in first_places or (has_unplaced and home == flag)
+        if flag is not None and first_places and not is_flag_used:
             places = ", ".join(f"{name} ({place})" for name, place in first_places.items())
             raise InvalidInput(f"-n {flag} is none of the manifests' namespaces, {places}: leave it out")
         names = tuple(
@@ -50,7 +53,7 @@ class Namespaces:
             )
         )
         declared = {part.declares: part for part in parts if part.declares}
-        if len(names) == 1:
+        if len(names) == 1:  # keep only the namespaces that share their locks, or in which pods acquire
             declared = {name: declared[name] for name in hosts_of(parts) & declared.keys()}
         return cls(home, names, declared)
 
@@ -64,7 +67,9 @@ class Namespaces:
 
         If the run has only one namespace, every document counts as in it, even a left-out one that names another.
         """
-        return (Document(body, "", 1).namespace or self.home) if self.are_several else self.names[0]
+        if not self.are_several:
+            return self.names[0]
+        return Document(body, "", 1).namespace or self.home
 
     def prefix(self, namespace: str) -> str:
         """Return what stands before names of a namespace: `team-a/`, or nothing if it is the only one."""

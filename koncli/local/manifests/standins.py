@@ -64,7 +64,9 @@ class Programs:
         The first of these counts: the command given for its name, the manifest's, a program named after the container
         or its image, its `args` if they are a command, and the command given for `REST`.
         """
-        name, command, args = str(container.get("name")), container.get("command"), container.get("args")
+        name = str(container.get("name"))
+        command = container.get("command")
+        args = container.get("args")
         if name in self.given:
             return self._with_command(container, self.given[name])
         if isinstance(command, list) and command:
@@ -107,7 +109,9 @@ class Programs:
     @staticmethod
     def _with_command(container: Mapping[str, Any], command: tuple[str, ...]) -> Mapping[str, Any]:
         """Return a container with a given command. Its probes and hooks are dropped: they are meant for the image."""
-        unwanted = (*PROBES, "lifecycle", *(("args",) if len(command) > 1 else ()))
+        unwanted = {*PROBES, "lifecycle"}
+        if len(command) > 1:  # a program with arguments is the whole command line
+            unwanted.add("args")
         kept = {key: value for key, value in container.items() if key not in unwanted}
         return {**kept, "command": list(command)}
 
