@@ -1,4 +1,7 @@
-"""The output on a terminal: lines above a table of objects and pods, which is redrawn several times a second."""
+"""Shows a local run on a terminal: its lines, above tables of objects and pods that are redrawn several times a second.
+
+The *objects* are the run's resources of Konductor's kinds, such as a Mutex.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +32,10 @@ if TYPE_CHECKING:
 
 _STATE_COLORS = {"Running": "cyan", "Completed": "green", "Terminating": "magenta", "Pending": "dim"}
 _POD_COLORS = (36, 35, 33, 34, 32, 96, 95, 94)
-"""Codes of the terminal's colours for the pods' names."""
-_CONTROLS = re.compile(r"\x1b(?:\[[0-9;?]*[A-Za-ln-z]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[^\[\]])")
+"""The ANSI codes of the colours for pods' names."""
+_CONTROL_SEQUENCES = re.compile(r"\x1b(?:\[[0-9;?]*[A-Za-ln-z]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[^\[\]])")
 """Escape sequences other than colours."""
-_COLORS = re.compile(r"\x1b\[[0-9;]*m")
+_COLOR_SEQUENCES = re.compile(r"\x1b\[[0-9;]*m")
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,8 +53,8 @@ class LiveView(LinesView):
 
     def __init__(self, stream: TextIO, *, color: bool) -> None:
         super().__init__(stream)
-        self._colored = color
-        self._terminal = stream.isatty()
+        self._has_color = color
+        self._was_terminal = stream.isatty()
         self._console = Console(file=stream, no_color=not color, highlight=False)
         # `tick` redraws it: rich's own thread would read the pods while they change.
         self._live = Live(console=self._console, auto_refresh=False, transient=True, redirect_stderr=False)
@@ -74,7 +77,7 @@ class LiveView(LinesView):
             self.guard(self._draw)
 
     def _draw(self) -> None:
-        if self._terminal and not self._stream.isatty():  # rich would not notice
+        if self._was_terminal and not self._stream.isatty():  # rich would not notice
             raise OSError(errno.EIO, "the terminal was closed")
         self._live.update(self.render(), refresh=True)
 
@@ -83,12 +86,13 @@ class LiveView(LinesView):
 
     def lines(self, pod: str, container: str, texts: list[str]) -> None:
         """Print lines of a container with their own colours."""
+        # A pod's name decides its colour, so all its lines have the same one.
         color = _POD_COLORS[sum(map(ord, pod)) % len(_POD_COLORS)]
         prefix = f"[{pod} {container}]"
-        if self._colored:
+        if self._has_color:
             prefix = f"\x1b[{color}m{prefix}\x1b[0m"
         block = "".join(f"{prefix} {self._clean(text)}\n" for text in texts)
-        # Unchanged, because rich would parse each line, which is slow with much output.
+        # Print it raw: otherwise rich would parse each line, which is slow with much output.
         self.guard(lambda: self._console.print(_Raw(block), soft_wrap=True, end=""))
 
     def say(self, text: str, *, is_failure: bool = False) -> None:
@@ -108,15 +112,15 @@ class LiveView(LinesView):
 
     def render(self) -> RenderableType:
         """Return the present tables, as far as they fit on the terminal."""
-        tables = [each for each in (self._object_table(), self._pod_table()) if each.total]
+        tables = [table for table in (self._object_table(), self._pod_table()) if table.total]
         return Group(*map(as_text, page((), tables, self._console.width, self._console.height - 1)))
 
     def _clean(self, text: str) -> str:
         """Remove escape sequences, except colours where colours are wanted."""
         if "\x1b" not in text:
             return text
-        text = _CONTROLS.sub("", text)
-        return f"{text}\x1b[0m" if self._colored else _COLORS.sub("", text)
+        text = _CONTROL_SEQUENCES.sub("", text)
+        return f"{text}\x1b[0m" if self._has_color else _COLOR_SEQUENCES.sub("", text)
 
     def _object_table(self) -> Section:
         """List the objects, those that are full and waited for first."""
@@ -139,14 +143,17 @@ class LiveView(LinesView):
             Column("LAST LINE", flexible=True),
         )
         pods = sorted(self._pods(), key=lambda pod: -(pod.ended or math.inf))
-        done = sum(pod.ended is not None for pod in pods)
-        return Section(columns, [_pod_row(pod) for pod in pods], len(pods), f"more of {len(pods)} pods, {done} ended")
+        ended_count = sum(pod.ended is not None for pod in pods)
+        return Section(
+            columns, [_pod_row(pod) for pod in pods], len(pods), f"more of {len(pods)} pods, {ended_count} ended"
+        )
 
     def _print(self, text: Text) -> None:
         self.guard(lambda: self._console.print(text, soft_wrap=True))
 
 
 def _pod_row(pod: Pod) -> tuple[Span, ...]:
+    """Return the cells of a pod: its name, state, age, current containers, and last line."""
     state = pod_state(pod)
     color = _STATE_COLORS.get(state, "red" if pod.phase == FAILED or state == "CrashLoopBackOff" else "yellow")
     age = "" if pod.started is None else seconds((pod.ended or time.monotonic()) - pod.started)

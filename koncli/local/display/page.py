@@ -1,4 +1,4 @@
-"""The page of a run in the browser, for `koncli local run --ui`."""
+"""Serves the web page that shows a local run in the browser, for `koncli local run --ui`."""
 
 from __future__ import annotations
 
@@ -23,14 +23,15 @@ if TYPE_CHECKING:
     from konductor_core.settings.config import Settings
     from konductor_core.values.identity import ObjectRef
 
-LOOK: Final = 0.5
-"""Seconds between two looks at the Jobs."""
+_POLL_S: Final = 0.5
+"""Seconds between two checks for Jobs that have ended."""
 
-_USES: Final[Mapping[str, How]] = {"wait": "waits", "acquire": "holds", "arrive": "arrives", "open": "arrives"}
+_USE_OF_VERB: Final[Mapping[str, How]] = {"wait": "waits", "acquire": "holds", "arrive": "arrives", "open": "arrives"}
+"""For each thing that a pod's manifest says it will do with an object, the page's word for that."""
 
 
 class RunSource:
-    """The server of a run, and what its manifests announce. The password of an embedded one ends with the run."""
+    """Gives the web UI its data: connections to the run's Redis, and what the manifests say that the pods will do."""
 
     where = "koncli local run"
     cluster = None
@@ -43,7 +44,8 @@ class RunSource:
         self._settings = settings
         self._pipeline = pipeline
         url = settings.redis_url
-        self._option = f"--redis-url={url}" if is_embedded else url_option(url)
+        # Commands on the page may show the password of an embedded server: it ends with the run.
+        self._url_option = f"--redis-url={url}" if is_embedded else url_option(url)
 
     def connect(self, namespace: str) -> Konductor:
         """Return the connection of a namespace."""
@@ -54,23 +56,23 @@ class RunSource:
         return list(dict.fromkeys((self.namespace, *sorted({ref.namespace for ref in self._pipeline.known}))))
 
     def runnable(self, command: str) -> str:
-        """Return a command with the option that names the run's server."""
+        """Return a koncli command with the option that names the run's Redis. Other commands stay as they are."""
         program, _, rest = command.partition(" ")
-        return f"{program} {self._option} {rest}" if program == "koncli" else command
+        return f"{program} {self._url_option} {rest}" if program == "koncli" else command
 
     def planned(self, namespace: str) -> list[Use]:
         """Return what the pods of the manifests will do with objects. The runs of CronJobs are not known before."""
         return [
-            Use(holder_in(namespace, workload.ref.namespace, workload.ref.name), ref.id, _USES[step.verb])
+            Use(holder_in(namespace, workload.ref.namespace, workload.ref.name), ref.id, _USE_OF_VERB[step.verb])
             for workload in self._pipeline.workloads
             for step in workload.steps
             for ref in step.objects
-            if step.verb in _USES and ref.namespace == namespace
+            if step.verb in _USE_OF_VERB and ref.namespace == namespace
             if workload.ref.kind != "CronJob" or not ref.key or ref.key != step.run
         ]
 
     def phases(self, namespace: str) -> dict[str, str]:
-        """Return the phases of the Jobs that have ended."""
+        """Return the phases of the Jobs that have ended, by the name that each has as a holder in `namespace`."""
         return {holder_in(namespace, ref.namespace, ref.name): phase for ref, phase in self._ended().items()}
 
 
@@ -85,28 +87,28 @@ async def open_page(
 ) -> None:
     """Serve the page until the stack closes, and open it in the browser.
 
-    `say` is told its address, and `ended` returns the phases of the Jobs that have ended.
+    `say` prints the page's address, and `ended` returns the phases of the Jobs that have ended.
     """
     source = RunSource(settings, pipeline, ended, is_embedded=is_embedded)
     server = Server(source)
     stack.push_async_callback(server.stop)
-    following = asyncio.create_task(_follow(server, source.namespaces(), ended))
+    following = asyncio.create_task(_follow_jobs(server, source.namespaces(), ended))
     stack.callback(following.cancel)
     path = f"/{settings.namespace}/pipeline"
     try:
         address = await server.start(PORT, path)
-    except InvalidInput:  # another page is open
+    except InvalidInput:  # the port is taken, as by another page: use any free one
         address = await server.start(0, path)
     say(f"watch the run at {address}")
     await asyncio.to_thread(open_browser, address)
 
 
-async def _follow(server: Server, namespaces: list[str], ended: Callable[[], dict[ObjectRef, str]]) -> None:
+async def _follow_jobs(server: Server, namespaces: list[str], ended: Callable[[], dict[ObjectRef, str]]) -> None:
     """Update the pages when a Job has ended. Redis has no message about that."""
     shown = ended()
     while True:
-        await asyncio.sleep(LOOK)
-        if (found := ended()) != shown:
-            shown = found
+        await asyncio.sleep(_POLL_S)
+        if (phases := ended()) != shown:
+            shown = phases
             for namespace in namespaces:
                 server.changed(namespace)

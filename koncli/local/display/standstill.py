@@ -1,4 +1,7 @@
-"""Explains a run that stands still: every pod that could end waits for others."""
+"""Explains a local run that stands still, because every pod that could end waits for others.
+
+For example, two Jobs each hold the mutex that the other one needs. The run would otherwise just fall silent.
+"""
 
 from __future__ import annotations
 
@@ -21,9 +24,9 @@ AFTER_S: Final = 15.0
 
 
 class Standstill:
-    """Says once why nothing changes any more. `pods` returns the pods of the run.
+    """Prints once for each standstill why nothing changes any more.
 
-    `others` are its namespaces besides that of `k`.
+    `pods` returns the pods of the run. `others` are the run's namespaces besides that of the client `k`.
     """
 
     def __init__(
@@ -36,35 +39,36 @@ class Standstill:
         self._clients = [k, *map(k.in_namespace, others)]
         self._pods = pods
         self._say = say
-        self._moved = time.monotonic()
+        self._last_change = time.monotonic()
 
     def moved(self) -> None:
         """Note that something has changed."""
-        self._moved = time.monotonic()
+        self._last_change = time.monotonic()
 
     async def run(self) -> None:
-        """Watch until cancelled."""
-        told = 0.0
+        """Explain each standstill that has lasted `AFTER_S`, until cancelled."""
+        explained_change = 0.0
         while True:
-            await asyncio.sleep(max(self._moved + AFTER_S - time.monotonic(), AFTER_S / 10))
-            if self._moved != told and time.monotonic() >= self._moved + AFTER_S:
-                told = self._moved
+            await asyncio.sleep(max(self._last_change + AFTER_S - time.monotonic(), AFTER_S / 10))
+            if self._last_change != explained_change and time.monotonic() >= self._last_change + AFTER_S:
+                explained_change = self._last_change
                 await self.explain("the run stands still")
 
     async def explain(self, what: str) -> None:
-        """Print what the pods wait for, unless one of them still works."""
+        """Print what the pods wait for under the heading `what`, unless a pod that could end still works."""
         try:
             found = [await k.stuck() for k in self._clients]
-        except Unavailable:  # the run says so
+        except Unavailable:  # the run reports that elsewhere
             return
         ending = [pod for pod in self._pods() if pod.ended is None and pod.spec.restart_policy != "Always"]
         lines = [
             f"  {f'{one.namespace}: ' if len(found) > 1 else ''}{each.text}" for one in found for each in one.stuck
         ]
-        if lines and all(pod.gated or any(_waits(pod, one) for one in found) for pod in ending):
+        if lines and all(pod.gated or any(_is_waiting(pod, one) for one in found) for pod in ending):
             for line in (f"{what}:", *lines):
                 self._say(line)
 
 
-def _waits(pod: Pod, overview: Overview) -> bool:
+def _is_waiting(pod: Pod, overview: Overview) -> bool:
+    """Return whether a namespace's overview of all that waits has this pod."""
     return holder_in(overview.namespace, pod.identity.namespace, pod.name) in overview.pods

@@ -1,6 +1,9 @@
-"""The output of a run: lines, a timeline, and the outcome. On a terminal `live.py` adds a table below the lines.
+"""The output of `koncli local run`: its lines, its timeline, its *outcome* (how it ended), and its JSON.
 
-A container's line is `[pod container] text`, one of the runner `-- text`. The timeline comes last.
+A line of a container is `[pod container] text`, and a line of the runner itself is `-- text`. The *timeline* comes
+last. It has a bar for each pod, which shows how long the pod waited and how long it worked.
+
+On a terminal, `live.py` adds a table below the lines.
 """
 
 from __future__ import annotations
@@ -29,17 +32,20 @@ if TYPE_CHECKING:
     from koncli.local.workloads.jobs import Job
     from koncli.local.workloads.replicas import Replicas
 
+# The characters of a bar in the timeline.
 WAITING, WORKING = "░", "█"
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One pod of the timeline: its start, the start of its work, and its end in seconds since the run's start."""
+    """One pod of the timeline. Its times are seconds since the start of the run."""
 
     name: str
     outcome: str
+    """`ok`, `stopped`, or why the pod has failed."""
     begin: float
     working: float | None
+    """When it stopped waiting and began to work. None if it never did."""
     end: float
 
     def bar(self, total: float, columns: int) -> str:
@@ -52,36 +58,41 @@ class Row:
 
 
 def rows(pods: list[Pod], origin: float, now: float) -> list[Row]:
-    """Return a row for every pod that has started, in order of the starts of their work."""
-    made = []
+    """Return a row for every pod that has started, in the order in which they began to work.
+
+    `origin` is the start of the run. Like `now`, it is in monotonic seconds.
+    """
+    table = []
     for pod in pods:
         if pod.started is not None:
             working = pod.work_started
-            made.append(
+            table.append(
                 Row(
                     name=pod.label,
-                    outcome=_outcome(pod),
+                    outcome=_pod_outcome(pod),
                     begin=pod.started - origin,
                     working=None if working is None else working - origin,
                     end=(pod.ended or now) - origin,
                 )
             )
-    return sorted(made, key=lambda row: (row.end if row.working is None else row.working, row.begin))
+    return sorted(table, key=lambda row: (row.end if row.working is None else row.working, row.begin))
 
 
 def timeline(table: list[Row], width: int) -> list[tuple[str, str, str]]:
-    """Return (text, bar, outcome) for each row, fitted to `width` columns; the first is the scale."""
+    """Return (text, bar, outcome) for each row, fitted to `width` columns. The first entry is the header."""
     if not table:
         return []
     total = max(row.end for row in table)
-    name = min(max(len(row.name) for row in table), 40)
-    columns = max(10, min(60, width - name - 24 - max(len(row.outcome) for row in table)))
-    out = [(f"{'pod':<{name}}  {'waited':>7}  {'worked':>7}", f"0s{seconds(total):>{columns - 2}}", "")]
+    name_width = min(max(len(row.name) for row in table), 40)
+    bar_width = max(10, min(60, width - name_width - 24 - max(len(row.outcome) for row in table)))
+    lines = [(f"{'pod':<{name_width}}  {'waited':>7}  {'worked':>7}", f"0s{seconds(total):>{bar_width - 2}}", "")]
     for row in table:
-        began = row.end if row.working is None else row.working
-        text = f"{_cut(row.name, name):<{name}}  {seconds(began - row.begin):>7}  {seconds(row.end - began):>7}"
-        out.append((text, f"{row.bar(total, columns):<{columns}}", row.outcome))
-    return out
+        work_began = row.end if row.working is None else row.working
+        waited = seconds(work_began - row.begin)
+        worked = seconds(row.end - work_began)
+        text = f"{_truncate(row.name, name_width):<{name_width}}  {waited:>7}  {worked:>7}"
+        lines.append((text, f"{row.bar(total, bar_width):<{bar_width}}", row.outcome))
+    return lines
 
 
 def seconds(value: float) -> str:
@@ -90,10 +101,10 @@ def seconds(value: float) -> str:
     return f"{tenths / 10:.1f}s" if tenths < 600 else to_text(tenths * SECOND // 10)
 
 
-def _outcome(pod: Pod) -> str:
+def _pod_outcome(pod: Pod) -> str:
     """Return `ok`, `stopped`, or for a failed pod the reason or the exit code of the container that failed it."""
     if pod.phase == SUCCEEDED:
-        return "stopped" if pod.stop_mark else "ok"
+        return "stopped" if pod.stop_mark else "ok"  # Konductor told it to end, and it exited with 0
     if pod.deleted:
         return "stopped"
     run = pod.failure()
@@ -101,7 +112,7 @@ def _outcome(pod: Pod) -> str:
     return why or pod.phase.lower()
 
 
-def _cut(text: str, width: int) -> str:
+def _truncate(text: str, width: int) -> str:
     return text if len(text) <= width else text[: width - 1] + "…"
 
 
@@ -109,17 +120,21 @@ Objects = Mapping[ObjectRef, Status]
 """The last known status of each object of the run."""
 
 PLAIN_WIDTH = 110
+"""The width of the timeline in columns, where the terminal's is not used."""
 
 
 class LinesView:
-    """Prints plain lines to a stream and flushes each. Calls `on_broken` when the stream cannot be written."""
+    """Prints plain lines to a stream and flushes each. `LiveView` fills in the methods that do nothing here."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
         self.on_broken: Callable[[], None] = lambda: None
+        """Called when the stream cannot be written, as after `| head` has ended."""
         self.broken: OSError | None = None
+        """The error of the failed write. Nothing is written after it."""
         self.namespaces = Namespaces()
         self._shown: dict[ObjectRef, tuple[str, str]] = {}
+        """What was last printed about each object: its `object_state`."""
 
     def start(self, pods: Callable[[], list[Pod]], objects: Objects) -> None:
         """Begin to show `pods` and `objects`."""
@@ -159,7 +174,7 @@ class LinesView:
         self.guard(lambda: print(text, file=self._stream, flush=True))
 
     def guard(self, action: Callable[[], object]) -> None:
-        """Write to the stream by calling `action`, unless it is broken."""
+        """Call `action`, which writes to the stream, unless the stream is broken. Note an `OSError` in `broken`."""
         if self.broken is None:
             try:
                 action()
@@ -181,7 +196,7 @@ def pod_state(pod: Pod) -> str:
     if any(run.phase == "backoff" for run in pod.containers.values()):
         return "CrashLoopBackOff"
     if pod.phase == PENDING and pod.spec.init:
-        runs = [pod.containers[each.name] for each in pod.spec.init]
+        runs = [pod.containers[container.name] for container in pod.spec.init]
         done = sum(run.has_started.is_set() if run.container.sidecar else run.phase == "ended" for run in runs)
         return f"Init:{done}/{len(pod.spec.init)}"
     return pod.phase
@@ -196,21 +211,25 @@ def object_state(status: Status) -> tuple[str, str]:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The outcome of a run: its exit code, a line about it, and `details` to print after the timeline."""
+    """How a run has ended."""
 
     code: int
+    """The exit code of koncli."""
     text: str
     details: tuple[str, ...] = ()
+    """Lines to print after the timeline, such as the last output of a failed container."""
     is_failure: bool = False
+    """True if a workload has failed. The text is then red on a terminal."""
 
 
 UNREAD = Outcome(1, "the output is no longer read")
+"""The outcome of a run that was ended because its output could not be written."""
 
 
 def completed(cluster: LocalCluster, took: float) -> Outcome:
     """Return the outcome of a complete run."""
     parts = [_count(len(cluster.jobs), "job")] if cluster.jobs else []
-    kinds = Counter(each.spec.kind.lower() for each in cluster.replicas)
+    kinds = Counter(workload.spec.kind.lower() for workload in cluster.replicas)
     parts += [_count(number, kind) for kind, number in kinds.items()]
     parts.append(_count(len(cluster.pods), "pod"))
     return Outcome(0, f"complete: {', '.join(parts)} in {seconds(took)}")
@@ -223,8 +242,8 @@ def failed(failure: Failure) -> Outcome:
     if failure.pod is None or run is None:
         return Outcome(1, text, is_failure=True)
     where = f"pod {failure.pod.label}, container {run.container.name}"
-    last = (f"the last lines of {where}:", *(f"    {line}" for line in run.tail)) if run.tail else ()
-    return Outcome(1, f"{text}: {where}: {run.exit}", last, is_failure=True)
+    details = (f"the last lines of {where}:", *(f"    {line}" for line in run.tail)) if run.tail else ()
+    return Outcome(1, f"{text}: {where}: {run.exit}", details, is_failure=True)
 
 
 def timed_out(timeout_ms: int, unfinished: list[str]) -> Outcome:
@@ -245,58 +264,58 @@ def document(
     """Return the run for `-o json`: outcome, workloads with their pods, and objects as `status` prints them."""
     jobs, replicas, bare = (cluster.jobs, cluster.replicas, cluster.bare) if cluster is not None else ([], [], [])
 
-    def of(pod: PodSpec) -> dict[str, str]:
+    def namespace_field(pod: PodSpec) -> dict[str, str]:
         return {"namespace": pod.namespace} if cluster is not None and cluster.namespaces.are_several else {}
 
     return {
         "outcome": outcome.text,
         "exitCode": outcome.code,
         "seconds": round(took, 3),
-        "jobs": [_job(job) | of(job.spec.pod) for job in jobs],
-        "deployments": [_replicas(each) | of(each.spec.pod) for each in replicas],
-        "pods": [_pod(pod) | of(pod.spec) for pod in bare],
+        "jobs": [_job_document(job) | namespace_field(job.spec.pod) for job in jobs],
+        "deployments": [_replicas_document(workload) | namespace_field(workload.spec.pod) for workload in replicas],
+        "pods": [_pod_document(pod) | namespace_field(pod.spec) for pod in bare],
         "objects": [status.to_dict() for status in statuses],
     }
 
 
-def _job(job: Job) -> dict[str, object]:
+def _job_document(job: Job) -> dict[str, object]:
     return {
         "name": job.name,
         "phase": job.phase,
         **({"reason": job.reason} if job.reason else {}),
-        "pods": [_pod(pod) for pod in job.pods],
+        "pods": [_pod_document(pod) for pod in job.pods],
     }
 
 
-def _replicas(deployment: Replicas) -> dict[str, object]:
+def _replicas_document(deployment: Replicas) -> dict[str, object]:
     return {
         "kind": deployment.spec.kind,
         "name": deployment.name,
         "replicas": deployment.spec.replicas,
         "available": deployment.available.is_set(),
         **({"reason": deployment.reason} if deployment.reason else {}),
-        "pods": [_pod(pod) for pod in deployment.pods],
+        "pods": [_pod_document(pod) for pod in deployment.pods],
     }
 
 
-def _pod(pod: Pod) -> dict[str, object]:
+def _pod_document(pod: Pod) -> dict[str, object]:
     return {
         "name": pod.name,
         "phase": pod.phase,
         **({"reason": pod.reason} if pod.reason else {}),
-        "containers": [_container(run) for run in pod.containers.values()],
+        "containers": [_container_document(run) for run in pod.containers.values()],
     }
 
 
-def _container(run: ContainerRun) -> dict[str, object]:
+def _container_document(run: ContainerRun) -> dict[str, object]:
     worked = None if run.started is None or run.ended is None else round(run.ended - run.started, 3)
-    facts = {
+    fields = {
         "name": run.container.name,
         "exitCode": None if run.exit is None else run.exit.code,
         "restarts": run.restarts,
         "seconds": worked,
     }
-    return {key: value for key, value in facts.items() if value is not None}
+    return {key: value for key, value in fields.items() if value is not None}
 
 
 def _count(number: int, what: str) -> str:
