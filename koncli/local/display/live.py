@@ -31,6 +31,8 @@ if TYPE_CHECKING:
     from konductor_core.models import Status
 
 _STATE_COLORS = {"Running": "cyan", "Completed": "green", "Terminating": "magenta", "Pending": "dim"}
+_OUTCOME_COLORS = {"ok": "green", "": "dim"}
+"""The colours of the timeline's bars, other than red. Only the header has an empty outcome."""
 _POD_COLORS = (36, 35, 33, 34, 32, 96, 95, 94)
 """The ANSI codes of the colours for pods' names."""
 _CONTROL_SEQUENCES = re.compile(r"\x1b(?:\[[0-9;?]*[A-Za-ln-z]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[^\[\]])")
@@ -64,7 +66,9 @@ class LiveView(LinesView):
 
     def start(self, pods: Callable[[], list[Pod]], objects: Objects) -> None:
         """Begin to draw the table."""
-        self._pods, self._objects, self._origin = pods, objects, time.monotonic()
+        self._pods = pods
+        self._objects = objects
+        self._origin = time.monotonic()
         self.guard(self._live.start)
 
     def stop(self) -> None:
@@ -107,13 +111,14 @@ class LiveView(LinesView):
         """Print a coloured bar for each pod, with its times of waiting and working."""
         self._print(Text())
         for text, bar, outcome in timeline(rows(pods, origin, time.monotonic()), self._console.width):
-            color = "green" if outcome == "ok" else "red" if outcome else "dim"
+            color = _OUTCOME_COLORS.get(outcome, "red")
             self._print(Text.assemble((text, "dim" if not outcome else ""), "  ", (bar, color), "  ", (outcome, color)))
 
     def render(self) -> RenderableType:
         """Return the present tables, as far as they fit on the terminal."""
         tables = [table for table in (self._object_table(), self._pod_table()) if table.total]
-        return Group(*map(as_text, page((), tables, self._console.width, self._console.height - 1)))
+        lines = page((), tables, self._console.width, self._console.height - 1)
+        return Group(*[as_text(line) for line in lines])
 
     def _clean(self, text: str) -> str:
         """Remove escape sequences, except colours where colours are wanted."""
@@ -126,7 +131,9 @@ class LiveView(LinesView):
         """List the objects, those that are full and waited for first."""
         columns = (Column("OBJECT", flexible=True), Column("PHASE"), Column("COUNTS", flexible=True))
         rows = []
-        for ref, status in sorted(self._objects.items(), key=lambda each: (urgency(each[1]), each[0])):
+        statuses = dict(self._objects)  # a copy, because other threads update them
+        for ref in sorted(statuses, key=lambda ref: (urgency(statuses[ref]), ref)):
+            status = statuses[ref]
             facts, phase = object_state(status)
             rows.append(
                 (Span(self.namespaces.label(ref), "bold"), Span(phase, PHASE_COLORS.get(phase, "")), Span(facts))
@@ -155,12 +162,15 @@ class LiveView(LinesView):
 def _pod_row(pod: Pod) -> tuple[Span, ...]:
     """Return the cells of a pod: its name, state, age, current containers, and last line."""
     state = pod_state(pod)
-    color = _STATE_COLORS.get(state, "red" if pod.phase == FAILED or state == "CrashLoopBackOff" else "yellow")
+    is_failing = pod.phase == FAILED or state == "CrashLoopBackOff"
+    color = _STATE_COLORS.get(state, "red" if is_failing else "yellow")
     age = "" if pod.started is None else seconds((pod.ended or time.monotonic()) - pod.started)
     current = [run for run in pod.containers.values() if run.phase in ("running", "backoff")]
-    said = next((Text.from_ansi(run.tail[-1]).plain for run in reversed(current) if run.tail), "")
-    doing = ", ".join(run.container.name for run in current)
-    if pod.unmet:
-        said = f"waits for {pod.awaited}"
-    last = pod.why if pod.phase == FAILED else said
-    return Span(pod.label), Span(state, color), Span(age), Span(doing, "dim"), Span(last, "dim")
+    container_names = ", ".join(run.container.name for run in current)
+    if pod.phase == FAILED:
+        last_line = pod.why
+    elif pod.unmet:
+        last_line = f"waits for {pod.awaited}"
+    else:
+        last_line = next((Text.from_ansi(run.tail[-1]).plain for run in reversed(current) if run.tail), "")
+    return Span(pod.label), Span(state, color), Span(age), Span(container_names, "dim"), Span(last_line, "dim")

@@ -61,15 +61,19 @@ class RunSource:
         return f"{program} {self._url_option} {rest}" if program == "koncli" else command
 
     def planned(self, namespace: str) -> list[Use]:
-        """Return what the pods of the manifests will do with objects. The runs of CronJobs are not known before."""
-        return [
-            Use(holder_in(namespace, workload.ref.namespace, workload.ref.name), ref.id, _USE_OF_VERB[step.verb])
-            for workload in self._pipeline.workloads
-            for step in workload.steps
-            for ref in step.objects
-            if step.verb in _USE_OF_VERB and ref.namespace == namespace
-            if workload.ref.kind != "CronJob" or not ref.key or ref.key != step.run
-        ]
+        """Return what the pods of the manifests will do with the objects of a namespace."""
+        uses = []
+        for workload in self._pipeline.workloads:
+            for step in workload.steps:
+                for ref in step.objects:
+                    if step.verb not in _USE_OF_VERB or ref.namespace != namespace:
+                        continue
+                    # The object's key is the pod's *run*, such as a date. For a CronJob, that is not known in advance.
+                    if workload.ref.kind == "CronJob" and ref.key and ref.key == step.run:
+                        continue
+                    holder = holder_in(namespace, workload.ref.namespace, workload.ref.name)
+                    uses.append(Use(holder, ref.id, _USE_OF_VERB[step.verb]))
+        return uses
 
     def phases(self, namespace: str) -> dict[str, str]:
         """Return the phases of the Jobs that have ended, by the name that each has as a holder in `namespace`."""

@@ -36,7 +36,7 @@ class Standstill:
         say: Callable[[str], None],
         others: Iterable[str] = (),
     ) -> None:
-        self._clients = [k, *map(k.in_namespace, others)]
+        self._clients = [k] + [k.in_namespace(namespace) for namespace in others]
         self._pods = pods
         self._say = say
         self._last_change = time.monotonic()
@@ -57,14 +57,17 @@ class Standstill:
     async def explain(self, what: str) -> None:
         """Print what the pods wait for under the heading `what`, unless a pod that could end still works."""
         try:
-            found = [await k.stuck() for k in self._clients]
+            overviews = [await k.stuck() for k in self._clients]
         except Unavailable:  # the run reports that elsewhere
             return
-        ending = [pod for pod in self._pods() if pod.ended is None and pod.spec.restart_policy != "Always"]
-        lines = [
-            f"  {f'{one.namespace}: ' if len(found) > 1 else ''}{each.text}" for one in found for each in one.stuck
-        ]
-        if lines and all(pod.gated or any(_is_waiting(pod, one) for one in found) for pod in ending):
+        finite_pods = [pod for pod in self._pods() if pod.ended is None and pod.spec.restart_policy != "Always"]
+        lines = []
+        for overview in overviews:
+            prefix = f"{overview.namespace}: " if len(overviews) > 1 else ""
+            lines += [f"  {prefix}{stuck.text}" for stuck in overview.stuck]
+        if not lines:
+            return
+        if all(pod.gated or any(_is_waiting(pod, overview) for overview in overviews) for pod in finite_pods):
             for line in (f"{what}:", *lines):
                 self._say(line)
 

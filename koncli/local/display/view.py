@@ -35,6 +35,11 @@ if TYPE_CHECKING:
 # The characters of a bar in the timeline.
 WAITING, WORKING = "░", "█"
 
+_MAX_NAME_COLUMNS = 40
+_MIN_BAR_COLUMNS = 10
+_MAX_BAR_COLUMNS = 60
+_TIMES_AND_GAPS_COLUMNS = 24
+
 
 @dataclass(frozen=True, slots=True)
 class Row:
@@ -51,7 +56,9 @@ class Row:
     def bar(self, total: float, columns: int) -> str:
         """Return the pod's bar on a scale of `total` seconds in `columns` characters; it has at least one."""
         scale = columns / total if total > 0 else 0.0
-        begin, end = int(self.begin * scale), max(round(self.end * scale), int(self.begin * scale) + 1)
+        # Convert the times to columns. A pod that has worked gets at least one column of work.
+        begin = int(self.begin * scale)
+        end = max(round(self.end * scale), begin + 1)
         working = end if self.working is None else min(round(self.working * scale), end - 1)
         working = max(working, begin)
         return (" " * begin + WAITING * (working - begin) + WORKING * (end - working))[:columns]
@@ -83,8 +90,10 @@ def timeline(table: list[Row], width: int) -> list[tuple[str, str, str]]:
     if not table:
         return []
     total = max(row.end for row in table)
-    name_width = min(max(len(row.name) for row in table), 40)
-    bar_width = max(10, min(60, width - name_width - 24 - max(len(row.outcome) for row in table)))
+    name_width = min(max(len(row.name) for row in table), _MAX_NAME_COLUMNS)
+    outcome_width = max(len(row.outcome) for row in table)
+    free_width = width - name_width - _TIMES_AND_GAPS_COLUMNS - outcome_width
+    bar_width = max(_MIN_BAR_COLUMNS, min(_MAX_BAR_COLUMNS, free_width))
     lines = [(f"{'pod':<{name_width}}  {'waited':>7}  {'worked':>7}", f"0s{seconds(total):>{bar_width - 2}}", "")]
     for row in table:
         work_began = row.end if row.working is None else row.working
@@ -108,8 +117,11 @@ def _pod_outcome(pod: Pod) -> str:
     if pod.deleted:
         return "stopped"
     run = pod.failure()
-    why = pod.reason.partition(":")[0] or ("" if run is None or run.exit is None else f"exit code {run.exit.code}")
-    return why or pod.phase.lower()
+    if short_reason := pod.reason.partition(":")[0]:
+        return short_reason
+    if run is not None and run.exit is not None:
+        return f"exit code {run.exit.code}"
+    return pod.phase.lower()
 
 
 def _truncate(text: str, width: int) -> str:
@@ -262,7 +274,9 @@ def document(
     outcome: Outcome, cluster: LocalCluster | None, statuses: Iterable[Status], took: float
 ) -> dict[str, object]:
     """Return the run for `-o json`: outcome, workloads with their pods, and objects as `status` prints them."""
-    jobs, replicas, bare = (cluster.jobs, cluster.replicas, cluster.bare) if cluster is not None else ([], [], [])
+    jobs = [] if cluster is None else cluster.jobs
+    replicas = [] if cluster is None else cluster.replicas
+    bare = [] if cluster is None else cluster.bare
 
     def namespace_field(pod: PodSpec) -> dict[str, str]:
         return {"namespace": pod.namespace} if cluster is not None and cluster.namespaces.are_several else {}
