@@ -94,10 +94,12 @@ class LocalArrivals:
         # Compute the roster again under the lock, so that an older roster cannot replace a newer one in Redis.
         async with self._roster_lock:
             current = roster(self._attempts[target].values(), jobs_by_uid, Times())
-            for pod, pod_target, participant in current.left if keys.kind is Kind.BARRIER else ():
-                await self._k.driver.run(
-                    barriers.withdraw(keys, participant, pod.uid if pod_target.on == "gang" else "")
-                )
+            if keys.kind is Kind.BARRIER:
+                # These pods lose the arrival that they made themselves. Pods of a *gang*, which wait at the barrier to
+                # start together, lose it even if the barrier is open.
+                for pod, pod_target, participant in current.left:
+                    gang_pod_uid = pod.uid if pod_target.on == "gang" else ""
+                    await self._k.driver.run(barriers.withdraw(keys, participant, gang_pod_uid))
             expected = await self._k.driver.run(with_followers(target, current.expected.values()))
             lost_arrivals = await self._k.driver.run(pod_arrivals.report(keys, expected, current.unlisted))
 

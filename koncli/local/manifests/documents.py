@@ -434,13 +434,13 @@ def _is_used(body: Mapping[str, Any]) -> bool:
 
 def _reason_to_refuse(group: str, kind: str, name: object, body: Mapping[str, Any]) -> str | None:
     """Return the reason why a document cannot run here; None if it runs or is left out."""
-    version, right_group = body.get("apiVersion"), _GROUP_OF_KIND.get(kind)
-    if (
-        right_group is not None
-        and "." not in group
-        and version != (right_version := f"{right_group}/v1".removeprefix("/"))
-    ):
-        return f"apiVersion {quoted(version)} is unknown for a {kind}: write {right_version}"
+    version = body.get("apiVersion")
+    right_group = _GROUP_OF_KIND.get(kind)
+    # A group with a dot may be that of a custom resource, which can have a kind of the same name.
+    if right_group is not None and "." not in group:
+        right_version = f"{right_group}/v1".removeprefix("/")
+        if version != right_version:
+            return f"apiVersion {quoted(version)} is unknown for a {kind}: write {right_version}"
     if (group, kind) not in _READERS:
         if group in _GROUP_OF_KIND.values() and kind not in _CONFIGURING_KINDS:
             similar_kind = did_you_mean(kind, (*_GROUP_OF_KIND, *_CONFIGURING_KINDS))

@@ -17,12 +17,10 @@ if TYPE_CHECKING:
 def hosts_file(documents: Documents, namespace: str) -> str:
     """Return the content of `/etc/hosts` in the containers of a namespace; empty if the manifests add nothing."""
     aliases = [line for pod in documents.pods_of(namespace) for line in pod.aliases]
-    local = [
-        name
-        for home, short in (*documents.services, *_pod_names(documents))
-        for name in _dns_names(short, home, namespace)
-    ]
-    added = list(dict.fromkeys([*aliases, *(f"127.0.0.1 {name}" for name in local)]))
+    loopback_lines = []
+    for its_namespace, name in (*documents.services, *_pod_names(documents)):
+        loopback_lines += [f"127.0.0.1 {dns_name}" for dns_name in _dns_names(name, its_namespace, namespace)]
+    added = list(dict.fromkeys(aliases + loopback_lines))
     if not added:
         return ""
     hosts = Path("/etc/hosts")

@@ -47,11 +47,8 @@ class Namespaces:
         if flag is not None and first_places and not is_flag_used:
             places = ", ".join(f"{name} ({place})" for name, place in first_places.items())
             raise InvalidInput(f"-n {flag} is none of the manifests' namespaces, {places}: leave it out")
-        names = tuple(
-            dict.fromkeys(
-                (home, *first_places) if has_unplaced or home in first_places or not first_places else first_places
-            )
-        )
+        includes_home = has_unplaced or home in first_places or not first_places
+        names = tuple(dict.fromkeys((home, *first_places) if includes_home else first_places))
         declared = {part.declares: part for part in parts if part.declares}
         if len(names) == 1:  # keep only the namespaces that share their locks, or in which pods acquire
             declared = {name: declared[name] for name in hosts_of(parts) & declared.keys()}

@@ -376,11 +376,9 @@ class Pod:
         If a failed container was restarted and then stopped with its pod, the earlier failure explains more than the
         signal.
         """
-        return (
-            previous_exit
-            if self.stopping and previous_exit is not None and previous_exit.code and ended.code
-            else ended
-        )
+        if self.stopping and previous_exit is not None and previous_exit.code and ended.code:
+            return previous_exit
+        return ended
 
     async def _run_process(self, run: ContainerRun, on_lines: Callable[[list[str]], None]) -> Exit:
         """Start a container's process and wait for its exit. The pod's volumes are created for its first container."""

@@ -43,9 +43,8 @@ class Rewriter:
         self._targets = targets
         self.used: set[str] = set()
         longest_first = sorted(targets, key=len, reverse=True)
-        self._pattern = (
-            re.compile(f"{_PATH_START}({'|'.join(map(re.escape, longest_first))}){_PATH_END}") if targets else None
-        )
+        any_path = "|".join(re.escape(path) for path in longest_first)
+        self._pattern = re.compile(f"{_PATH_START}({any_path}){_PATH_END}") if targets else None
 
     def __call__(self, text: str) -> str:
         """Return `text` with every mount path replaced."""
