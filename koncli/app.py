@@ -1,4 +1,9 @@
-"""One run of koncli: its flags, settings, connections and output."""
+"""`App`, the state of one koncli process: its flags, settings, connections and output. Every command gets the App.
+
+An *object* is one of Konductor's barriers, semaphores and so on, and a *handle* is the library's object for using it. A
+*keyed* object has an independent copy for each *key*, written `NAME/KEY`. If a command names no key, the *run* of the
+settings, such as tonight's date, may supply it.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +27,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Event, Status
     from konductor_core.settings.config import Settings
 
-READING: Final = frozenset(
+READ_ONLY_COMMANDS: Final = frozenset(
     {
         "get",
         "list",
@@ -39,11 +44,11 @@ READING: Final = frozenset(
         "ui",
     }
 )
-"""Commands that change nothing. All others name the cluster that they change."""
+"""Commands that change nothing. All others first print which cluster they are about to change."""
 
 
 KEYS_SHOWN = 20
-"""Keys of one object that are watched, or shown on a screen."""
+"""The most keys of one object that `App.states` returns."""
 
 
 class Defined(Protocol):
@@ -61,16 +66,16 @@ class Handle(Protocol):
         """Create the object, or update it to this spec."""
 
     def resolve(self) -> ObjectRef:
-        """Return the object, with the run as its key if that applies."""
+        """Return the object's reference. Its key is the run, if the run applies and no key was named."""
 
     def keys(self, limit: int = 100) -> KeysStatus:
         """Read the keys of a keyed object."""
 
     def status(self) -> Status:
-        """Read a snapshot; NotFound."""
+        """Read the object's present state. Raises `NotFound`."""
 
     def reset(self) -> object:
-        """Begin a new epoch; NotFound."""
+        """Return the object to its initial state. Raises `NotFound`."""
 
     def delete(self) -> bool:
         """Delete the object; return whether it existed."""
@@ -80,22 +85,24 @@ class Handle(Protocol):
 
 
 class App:
-    """The first argument of every command's function. Each part is created at its first use."""
+    """The first argument of every command's function. Settings, output and connections are created at first use."""
 
     def __init__(self, env: Mapping[str, str] = os.environ) -> None:
         self.env = env
         self.flags = Flags()
         self.verb = ""
-        """The command that runs; none while a shell completes words."""
+        """The name of the command that runs. Empty while a shell asks for completions."""
         self.without_redis = ""
         """What the user can do in place of the command while Redis is away."""
         self._settings: Settings | None = None
         self._out: Output | None = None
         self._holder: str | None = None
         self._clients: dict[tuple[str, str | None], Konductor] = {}
+        """The clients, by namespace and run."""
         self._located: dict[str, Settings] = {}
+        """The settings for each namespace, with the URL of the Redis that was found for it."""
         self.cluster: Cluster | None = None
-        """The cluster where koncli looks for Redis, once it does."""
+        """The cluster in which koncli has looked for Redis. None until then, or if the settings name a Redis."""
 
     @property
     def settings(self) -> Settings:
@@ -120,7 +127,7 @@ class App:
 
     @property
     def holder(self) -> str:
-        """The default holder of permits: this pod, or outside pods the process that called koncli."""
+        """The name under which locks are held by default: this pod, or outside pods the process that called koncli."""
         if self._holder is None:
             self._holder = self.settings.holder
             if self.settings.holder_is_shared:
@@ -135,53 +142,56 @@ class App:
         return arrival_id(self.env, self.settings.holder)
 
     def limit(self, timeout: str | None, *, wait: bool = True) -> str | float | None:
-        """Return the deadline of a wait: `--timeout`, else 0 without `wait`, else the one of the settings.
+        """Return how long a command may wait: a duration as text, a number of seconds, or None for no limit.
 
-        A number is in seconds. None means no deadline.
+        That is `--timeout` if it is given. Otherwise it is 0 without `wait`, and else the timeout of the settings.
         """
         if timeout is not None or not wait:
             return "0" if timeout is None else timeout
         return None if self.settings.timeout_ms is None else self.settings.timeout_ms / 1000
 
     def client(self, namespace: str | None = None, shown: str = "konductor", *, whole: bool = False) -> Konductor:
-        """Return the connection for a namespace, by default the one of the flags and settings.
+        """Return the client for a namespace, by default the namespace of the flags and settings.
 
-        `shown` are the objects that the command is about, as arguments of `kubectl get`. With `whole`, a keyed object
-        that is named without a key is the object itself, and not the run's key. Raises `Unavailable` if the cluster of
-        kubeconfig's context refuses the user.
+        `shown` names the command's objects as arguments of `kubectl get`, for the hint of an error. With `whole`, the
+        client has no run, so `NAME` means a keyed object as a whole instead of the run's key.
+
+        Raises `Unavailable` if the cluster of kubeconfig's context refuses the user.
         """
-        wanted, run = namespace or self.settings.namespace, None if whole else self.settings.run
-        if (wanted, run) not in self._clients:
+        chosen_namespace, run = namespace or self.settings.namespace, None if whole else self.settings.run
+        if (chosen_namespace, run) not in self._clients:
             from konductor_core.client import Konductor
 
-            if wanted not in self._located:
-                self._located[wanted] = self._locate(self.settings._replace(namespace=wanted), shown)
-                self._log(self._located[wanted])
-            self._clients[wanted, run] = Konductor(settings=self._located[wanted]._replace(run=run))
-        return self._clients[wanted, run]
+            if chosen_namespace not in self._located:
+                self._located[chosen_namespace] = self._locate(
+                    self.settings._replace(namespace=chosen_namespace), shown
+                )
+                self._log(self._located[chosen_namespace])
+            self._clients[chosen_namespace, run] = Konductor(settings=self._located[chosen_namespace]._replace(run=run))
+        return self._clients[chosen_namespace, run]
 
     def forget(self, namespace: str) -> None:
         """Close the connections of a namespace, and find Redis again for the next ones."""
         self._located.pop(namespace, None)
-        for known in [each for each in self._clients if each[0] == namespace]:
-            self._clients.pop(known).close()
+        for client_key in [key for key in self._clients if key[0] == namespace]:
+            self._clients.pop(client_key).close()
 
     def _locate(self, settings: Settings, shown: str) -> Settings:
-        """Return the settings with the Redis of a cluster, if they name none themselves. Say so before a change.
-
-        Options count before variables, and those before the config file. Of the same source, a URL counts before a
-        context.
-        """
+        """Return the settings with the URL of the cluster's Redis, unless they name a Redis themselves."""
         cluster = self.find_cluster()
         if cluster is None:
             return settings
         located = cluster.connect(settings, shown)
-        if self.verb and self.verb not in READING:
+        if self.verb and self.verb not in READ_ONLY_COMMANDS:
             message(located.notice)
         return located.settings
 
     def find_cluster(self) -> Cluster | None:
-        """Return the cluster in which Redis is looked for, or None if the settings name a Redis themselves."""
+        """Return the cluster in which to look for Redis, or None if the settings name a Redis themselves.
+
+        Options take precedence over variables, and variables over the config file. Within one of these sources, a Redis
+        URL takes precedence over a context.
+        """
         settings, named = self.settings, self.flags.context or self.flags.kubeconfig
         if settings.url_from != "KONDUCTOR_REDIS_URL":
             named = named or self.env.get("KONDUCTOR_CONTEXT")
@@ -193,7 +203,7 @@ class App:
         return self.cluster
 
     def _log(self, settings: Settings) -> None:
-        """Set up logging for more than warnings, and log the server."""
+        """Set up logging if the user wants another level than the default, and log which server is used."""
         if settings.log_level == "warning":
             return
         import logging
@@ -217,14 +227,17 @@ class App:
         return self.handle(self.ref(kind, name)).resolve()
 
     def handle(self, ref: ObjectRef, *, whole: bool = False, as_pod: bool = False) -> Handle:
-        """Return the handle of one object of any kind; `whole` is that of `client`, `as_pod` of the library."""
+        """Return the handle of an object of any kind. For `whole`, see `client`.
+
+        With `as_pod`, the handle acts for the whole pod: see `Konductor.as_pod`.
+        """
         kind = Kind(ref.kind)
         client = self.client(ref.namespace, f"{kind.plural}.{GROUP} {ref.name}", whole=whole)
         handle: Handle = getattr(client.as_pod() if as_pod else client, kind.key)(**self.named(ref))
         return handle
 
     def states(self, ref: ObjectRef) -> list[Status]:
-        """Return the status of an object; of a keyed one without a key those of its keys. Raises `NotFound`."""
+        """Return an object's status, or for a keyed object without a key its keys' statuses. Raises `NotFound`."""
         handle = self.handle(ref, whole=True)
         status = handle.status()
         return [status] if ref.key or not status.spec.keyed else [*handle.keys(KEYS_SHOWN).statuses] or [status]
@@ -239,7 +252,7 @@ class App:
         return cast("PermitHandle", self.handle(ref, as_pod=as_pod))
 
     def find(self, target: ObjectRef) -> list[ObjectRef]:
-        """Return the object that a target names, or with an empty name all existing objects of its kind."""
+        """Return the objects that a target means: the one that it names, or without a name all of its kind."""
         if target.name:
             return [target]
         found = self.client(target.namespace).objects(Kind(target.kind))

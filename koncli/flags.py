@@ -1,10 +1,10 @@
-"""The root options of one command line."""
+"""The options that every command of koncli accepts, such as `--namespace`."""
 
 from __future__ import annotations
 
 
 class Flags:
-    """The root options of the command line; None for those that were not given."""
+    """The values of the options that every command accepts. None means that an option was not given."""
 
     output: str | None = None
     redis_url: str | None = None

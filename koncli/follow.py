@@ -1,4 +1,9 @@
-"""Follow the objects of a namespace: read each one when it has changed, and again when its own next change is due."""
+"""Keeps a display, such as `koncli top`, current without polling Redis.
+
+Redis publishes a *nudge*, the kind and name of an object, whenever that object changes. A `Follower` reads an object
+again after its nudge. Some changes send no nudge, such as the expiry of a lease, so each read also tells when the next
+such change is due. A *round* reads all objects that are due. A `Feeder` runs a Follower in a thread.
+"""
 
 from __future__ import annotations
 
@@ -20,25 +25,25 @@ if TYPE_CHECKING:
     Key = tuple[Kind, str]
     """Kind and name of an object."""
 
-LOOK: Final = 0.1
-"""Seconds between two rounds without a nudge. Redis receives no command for that."""
-RETRY: Final = 1.0
-"""Seconds until the next attempt after an outage."""
-SOONEST_MS: Final = 50
-"""The shortest time until an object is read again because its own next change is due."""
-UNANNOUNCED: Final = 3.0
-"""Seconds after which `finish` is called again without a nudge. The controller's notes about pods send none."""
-FAR: Final = 0.01
-"""Seconds for one object from which on others are read at the same time: Redis is far away."""
-AT_ONCE: Final = 8
-"""Objects, or histories, that are read at the same time then."""
+ROUND_SECONDS: Final = 0.1
+"""The time between two rounds while no nudge comes. A round in which nothing is due sends nothing to Redis."""
+RETRY_SECONDS: Final = 1.0
+"""The time until the next attempt after an outage."""
+MIN_REREAD_MS: Final = 50
+"""The shortest time until an object is read again for a change that sends no nudge."""
+FINISH_AGAIN_SECONDS: Final = 3.0
+"""The time after which `finish` is called again without a nudge. The controller's notes about pods send none."""
+SLOW_READ_SECONDS: Final = 0.01
+"""If one read takes longer than this, Redis is far away, and the round's other objects are read in parallel."""
+PARALLEL_READS: Final = 8
+"""How many objects, or histories of objects, are read at the same time from a distant Redis."""
 
 
 class Feeder:
-    """A thread that follows objects until `stop`.
+    """Runs a `Follower` in a thread, until `stop`.
 
-    It calls `on_round` after each round that has read something, and `on_outage` when Redis is away. `error` is the
-    exception that ended it, if any. Its client should not retry, so that an outage shows immediately.
+    The thread calls `on_round` after each round that has read something, and `on_outage` when Redis is unreachable.
+    Give it a client that does not retry, so that an outage shows immediately.
     """
 
     def __init__(
@@ -49,6 +54,7 @@ class Feeder:
         on_outage: Callable[[Unavailable], object],
     ) -> None:
         self.error: Exception | None = None
+        """The exception that has ended the thread, if any."""
         self.ready = threading.Event()
         """Set after the first complete read, or its failure."""
         self._follower = follower
@@ -64,7 +70,7 @@ class Feeder:
     def stop(self) -> None:
         """End the thread and close the client, unless a call to Redis still waits for its answer."""
         self._follower.stopped.set()
-        self._thread.join(2 * LOOK)
+        self._thread.join(2 * ROUND_SECONDS)
         if not self._thread.is_alive():
             self._client.close()
 
@@ -76,6 +82,7 @@ class Feeder:
                     self._on_round()
         except Exception as error:  # noqa: BLE001 - the thread that draws raises it
             self.error = error
+        # Wake the thread that draws, so that it sees the end and the error.
         self.ready.set()
         self._on_round()
 
@@ -83,14 +90,16 @@ class Feeder:
 class Follower:
     """Calls `read` for each object that may have changed.
 
-    `find` lists the objects to follow. `wants` selects further ones by their nudges, by default all. `read` returns
-    the milliseconds until the object changes by itself, -1 if it does not, or None if it does not exist any more.
-    An object is read at most once in `calm` seconds. One that stays the same is read again every 25 s, later if that
-    would be more often than one of all objects in `rest` seconds. If Redis is far away, `at_once` objects are read at
-    the same time, in threads.
-
-    `finish` is called after the objects were listed or read, and every few seconds, or every `rest` seconds if that is
-    longer. In a busy namespace, one call covers several rounds.
+    - `find` lists the objects to follow. It is called again every 25 s (`HEARTBEAT`).
+    - `read` reads one object. It returns the milliseconds until the object changes without a nudge, -1 if no such
+      change is due, or None if the object no longer exists.
+    - `wants` says whether to follow a further object whose nudge has come.
+    - `calm` is the least number of seconds between a read of an object and the read after its next nudge.
+    - `rest` limits the reads of unchanged objects to about one in that many seconds. With few objects, each is read
+      every 25 s.
+    - `at_once` is the number of threads that read from a distant Redis.
+    - `finish` does the work that concerns all objects, such as a diagnosis. It is called after objects were listed or
+      read, and otherwise every few seconds. In a busy namespace, one call covers several rounds.
     """
 
     def __init__(
@@ -116,48 +125,54 @@ class Follower:
         self._at_once = at_once
         self._finish = finish
         self._finish_at = 0.0
+        """The earliest time for the next call of `finish`. All times here are those of `time.monotonic`."""
         self._finish_again_at = inf
+        """When `finish` is due even if nothing was read."""
         self._is_unfinished = False
+        """True while a call of `finish` is due."""
         self._due: dict[Key, float] = {}
+        """The followed objects, each with the time of its next read. 0.0 means at once."""
         self._read_at: dict[Key, float] = {}
         self._find_at = 0.0
+        """When `find` is due."""
 
     def follow(self, on_outage: Callable[[Unavailable], object]) -> Iterator[bool]:
-        """Read in rounds until stopped; yield after each whether it read anything.
+        """Read in rounds until stopped. Yield after each round whether a display may need an update.
 
-        After an outage it calls `on_outage`, connects again and reads everything. Raises `Unavailable` if the first
-        round fails, or if the error is permanent.
+        After an outage, call `on_outage`, connect again, and read everything. Raises `Unavailable` if the first round
+        fails, or if the error is permanent.
         """
-        started = False
+        has_started = False
         while not self.stopped.is_set():
             try:
-                for heard in self.rounds():
-                    started = True
-                    yield heard
+                for has_news in self.rounds():
+                    has_started = True
+                    yield has_news
             except Unavailable as error:
-                if not started or not error.is_transient:
+                if not has_started or not error.is_transient:
                     raise
                 on_outage(error)
-                self.stopped.wait(RETRY)
+                self.stopped.wait(RETRY_SECONDS)
 
     def rounds(self) -> Iterator[bool]:
         """Read in rounds until stopped, as `follow` does. Raises `Unavailable` at the first failure."""
-        asked = inf  # the first answer says that the subscription has begun
-        with closing(self._client.nudges(LOOK)) as nudges:
+        listening_since = inf  # so the first None, which says that the subscription has begun, counts as early
+        with closing(self._client.nudges(ROUND_SECONDS)) as nudges:
             for nudge in nudges:
                 if self.stopped.is_set():
                     return
-                # No nudge, but too early for a quiet interval: the connection is new, and nudges may be lost.
-                heard = nudge is not None or time.monotonic() - asked < LOOK / 2
+                # `nudges` yields None after a quiet interval, and also at once after each connect. So an early None
+                # means that the connection is new, and that nudges may have been lost.
+                has_news = nudge is not None or time.monotonic() - listening_since < ROUND_SECONDS / 2
                 if nudge is not None:
                     self.nudged(nudge)
-                elif heard:
+                elif has_news:
                     self._all_due()
-                yield self.read_due() or heard
-                asked = time.monotonic()
+                yield self.read_due() or has_news
+                listening_since = time.monotonic()
 
     def nudged(self, key: Key) -> None:
-        """Note that an object has changed."""
+        """Schedule the read of an object that has changed."""
         if key in self._due or self._wants(key):
             calm = self._read_at.get(key, 0.0) + self._calm
             self._due[key] = min(self._due.get(key, calm), calm)
@@ -168,25 +183,26 @@ class Follower:
         self.read_due()
 
     def _all_due(self) -> None:
+        """Make the list of objects, and every object, due at once."""
         self._find_at = 0.0
         self._due = dict.fromkeys(self._due, 0.0)
 
     def read_due(self) -> bool:
-        """Read the objects that are due; return whether there were any. Raises `Unavailable`."""
+        """Do one round. Return whether it has read an object or called `finish`. Raises `Unavailable`."""
         now = time.monotonic()
         if now >= self._find_at:
             for key in self._find():
                 self._due.setdefault(key, 0.0)
             self._find_at = now + HEARTBEAT / 1000
             self._is_unfinished, self._finish_at = True, 0.0
-        beat = max(HEARTBEAT, 1000 * self._rest * len(self._due))
-        due = [key for key, at in self._due.items() if at <= now]
+        max_wait_ms = max(HEARTBEAT, 1000 * self._rest * len(self._due))
+        due = [key for key, due_at in self._due.items() if due_at <= now]
         for key, next_change_ms in self._read_each(due):
             if next_change_ms is None:
                 del self._due[key]
             else:
-                wait_ms = max(SOONEST_MS, next_change_ms) if next_change_ms >= 0 else beat
-                self._due[key] = self._read_at[key] + min(wait_ms, beat) / 1000
+                wait_ms = max(MIN_REREAD_MS, next_change_ms) if next_change_ms >= 0 else max_wait_ms
+                self._due[key] = self._read_at[key] + min(wait_ms, max_wait_ms) / 1000
         self._is_unfinished |= bool(due) or now >= self._finish_again_at
         return self._finish_round() or bool(due)
 
@@ -196,25 +212,26 @@ class Follower:
         if self._finish is None or not self._is_unfinished or began < self._finish_at:
             return False
         self._finish()
-        # Each nudge starts a round. Without this pause, the nudges of a busy namespace would pile up.
+        # Each nudge starts a round. If each round called `finish`, the nudges of a busy namespace would pile up. So
+        # `finish` takes at most a third of the time, and normally at most a fiftieth while nothing changes.
         ended = time.monotonic()
-        self._is_unfinished, self._finish_at = False, ended + max(LOOK, 2 * (ended - began))
-        pause = max(UNANNOUNCED, self._rest, 50 * (ended - began))
+        self._is_unfinished, self._finish_at = False, ended + max(ROUND_SECONDS, 2 * (ended - began))
+        pause = max(FINISH_AGAIN_SECONDS, self._rest, 50 * (ended - began))
         self._finish_again_at = ended + min(pause, HEARTBEAT / 1000)
         return True
 
     def _read_each(self, keys: Sequence[Key]) -> Iterator[tuple[Key, int | None]]:
-        """Read objects and yield what `read` returns for each. Raises `Unavailable`."""
+        """Yield each object with what `read` returns for it. After a slow read, the others are read in parallel."""
 
         def read(key: Key) -> tuple[Key, int | None]:
             self._read_at[key] = time.monotonic()
             return key, self._read(key)
 
-        for number, key in enumerate(keys, 1):
+        for read_count, key in enumerate(keys, 1):
             yield read(key)
-            if self._at_once > 1 and time.monotonic() > self._read_at[key] + FAR:
+            if self._at_once > 1 and time.monotonic() > self._read_at[key] + SLOW_READ_SECONDS:
                 from concurrent.futures import ThreadPoolExecutor  # slow to import
 
                 with ThreadPoolExecutor(self._at_once) as pool:
-                    yield from pool.map(read, keys[number:])
+                    yield from pool.map(read, keys[read_count:])
                 return

@@ -1,11 +1,15 @@
-"""Keeps the snapshot that `koncli explain` would read up to date, for `koncli top` and the web UI."""
+"""Keeps a snapshot of a namespace up to date, for `koncli top` and the web UI.
+
+The *snapshot* is what `koncli explain` reads once: the status of each object in Redis, and the controller's notes about
+pods. A keyed object has a status of its own for each of its keys.
+"""
 
 from __future__ import annotations
 
 import time
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from koncli.follow import AT_ONCE, Follower
+from koncli.follow import PARALLEL_READS, Follower
 from konductor_core.errors import NotFound, Unreadable
 from konductor_core.flows.reading import namespace_snapshots
 from konductor_core.values.identity import ObjectRef
@@ -18,17 +22,18 @@ if TYPE_CHECKING:
     from konductor_core.models import Status
 
 AddPods: TypeAlias = "Callable[[namespace_snapshots.NamespaceSnapshot], namespace_snapshots.NamespaceSnapshot]"
-"""Completes a snapshot from the cluster."""
+"""Returns a snapshot with the pods that it awaits, which are read from Kubernetes."""
 
-CALM: Final = 0.2
-"""Seconds between two reads of one object, however often it changes."""
+CALM_SECONDS: Final = 0.2
+"""The least time between two reads of an object that keeps changing."""
 
 
 class LiveSnapshot:
-    """Follows the objects of a namespace. Other threads may use `latest`, `objects` and a copy of `unreadable`.
+    """Builds snapshots while its `follower` runs. Other threads may use `latest`, `objects` and a copy of `unreadable`.
 
-    `on_read` gets each object that was read, followed by its keys; nothing if the object is gone or unreadable.
-    Objects beyond the `limit` are read only when they change. `rest` is that of `Follower`.
+    `on_read` is called after each read of an object, with the object's status and then those of its keys. The list is
+    empty if the object is gone or unreadable. Only the first `limit` objects are read at the start, and the others when
+    they change. For `rest`, see `Follower`.
     """
 
     def __init__(
@@ -41,46 +46,52 @@ class LiveSnapshot:
         add_pods: AddPods | None = None,
     ) -> None:
         self.follower = Follower(
-            client, self._find, self._read, calm=CALM, rest=rest, at_once=AT_ONCE, finish=self._complete
+            client, self._find, self._read, calm=CALM_SECONDS, rest=rest, at_once=PARALLEL_READS, finish=self._complete
         )
         self.latest: namespace_snapshots.NamespaceSnapshot | None = None
-        """The last complete snapshot. It is replaced as a whole, so a holder never appears before its pod's check."""
+        """The last complete snapshot. It is replaced as a whole, so a holder never appears without the notes on its
+        pod."""
         self.unreadable: dict[ObjectRef, Unreadable] = {}
+        """The objects whose data in Redis cannot be understood, each with its error."""
         self._client = client
         self._on_read = on_read
         self._limit = limit
         self._add_pods = add_pods
         self._objects: dict[Key, tuple[list[Status], int]] = {}
+        """For each object, its statuses and the number of its busy keys that were not read."""
         self._beyond_limit: set[Key] = set()
         self.ahead_ms = 0.0
-        """The server's clock less the local monotonic one."""
+        """The server's clock minus this process' monotonic clock."""
 
     def now_ms(self) -> int:
         """Return the server's time."""
         return int(time.monotonic() * 1000 + self.ahead_ms)
 
     def objects(self) -> namespace_snapshots.NamespaceSnapshot:
-        """Return the objects that were read so far. They are not enough for a diagnosis."""
+        """Return a snapshot of only the statuses that were read so far, which is not enough for a diagnosis."""
         objects = self._objects.copy()
         statuses = tuple(status for key in sorted(objects) for status in objects[key][0])
         unread = len(self._beyond_limit - objects.keys()) + sum(keys for _, keys in objects.values())
         return namespace_snapshots.NamespaceSnapshot(self._client.namespace, statuses, unread=unread)
 
     def _complete(self) -> None:
+        """Read what a diagnosis needs beyond the statuses, and replace `latest`."""
         began = time.monotonic()
         snapshot = self._client.driver.run(namespace_snapshots.complete(self.objects()))
         self.latest = self._add_pods(snapshot) if self._add_pods else snapshot
         self.ahead_ms = self.latest.notes.now_ms - began * 1000
 
     def _find(self) -> list[Key]:
+        """Return the objects to follow, and forget those that Redis no longer lists."""
         listed = self._client.objects()
-        for key in self._objects.keys() - listed:  # no nudge tells that the server was emptied
+        for key in self._objects.keys() - listed:  # Redis announces no change if it was emptied
             del self._objects[key]
         followed = listed[: self._limit]
         self._beyond_limit = set(listed[len(followed) :])
         return followed
 
     def _read(self, key: Key) -> int | None:
+        """Read one object. Return the milliseconds until it changes by itself, -1 for never, or None if it is gone."""
         ref = ObjectRef(key[0], self._client.namespace, key[1])
         statuses: list[Status] = []
         try:

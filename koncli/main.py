@@ -1,7 +1,7 @@
-"""The `koncli` program: signals, error lines and exit codes around the command tree.
+"""The entry point of `koncli`: it turns signals and exceptions into one line on stderr and an exit code.
 
-It imports only small modules of the standard library. An interrupt while the others load then ends
-the program without a traceback, as a later one does.
+This module imports only small modules, and `main` sets the signal handlers before it imports the commands. A Ctrl-C
+during those slow imports therefore ends the program without a traceback.
 """
 
 import gc
@@ -29,18 +29,18 @@ def _interrupt(_signum: int, _frame: FrameType | None) -> None:
 def _listen_to_signals() -> None:
     """Let signals end waits cleanly. Ignored signals (`nohup`, `&` in a script) stay ignored."""
     handlers = {signal.SIGINT: _interrupt, signal.SIGTERM: _terminate, signal.SIGHUP: _terminate}
-    end_on({signum: each for signum, each in handlers.items() if signal.getsignal(signum) is not signal.SIG_IGN})
+    end_on({signum: handler for signum, handler in handlers.items() if signal.getsignal(signum) is not signal.SIG_IGN})
 
 
-def _silence(number: int) -> None:
-    """Discard what Python has not flushed yet."""
+def _silence(descriptor: int) -> None:
+    """Point a file descriptor at /dev/null, so that Python's last flush at exit cannot fail with a traceback."""
     sink = os.open(os.devnull, os.O_WRONLY)
-    os.dup2(sink, number)
+    os.dup2(sink, descriptor)
     os.close(sink)
 
 
 def _flush(code: int) -> int:
-    """Flush stdout; return the exit code, or 1 if only the flush failed."""
+    """Flush stdout, and return the exit code: `code`, unless that is 0 and the flush fails."""
     try:
         if sys.stdout is not None:
             sys.stdout.flush()
@@ -56,6 +56,7 @@ def _flush(code: int) -> int:
 
 
 def _ended(how: str, code: int) -> int:
+    """Print on stderr how the program has ended, and return `code`."""
     try:
         sys.stderr.write(how + "\n")
         sys.stderr.flush()
@@ -96,7 +97,7 @@ def main() -> int:
         from koncli.output.failures import report
 
         code = report(error, arguments)
-    gc.freeze()
+    gc.freeze()  # the collection at exit then skips all objects
     return _flush(code)
 
 

@@ -1,4 +1,8 @@
-"""What a cluster would say of manifests: the refusals and warnings of the API server and of the webhook."""
+"""Tells, without a cluster, which manifests a cluster would refuse, and which warnings kubectl would print.
+
+`koncli check` uses this before its own searches. The module runs the webhook's code on each manifest, and adds the API
+server's rules for names. A *finding* is a mistake that fails the check, and a *warning* does not fail it.
+"""
 
 from __future__ import annotations
 
@@ -38,31 +42,38 @@ if TYPE_CHECKING:
 __all__ = ["Reviews", "reviews_of"]
 
 _WORKLOAD_VERSIONS: Final = ("v1", "apps/v1", "batch/v1")
+"""The API versions of Kubernetes' own workloads. A kind `Job` of another group has other rules."""
 _NAME_LENGTHS: Final = {"CronJob": 52, "Job": 63, **dict.fromkeys(("Deployment", "StatefulSet", "Pod"), NAME_MAX)}
+"""The most characters that the API server allows in the name of a workload."""
 
 
 @dataclass(slots=True)
 class Reviews:
-    """The refusals and warnings, each with its place. The `known` texts are left out, because findings have them."""
+    """The refusals and warnings of all manifests, each with its place in a file."""
 
     known: set[str]
+    """Texts of warnings to leave out, because the check already reports them as findings."""
     is_whole: bool = False
-    """True if the manifests are a whole release."""
+    """True if the manifests are a whole release, as with `--strict`, so that nothing else will be applied."""
     refusals: list[Finding] = field(default_factory=list)
     warnings: list[CheckWarning] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     """The warnings that are mistakes in a whole release. Unlike a refusal, they do not end the check."""
 
     def warn(self, document: Document, warnings: Iterable[str], workload: Json | None = None) -> None:
-        """Add the webhook's warnings, except what it finds in a `workload` alone. The whole check says that better."""
+        """Add the webhook's warnings about a document.
+
+        The webhook checks a `workload` without the other manifests. Those warnings are left out, because the check of
+        all manifests together reports the same problems better.
+        """
         texts = [warning.removeprefix("konductor: ") for warning in warnings]
-        alone = check_alone(workload) if texts and workload else []
+        texts_of_lone_check = check_alone(workload) if texts and workload else []
         # A label that the workload lacks too stays a warning, because another webhook may give it to the pods.
         own_labels = _labels_by_warning(document) if self.is_whole else {}
         for text in texts:
             if text in own_labels:
                 self.findings.append(_misplaced_label_finding(document, own_labels[text]))
-            elif text not in self.known and text not in alone:
+            elif text not in self.known and text not in texts_of_lone_check:
                 self.warnings.append(CheckWarning(document, document.anchor_in(text), f"{document.id}: {text}"))
 
 
@@ -98,7 +109,7 @@ def reviews_of(documents: Sequence[Document], pipeline: Pipeline) -> Reviews:
 
 
 def _labels_by_warning(document: Document) -> dict[str, str]:
-    """Return the labels of a workload, each by the warning that the webhook gives if only its pod template lacks it."""
+    """Return a workload's own labels, each under the warning that the webhook gives if the pods lack that label."""
     owners = document.body, mapping_in(document.spec, "jobTemplate")
     labels = [label for owner in owners for label in mapping_in(mapping_in(owner, "metadata"), "labels")]
     return {missing_value_warning(f"label {label}"): label for label in labels}
@@ -114,20 +125,20 @@ def _misplaced_label_finding(document: Document, label: str) -> Finding:
 
 def _defaults(pipeline: Pipeline) -> dict[str, Defaults]:
     """Return the webhook's defaults for each namespace, with the Namespace and the limits that the manifests have."""
-    limits: dict[tuple[str, str], list[Json]] = defaultdict(list)
+    bodies: dict[tuple[str, str], list[Json]] = defaultdict(list)
     for ref, document in pipeline.definitions:
-        limits[ref.namespace, ref.kind].append(document.body)
+        bodies[ref.namespace, ref.kind].append(document.body)
     defaults = {}
     for name in {ref.namespace for ref, _ in pipeline.definitions}:
         namespace = mapping_in(pipeline.namespaces[name].body, "metadata") if name in pipeline.namespaces else {}
         with suppress(InvalidInput):
-            found = limits_of(limits[name, "LimitRange"], limits[name, "ResourceQuota"])
-            defaults[name] = Defaults(image="", namespace=namespace, limits=found)
+            namespace_limits = limits_of(bodies[name, "LimitRange"], bodies[name, "ResourceQuota"])
+            defaults[name] = Defaults(image="", namespace=namespace, limits=namespace_limits)
     return defaults
 
 
 def _is_reviewed(document: Document) -> bool:
-    """Tell if the webhook sees the pod template of a document. Of other kinds it sees only the pods."""
+    """Return whether the webhook sees the document's pod template. Of other kinds, it sees only the pods."""
     kind = str(document.body.get("apiVersion")).rpartition("/")[0], str(document.body.get("kind"))
     return kind in TEMPLATES or kind == ("", "Pod")
 
@@ -135,7 +146,11 @@ def _is_reviewed(document: Document) -> bool:
 def _review_foreign(
     reviews: Reviews, document: Document, template: PodTemplate, defaults: Defaults, count: int
 ) -> None:
-    """Review one of the `count` templates of a custom resource. Its operator may change the pods, so only warn."""
+    """Review a pod template in another project's custom resource, such as a JobSet, which has `count` templates.
+
+    The webhook does not know the kind, so the template is wrapped in a Job or a long-running workload. The resource's
+    operator may change the pods, so a refusal becomes only a warning.
+    """
     kind, spec = str(document.body.get("kind")), mapping_in(template.body, "spec")
     is_job = kind in JOB_MAKERS or not template.maker.keys().isdisjoint({"completions", "parallelism", "backoffLimit"})
     policy = template.maker.get("restartPolicy") or ("OnFailure" if is_job else "Always")
@@ -153,7 +168,10 @@ def _review_foreign(
 
 
 def _warn_of_retries(reviews: Reviews, pipeline: Pipeline) -> None:
-    """Give the one warning for which the webhook looks up an object, and which no search of the check has."""
+    """Warn of Jobs that would retry a pod which a mutex's `onConflict` has ended.
+
+    In a cluster, the webhook looks up the mutex for this warning. Here the mutex comes from the manifests.
+    """
     for workload in pipeline.workloads:
         for acquire in workload.requested.acquires if _is_reviewed(workload.document) else ():
             ref = acquire.ref(workload.ref.namespace).parent
@@ -163,7 +181,7 @@ def _warn_of_retries(reviews: Reviews, pipeline: Pipeline) -> None:
 
 
 def _refused_name(document: Document) -> str:
-    """Return why the API server refuses the name of an object or a workload, or nothing."""
+    """Return why the API server would refuse the name of a Konductor object or a workload, or ""."""
     metadata, kind = document.body.get("metadata"), str(document.body.get("kind"))
     is_ours = document.body.get("apiVersion") == API_VERSION
     name = metadata.get("name") if isinstance(metadata, dict) else None
@@ -175,5 +193,5 @@ def _refused_name(document: Document) -> str:
         check_name(name, "metadata.name")
     except InvalidInput as error:
         return error.message
-    most = NAME_MAX if is_ours else _NAME_LENGTHS[kind]
-    return f"metadata.name has {len(name)} characters: use at most {most}" if len(name) > most else ""
+    max_length = NAME_MAX if is_ours else _NAME_LENGTHS[kind]
+    return f"metadata.name has {len(name)} characters: use at most {max_length}" if len(name) > max_length else ""

@@ -1,4 +1,4 @@
-"""The root group of koncli, and one run of it, from the command line to the exit code."""
+"""The root command of koncli, and the function that runs one command line. Commands are imported when they are used."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ Exit codes: 0 done, 1 unexpected, 2 not found, 3 timed out, 4 denied, 5 Redis un
 
 
 class Root(Group):
-    """The root group, with the commands of COMMANDS."""
+    """The click group `koncli`, whose subcommands are those of `tree.COMMANDS`."""
 
     def list_commands(self, _ctx: click.Context) -> list[str]:
         """Return all commands, kinds first."""
@@ -50,26 +50,30 @@ class Root(Group):
                 formatter.write_dl([(name.ljust(width), text) for name, (_, text) in commands.items()])
 
     def advise(self, ctx: click.Context, args: list[str]) -> str:
-        """Return the right order of words for a verb that comes before its kind, as in kubectl; else other advice."""
+        """Return a hint for arguments that begin with an unknown command.
+
+        Users of kubectl tend to put the verb first. `koncli create semaphore db` gets the hint "begin with the kind:
+        koncli semaphore create db".
+        """
         import shlex
 
         verb, *rest = args
-        verbs, path = (verb, *SYNONYMS.get(verb, ())), ctx.command_path
+        verbs, program = (verb, *SYNONYMS.get(verb, ())), ctx.command_path
         if rest:
             kind, _, name = rest[0].partition("/")
             group = find(kind.lower())
-            for known in verbs:
-                if isinstance(group, Group) and known in group.commands:
+            for known_verb in verbs:
+                if isinstance(group, Group) and known_verb in group.commands:
                     # Options are left out: one may have a password.
                     names = [name] if name else [word for word in rest[1:2] if not word.startswith("-")]
                     more = " ..." if any(word.startswith("-") for word in rest) else ""
-                    return f"begin with the kind: {path} {group.name} {shlex.join([known, *names])}{more}"
+                    return f"begin with the kind: {program} {group.name} {shlex.join([known_verb, *names])}{more}"
         if verb == "create" and any(word.startswith(("-f", "--filename")) for word in rest):
-            return f"{path} apply -f FILE creates the objects of a manifest"
+            return f"{program} apply -f FILE creates the objects of a manifest"
         if verbs[-1] in {"create", "pause", "resume"}:
-            return f"begin with the kind, like {path} semaphore {verbs[-1]} NAME"
+            return f"begin with the kind, like {program} semaphore {verbs[-1]} NAME"
         if verb in {"lock", "unlock"}:
-            return f"begin with the kind, like {path} mutex {verb} NAME"
+            return f"begin with the kind, like {program} mutex {verb} NAME"
         if verb == "operator":
             return "kubectl -n konductor-system get pods shows the controller, and koncli doctor checks Redis"
         return super().advise(ctx, args)
@@ -111,9 +115,9 @@ def run(arguments: Sequence[str]) -> int:
 def complete(arguments: Sequence[str]) -> int:
     """Print the completions of the last argument as kubectl reads them: lines of word and help, and a directive."""
     *before, last = arguments or ("",)
-    found = ShellComplete(root, {"obj": App()}, "koncli", "").get_completions(before, last)
-    for item in found:
+    completions = ShellComplete(root, {"obj": App()}, "koncli", "").get_completions(before, last)
+    for item in completions:
         if item.type == "plain":
             print(f"{item.value}\t{item.help or ''}".rstrip())  # noqa: T201
-    print(":4" if found and all(item.type == "plain" for item in found) else ":0")  # noqa: T201 - :0 completes files, too
+    print(":4" if completions and all(item.type == "plain" for item in completions) else ":0")  # noqa: T201 - :0 completes files, too
     return 0

@@ -52,13 +52,14 @@ SECTIONS: dict[str, dict[str, tuple[str, str]]] = {
         "completion": ("koncli.commands.completion:completion", "Print a shell's completion script."),
     },
 }
-"""Heading of the help → its commands."""
+"""The commands, under the headings of `koncli --help`. Each has the `module:attribute` that defines it, and its
+help."""
 
 COMMANDS = {name: entry for section in SECTIONS.values() for name, entry in section.items()}
-"""Command → its module and help line. Help and completion import no command."""
+"""The entries of `SECTIONS` without the headings. The root's help and completion read these, and import no command."""
 
 ALIASES = {alias: kind.key for kind in Kind for alias in (kind.short, kind.plural)} | {"describe": "status"}
-"""Short name or plural of a kind, or a command of kubectl → the command."""
+"""Other words for commands: the short name and the plural of each kind, and kubectl's `describe`."""
 
 
 def find(name: str) -> click.Command | None:
@@ -67,5 +68,5 @@ def find(name: str) -> click.Command | None:
     if target is None:
         return None
     module, _, attribute = target[0].partition(":")
-    found: click.Command = getattr(import_module(module), attribute)
-    return found
+    command: click.Command = getattr(import_module(module), attribute)
+    return command

@@ -1,4 +1,7 @@
-"""Printed commands get the options that lead them to the same server as the command that prints them."""
+"""Adds the user's `--context`, `--kubeconfig` and `--redis-url` to the commands that koncli suggests.
+
+Without them, a remedy that `koncli --context=staging explain` prints would run against the default cluster.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ __all__ = ["runnable", "url_option", "with_options"]
 
 
 def runnable(command: str, flags: Flags) -> str:
-    """Return a command line of koncli or kubectl with those flags that name the server."""
+    """Return a command line with the user's flags in each call of koncli or kubectl. Calls are joined by ` && `."""
     options = {"--kubeconfig": flags.kubeconfig, "--context": flags.context}
     words = [shlex.quote(f"{name}={value}") for name, value in options.items() if value]
     calls = []
@@ -30,15 +33,17 @@ def runnable(command: str, flags: Flags) -> str:
 
 
 def with_options(causes: Iterable[Cause], flags: Flags) -> tuple[Cause, ...]:
-    """Return causes whose remedies are `runnable`."""
+    """Return the causes of a diagnosis with the user's flags in the commands of their remedies."""
     return tuple(
-        replace(cause, remedies=tuple(replace(each, command=runnable(each.command, flags)) for each in cause.remedies))
+        replace(
+            cause, remedies=tuple(replace(remedy, command=runnable(remedy.command, flags)) for remedy in cause.remedies)
+        )
         for cause in causes
     )
 
 
 def url_option(url: str) -> str:
-    """Return the option that names a server. A URL with a password is not shown: a variable takes its place."""
+    """Return the option `--redis-url`. If the URL has a password, a shell variable stands in its place."""
     if parse_redis_url(url).password is None:
         return shlex.quote(f"--redis-url={url}")
     # With an empty URL, koncli would turn to the cluster of kubectl. So the shell refuses an unset variable.

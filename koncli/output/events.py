@@ -28,14 +28,14 @@ def event_facts(ref: ObjectRef, event: Event) -> list[str]:
 
 
 def detail_of(event: Event) -> str:
-    """Return the detail of an event for people, who do not know a custom resource by its uid."""
+    """Return an event's detail in a form for people, to whom the UID of a custom resource would mean nothing."""
     if event.type == "overdue":
         return f"maxHold={event.detail}ms"
     return "by its custom resource" if is_by_resource(event.detail) else event.detail or ""
 
 
 def _amount_of(ref: ObjectRef, event: Event) -> str:
-    """Return the amount of a grant, for kinds where it may differ."""
+    """Return the slots, mode or permits of an event, or "" for a kind whose grants are all alike."""
     if event.slots:
         return f"slots={','.join(event.slots)}"
     if event.permits and ref.kind is Kind.RWMUTEX and event.holder:

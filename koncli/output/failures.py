@@ -1,4 +1,4 @@
-"""Errors as one line on stderr (or one JSON document) and an exit code.
+"""Prints errors on stderr, as text or as one JSON document, and gives their exit codes.
 
 error: semaphore/load-concurrency does not exist in namespace etl
 hint: create it: koncli semaphore create load-concurrency --permits N
@@ -13,21 +13,22 @@ from koncli.output.formats import Output, message, print_error
 from konductor_core.errors import KonductorError, Unavailable
 
 USAGE = 64
+"""The exit code for wrong usage, `EX_USAGE`."""
 
 
 def _last_value(arguments: Sequence[str], short: str, long: str) -> str | None:
-    """Return the last value of an option, also if click failed before it read the option."""
-    found = None
+    """Return the last value of an option in the raw arguments, because click may have failed before it read them."""
+    value = None
     for position, argument in enumerate(arguments):
         if argument == "--":
             break
         if argument in (short, long) and position + 1 < len(arguments):
-            found = arguments[position + 1]
+            value = arguments[position + 1]
         elif argument.startswith(long + "="):
-            found = argument[len(long) + 1 :]
+            value = argument[len(long) + 1 :]
         elif argument.startswith(short) and not argument.startswith("--") and len(argument) > len(short):
-            found = argument[len(short) :]
-    return found
+            value = argument[len(short) :]
+    return value
 
 
 def wants_json(arguments: Sequence[str]) -> bool:
@@ -45,8 +46,8 @@ def wants_json(arguments: Sequence[str]) -> bool:
 
 def wants_traceback(arguments: Sequence[str]) -> bool:
     """Return whether `-v` was given, which shows the traceback of an unexpected error."""
-    own = takewhile(lambda argument: argument != "--", arguments)  # the rest is a command's
-    return any(a == "--verbose" or (a.startswith("-v") and set(a[1:]) == {"v"}) for a in own)
+    own_arguments = takewhile(lambda argument: argument != "--", arguments)  # the rest is for `exec`'s command
+    return any(word == "--verbose" or (word.startswith("-v") and set(word[1:]) == {"v"}) for word in own_arguments)
 
 
 def for_each(out: Output, actions: Iterable[Callable[[], None]]) -> int:
@@ -56,19 +57,19 @@ def for_each(out: Output, actions: Iterable[Callable[[], None]]) -> int:
 
     Raises `Unavailable` at once, because the other actions need Redis, too.
     """
-    failed, printed = 0, ""
+    exit_code, last_message = 0, ""
     for action in actions:
         try:
             action()
         except Unavailable:
             raise
         except KonductorError as error:
-            if error.message != printed:
+            if error.message != last_message:
                 if wants_traceback(sys.argv[1:]):
                     print_traceback(error)
                 print_error(error, as_json=out.mode == "json")
-            failed, printed = failed or error.exit_code, error.message
-    return failed
+            exit_code, last_message = exit_code or error.exit_code, error.message
+    return exit_code
 
 
 def report(error: BaseException, arguments: Sequence[str]) -> int:

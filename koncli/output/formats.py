@@ -1,4 +1,4 @@
-"""Output on stdout: aligned tables, or exactly one JSON or YAML document."""
+"""Prints koncli's results on stdout, as aligned text or as JSON or YAML, and its messages on stderr."""
 
 import os
 import re
@@ -58,12 +58,13 @@ def pad(text: str, columns: int) -> str:
 
 
 class Output:
-    """Prints results. `mode` is text, wide, json, yaml or name; `color` turns colours on."""
+    """Prints results in the form that `--output` has chosen."""
 
     __slots__ = ("color", "mode")
 
     def __init__(self, mode: str = "text", *, color: bool = False) -> None:
         self.mode = mode
+        """text, wide, json, yaml or name."""
         self.color = color
 
     @property
@@ -74,9 +75,9 @@ class Output:
     def show(
         self, document: Callable[[], Document], text: Callable[[], str], names: Iterable[str], *, empty: str = ""
     ) -> None:
-        """Print a result in the chosen form; only that form is built.
+        """Print a command's result. `document` and `text` are functions, so that only the chosen form is built.
 
-        Instead of an empty text, the message `empty` goes to stderr.
+        `names` are for `--output=name`. If the text is empty, the message `empty` goes to stderr in its place.
         """
         if self.mode == "json":
             write(to_json(document(), indent=2))
@@ -104,7 +105,7 @@ class Output:
             sys.stdout.flush()
 
     def phase(self, text: str) -> str:
-        """Return a phase in its colour."""
+        """Return a phase in its colour, and any other text unchanged."""
         return self.paint(text, PHASE_COLORS.get(text))
 
     def paint(self, text: str, color: str | None) -> str:
@@ -144,7 +145,7 @@ def wants_color(*, no_color: bool, env: Mapping[str, str] = os.environ) -> bool:
 
 
 _CONTROLS = re.compile(r"(\x1b\[[\d;]*m)|[\x00-\x08\x0b-\x1f\x7f-\x9f]")
-"""Colours, and the control characters on which a terminal acts. Users can write names with these to Redis."""
+"""Matches colour codes, which stay, and other control characters. Users can write names with those to Redis."""
 
 
 def write(text: str, end: str = "\n") -> None:
@@ -156,7 +157,7 @@ def write(text: str, end: str = "\n") -> None:
         return
     try:
         if sys.stdout.isatty():
-            text = _CONTROLS.sub(lambda found: found[1] or repr(found[0])[1:-1], text)
+            text = _CONTROLS.sub(lambda match: match[1] or repr(match[0])[1:-1], text)
         sys.stdout.write(text + end)
     except BrokenPipeError:
         raise
@@ -187,7 +188,11 @@ def print_error(error: KonductorError, *, as_json: bool) -> None:
 
 
 def remind_of_runs(ref: ObjectRef, open_ms: int) -> None:
-    """Print a hint if an object without keys had opened long before this pod existed: perhaps in another run."""
+    """Print a hint if a barrier or the like had opened long before this pod or command started.
+
+    `open_ms` is how long the object has been open. An object without keys stays open, so tonight's pod may have passed
+    only because of last night's run.
+    """
     in_pod = bool(process.owner(os.environ).uid)
     if not ref.key and open_ms - (container_age() * 1000 if in_pod else 0) > HOUR:
         message(
@@ -197,7 +202,7 @@ def remind_of_runs(ref: ObjectRef, open_ms: int) -> None:
 
 
 def _is_utf8(stream: TextIO | None) -> bool:
-    """Return whether a stream has the encoding of JSON and YAML; elsewhere only ASCII is valid in them."""
+    """Return whether a stream is in UTF-8. In any other encoding, JSON and YAML are valid only if they are ASCII."""
     return (getattr(stream, "encoding", None) or "utf-8").lower().replace("-", "") == "utf8"
 
 

@@ -1,4 +1,8 @@
-"""The words for past leases, which `koncli history` and the object's page share."""
+"""Describes the past leases of a lock, for `koncli history` and the lock's page in the web UI.
+
+A *lease* is one grant to one holder. The leases are reconstructed from the lock's events, of which Redis keeps only the
+newest, so some times are unknown.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,7 @@ _ENDS = {
     "returned": "returned unused",
     "unknown": "not recorded",
 }
+"""The words for those ends of a lease whose own names would not be clear."""
 
 
 def cells(history: LeaseHistory, lease: PastLease) -> dict[str, str]:
@@ -43,18 +48,19 @@ def cells(history: LeaseHistory, lease: PastLease) -> dict[str, str]:
 
 
 def mode(history: LeaseHistory, lease: PastLease) -> str:
-    """Return `read` or `write` for a lease of an RWMutex, else nothing."""
+    """Return `read` or `write` for a lease of an RWMutex, else ""."""
     return mode_of(lease.permits) if lease.permits and history.ref.kind == Kind.RWMUTEX else ""
 
 
 def max_hold_ms(lease: PastLease) -> int | None:
-    """Return the limit that a lease has exceeded, if it has."""
+    """Return the `maxHold` that a lease has exceeded, or None if it has exceeded none."""
     limit = lease.stop.detail if lease.stop and lease.stop.type == "overdue" else None
     return int(limit) if limit and limit.isdecimal() and len(limit) < 20 else None
 
 
 def _held(history: LeaseHistory, lease: PastLease) -> str:
-    if lease.end == "started" or not lease.was_taken:
+    """Return how long a lease was held, or a lower bound such as `>5m` if its grant is older than the history."""
+    if lease.end == "started" or not lease.was_taken:  # a start under a rate limit holds nothing
         return ""
     if (held_ms := history.held_so_far(lease)) is not None:
         return about(held_ms)
@@ -64,6 +70,7 @@ def _held(history: LeaseHistory, lease: PastLease) -> str:
 
 
 def _end(lease: PastLease) -> str:
+    """Return how a lease ended. If Konductor has stopped its holder, the reason for that comes first."""
     end = _ENDS.get(lease.end, lease.end)
     if lease.stop is None:
         return f"{end} ({lease.detail})" if lease.detail else end
@@ -74,17 +81,19 @@ def _end(lease: PastLease) -> str:
 
 
 def summary(history: LeaseHistory) -> list[tuple[str, str]]:
-    """Return the labels and texts that stand below the rows."""
+    """Return the labels and texts below the table: typical waits and holds, and how often the lock was full."""
     period = f"{about(history.now_ms - history.measured_ms)} since {date_time(history.measured_ms)} UTC"
-    full = f"{history.full_share:.0%} of the {period}"
+    full_text = f"{history.full_share:.0%} of the {period}"
     if not history.ref.key and any(lease.key for lease in history.leases):
-        full += " (at least one key)"
-    cut = f"Redis has no events from before {date_time(history.start_ms)} UTC; leases that ended earlier are missing"
+        full_text += " (at least one key)"
+    cut_text = (
+        f"Redis has no events from before {date_time(history.start_ms)} UTC; leases that ended earlier are missing"
+    )
     lines = [
         ("Waited", _spread(history.waited, "lease")),
         ("Held", _spread(history.held, "ended lease")),
-        ("Full", full if history.leases else ""),
-        ("Cut off", cut if history.is_cut else ""),
+        ("Full", full_text if history.leases else ""),
+        ("Cut off", cut_text if history.is_cut else ""),
     ]
     return [(label, text) for label, text in lines if text]
 

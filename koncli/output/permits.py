@@ -1,4 +1,7 @@
-"""Texts and JSON fields for grants and releases of permits."""
+"""Describes the grant or release of a lock, as a line of text and as fields of JSON.
+
+A *lease* is what a holder gets. Under a rate limit, it is only a *start*, which is counted and holds nothing.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def grant_shown(ref: ObjectRef, lease: Lease, verb: str) -> Shown:
-    """Return a grant as a line of text, and as the fields of its JSON."""
+    """Return a grant as a line of text that begins with `verb`, such as "acquired", and as the fields of its JSON."""
     expiry = f"expires in {to_text(lease.ttl_ms)}" if lease.ttl_ms else "never expires"
     if lease.is_start:
         expiry = "counted as started: nothing to renew or release"

@@ -1,4 +1,4 @@
-"""Progress of a wait on stderr: one live line on a terminal, one line for each change in a log.
+"""Shows the progress of a wait on stderr: as one line that is rewritten on a terminal, and line by line in a log.
 
 extract-complete: 2/5 arrived, waiting for 3 more, 1h58m left
 """
@@ -13,12 +13,12 @@ from typing import Protocol, Self
 from konductor_core.errors import one_line
 from konductor_core.values.durations import about
 
-TICK = 1.0
-"""Seconds between two rewrites of the live line, so that its countdown moves."""
+REWRITE_SECONDS = 1.0
+"""The time between two rewrites of the line on a terminal, so that its countdown moves."""
 
 
 class Step(Protocol):
-    """The library's report about a wait (`konductor_core`'s Progress)."""
+    """One report about a wait, as the library passes it to `on_progress`."""
 
     @property
     def text(self) -> str:
@@ -34,7 +34,7 @@ def _is_terminal() -> bool:
 
 
 class Waiting:
-    """Prints the progress of one wait: call it with each step, and use it as a context manager.
+    """Prints the progress of one wait. Use it as a context manager, and pass it as the wait's `on_progress`.
 
     It prints nothing before the first step, so a wait that ends immediately prints only its result.
     """
@@ -79,6 +79,7 @@ class Waiting:
         return line
 
     def _rewrite(self) -> None:
+        """Replace the terminal's present line. A line that wrapped could not be erased, so the text is cut."""
         try:
             columns = os.get_terminal_size(sys.stderr.fileno()).columns or 80
         except (OSError, ValueError):
@@ -92,7 +93,7 @@ class Waiting:
             self._ticker.start()
 
     def _run(self) -> None:
-        while not self._stop.wait(TICK):
+        while not self._stop.wait(REWRITE_SECONDS):
             self._rewrite()
 
     def _write(self, text: str) -> None:

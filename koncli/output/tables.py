@@ -1,4 +1,8 @@
-"""The parts of an object's view: columns, status pages, and tables of holders and waiters."""
+"""The building blocks for showing objects as text: columns, the status page, and tables of holders and waiters.
+
+`views.py` combines them for each kind. A *status page* is the output of `koncli status`: `Label: value` lines
+(*fields*), and tables below them. All times are by the server's clock, at the moment when the status was read.
+"""
 
 from __future__ import annotations
 
@@ -27,15 +31,19 @@ class Column:
     header: str
     text: Callable[[Any], str]
     wide: bool = False
+    """True if only `--output=wide` shows the column."""
 
 
 @dataclass(frozen=True, slots=True)
 class TableLayout:
-    """A kind's columns (after NAME), the fields of its status page and the tables below them."""
+    """How one kind is shown: as a row in a list of objects, and as a status page."""
 
     columns: tuple[Column, ...]
+    """The kind's own columns, which come after NAME."""
     fields: Callable[[Any], Fields]
+    """Returns the fields of the status page, given a status."""
     tables: Callable[[Any, Output], list[str]]
+    """Returns the tables below those fields."""
 
     def shown(self, *, wide: bool) -> tuple[Column, ...]:
         """Return the columns to print: NAME, the kind's own, with `wide` the further ones, AGE."""
@@ -44,7 +52,7 @@ class TableLayout:
         return (NAME, *narrow, *(further if wide else ()), AGE)
 
     def table(self, statuses: Iterable[Status], out: Output, *, prefix: str = "", with_namespace: bool = False) -> str:
-        """Return a row for each status; `prefix` stands before each name (`barrier/`)."""
+        """Return a table with a row for each status. `prefix`, such as `barrier/`, stands before each name."""
         columns = [*([NAMESPACE] if with_namespace else ()), *self.shown(wide=out.wide)]
         rows = [[column.text(status) for column in columns] for status in statuses]
         for row in rows:
@@ -65,7 +73,10 @@ class TableLayout:
 
 
 def phase_of(status: Status) -> str:
-    """Return the phase for people. JSON has the stored one, also for an object that is superseded."""
+    """Return the phase to show to people. It differs from the stored phase, which JSON has, only for "Superseded".
+
+    An object is superseded if it has failed or cannot open only because a mutex's `onConflict` has ended its work.
+    """
     return "Superseded" if getattr(status, "is_superseded", False) else str(status.phase)
 
 
@@ -93,7 +104,7 @@ def until(status: Status, at_ms: int | None) -> str:
 
 
 def pause_fields(status: Status) -> Fields:
-    """Return a field for each pause of an object, and of its slots."""
+    """Return a field for each pause of a lock, and of a semaphore's single slots (its named permits)."""
     pauses = [(f"Slot {pause.slot} paused", pause) for pause in getattr(status, "paused_slots", ())]
     for pause in getattr(status, "pauses", ()):
         label = "Paused" if pause.key == status.key else "All keys paused"
@@ -115,10 +126,10 @@ def ttl_text(status: Any) -> str:  # noqa: ANN401 - of any kind with a TTL
 
 
 def expiry_text(status: PermitStatus, holder: Holder) -> str:
-    """Return when a lease ends unless renewed, seen from the moment of the snapshot."""
-    if holder.pending:
+    """Return when a holder's lease ends unless it is renewed."""
+    if holder.pending:  # the waiter has yet to confirm its grant
         return "when not confirmed"
-    if holder.expires_ms is None:
+    if holder.expires_ms is None:  # only a lease that is bound to its pod has a grace period
         return "with its pod" if holder.grace_ms else "never"
     left = holder.expires_ms - status.now_ms
     return f"in {about(left)}" if left > 0 else "expired"
@@ -130,7 +141,10 @@ def _time_left(status: PermitStatus, holder: Holder) -> str:
 
 
 def listed(out: Output, headers: Sequence[str], rows: Sequence[Sequence[str]], total: int, what: str) -> list[str]:
-    """Return a table of rows, with a last line for those that are not listed; nothing without rows."""
+    """Return a list with one table, or an empty list without rows.
+
+    If `total` exceeds the rows, a last line counts the others as "… and 3 more `what`".
+    """
     if not rows:
         return []
     rest = f"\n… and {total - len(rows)} more {what}" if total > len(rows) else ""
@@ -139,12 +153,15 @@ def listed(out: Output, headers: Sequence[str], rows: Sequence[Sequence[str]], t
 
 def listener_tables(status: Status, listeners: Iterable[Listener], total: int, out: Output) -> list[str]:
     """Return the table of clients that wait until the object opens, if there are any."""
-    rows = [[each.holder, *([each.pod or "-"] if out.wide else ()), ago(status, each.since_ms)] for each in listeners]
+    rows = [
+        [listener.holder, *([listener.pod or "-"] if out.wide else ()), ago(status, listener.since_ms)]
+        for listener in listeners
+    ]
     return listed(out, ["WAITER", *(["POD"] if out.wide else ()), "SINCE"], rows, total, "waiters")
 
 
 _AMOUNTS = {Kind.SEMAPHORE: ["PERMITS"], Kind.RWMUTEX: ["MODE"]}
-"""The column for the amount, of kinds whose holders may have different ones."""
+"""The header for how much a holder has, for the kinds in which that can differ between holders."""
 
 
 def holder_tables(status: PermitStatus, out: Output) -> list[str]:
@@ -185,7 +202,10 @@ def holder_tables(status: PermitStatus, out: Output) -> list[str]:
 
 
 def _hold_tables(status: PermitStatus, out: Output) -> list[str]:
-    """Return the table of the holds whose runs are unfinished. A keyed object lists those of all its keys."""
+    """Return the table of unfinished holds. A *hold* keeps a lock across the pods of a Job or run (`hold-until`).
+
+    A keyed object lists the holds of all its keys, so it needs a column that names the key.
+    """
     lock = ["LOCK"] if status.spec.keyed and not status.key else []
     rows = []
     for hold in status.holds:
@@ -198,14 +218,15 @@ def _hold_tables(status: PermitStatus, out: Output) -> list[str]:
 
 
 def _of_members(lease: Holder, field: str) -> str:
-    """Return the pods, nodes or uids of a lease's first members."""
-    values = list(dict.fromkeys(filter(None, (getattr(each, field) for each in lease.users))))
+    """Return the distinct values of `field` (pod, node or uid) among those who share a lease, as in `a,b,c,+2`."""
+    values = list(dict.fromkeys(filter(None, (getattr(member, field) for member in lease.users))))
     return ",".join([*values[:3], *([f"+{len(values) - 3}"] if values[3:] else ())]) or "-"
 
 
 def _namespace_tables(status: PermitStatus, out: Output) -> list[str]:
+    """Return the table of the namespaces that share a lock. CAP is the semaphore's `maxPerNamespace`."""
     cap = [str(most)] if (most := cap_of(status)) else []
-    rows = [[each.namespace, str(each.in_use), *cap, str(each.waiting)] for each in status.namespaces]
+    rows = [[share.namespace, str(share.in_use), *cap, str(share.waiting)] for share in status.namespaces]
     return listed(out, ["NAMESPACE", "IN-USE", *(["CAP"] if cap else ()), "WAITING"], rows, len(rows), "")
 
 

@@ -1,4 +1,11 @@
-"""The view of each kind: its columns in tables, the fields of its status page, and the tables below them."""
+"""Says for each kind what `koncli get` and `koncli status` show. `VIEWS`, at the end, combines the parts.
+
+A `_KIND_fields` function returns the `Label: value` lines of the status page, and a line with an empty value is left
+out. A `_KIND_tables` function returns the tables below those lines.
+
+A *participant* is a Job or task that a barrier or wait group counts. It is *superseded* if a mutex's `onConflict` has
+ended it in favour of other work, which needs no repair.
+"""
 
 from __future__ import annotations
 
@@ -81,21 +88,24 @@ def _cycle(status: BarrierStatus) -> str:
 def _participants(
     out: Output, headers: list[str], items: Sequence[Arrival | Member], total: int, what: str
 ) -> list[str]:
-    """Return the table of arrivals or members by their names; wide output has their IDs, too."""
-    rows = [(each.shown, *([each.id] if out.wide else ()), rfc3339(each.at_ms)) for each in items]
+    """Return the table of a barrier's arrivals or a wait group's members. `headers` are those of name and time."""
+    rows = [
+        (participant.shown, *([participant.id] if out.wide else ()), rfc3339(participant.at_ms))
+        for participant in items
+    ]
     return listed(out, [headers[0], *(["ID"] if out.wide else ()), headers[1]], rows, total, what)
 
 
 def _missing(out: Output, status: BarrierStatus | WaitGroupStatus) -> list[str]:
-    """Return the tables of the participants that have failed, with their remedies; are superseded; or will come."""
+    """Return the tables of participants that have not arrived: failed (with commands), superseded, and outstanding."""
     failed = [failure for failure in status.failures if failure.needs_action]
     superseded = [failure for failure in status.failures if not failure.needs_action]
     logs = (failure.logs_command(status.namespace) for failure in failed[:3])
     commands = {f"Logs:   {command}": None for command in logs if command}
     reruns = (each.rerun_command(status.namespace) for each in failed)
     commands |= {f"Rerun:  {command}": None for command in reruns if command}
-    ids = {each.id for each in status.failures}
-    rows = [[each.shown, *([each.id] if out.wide else ())] for each in status.missing if each.id not in ids]
+    ended_ids = {each.id for each in status.failures}
+    rows = [[each.shown, *([each.id] if out.wide else ())] for each in status.missing if each.id not in ended_ids]
     return [
         *_ended(out, "FAILED", failed),
         *(["\n".join(commands)] if commands else ()),
@@ -105,6 +115,7 @@ def _missing(out: Output, status: BarrierStatus | WaitGroupStatus) -> list[str]:
 
 
 def _ended(out: Output, header: str, failures: Sequence[Failure]) -> list[str]:
+    """Return the table of failed or superseded participants, with their reasons."""
     rows = [[failure.shown, *([failure.id] if out.wide else ()), one_line(failure.reason)] for failure in failures]
     return listed(out, [header, *(["ID"] if out.wide else ()), "REASON"], rows, len(rows), "")
 
@@ -141,6 +152,7 @@ def _semaphore_fields(status: SemaphoreStatus) -> Fields:
 
 
 def _lock_terms(status: LeaseStatus | MutexStatus | RWMutexStatus | OnceStatus) -> Fields:
+    """Return the fields for the settings that locks share. Most are left out while they have their defaults."""
     bypass_ms = status.spec.max_bypass_ms
     on_conflict = getattr(status.spec, "on_conflict", "Queue")
     return [
@@ -247,13 +259,14 @@ def _gate_fields(status: GateStatus) -> Fields:
 
 
 def _evaluated(status: GateStatus) -> str:
+    """Return when the controller last evaluated a gate, or a warning if it has ignored a request to do so."""
     if status.unattended:
         return f"not in the last {about(UNATTENDED_AFTER)}, although requested: is the controller running?"
     return since(status, status.evaluated_ms)
 
 
 def _gate_tables(status: GateStatus, out: Output) -> list[str]:
-    """Return the conditions as last evaluated, or as the spec has them before that; and the waiters."""
+    """Return the tables of a gate's conditions and waiters. Until the first evaluation, use the spec's conditions."""
     rows = [
         (check.ref.relative_to(status.namespace), _wanted(check), "yes" if check.met else "no", check.message)
         for check in status.checks
@@ -265,9 +278,10 @@ def _gate_tables(status: GateStatus, out: Output) -> list[str]:
     ]
 
 
-def _wanted(each: Any) -> str:  # noqa: ANN401 - a Check or a Condition
-    wanted = getattr(each, "wanted", None) or each.state
-    return wanted if each.value is None else f"{wanted}:{each.value}"
+def _wanted(condition: Any) -> str:  # noqa: ANN401 - a Check or a Condition
+    """Return the state that a gate's condition asks for, with its number if it has one."""
+    wanted = getattr(condition, "wanted", None) or condition.state
+    return wanted if condition.value is None else f"{wanted}:{condition.value}"
 
 
 VIEWS: Final = {

@@ -1,6 +1,7 @@
-"""The data behind the screen: each object's last status and newest events, and whether Redis answers.
+"""The data behind `koncli top`: each object's last status and newest events, and whether Redis answers.
 
-A thread reads it and another draws it. Both share a `Board`; each drawing shows one `Frame`.
+One thread reads from Redis into a `Board`. Another thread takes a `Frame` from that Board for each drawing. A keyed
+object has a status of its own for each of its keys.
 """
 
 from __future__ import annotations
@@ -35,22 +36,23 @@ if TYPE_CHECKING:
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import Kind
 
-EVENTS: Final = 50
-"""Number of newest events that are kept of each object, and shown of all."""
+MAX_EVENTS: Final = 50
+"""How many of the newest events are kept for each object, and shown for all objects together."""
 
-KEYS: Final = 20
-"""Keys of one object that are shown: those in use, and those used last."""
+MAX_KEYS: Final = 20
+"""How many keys of one object are shown: those in use, and those used last."""
 
-WAITERS: Final = 50
-"""Waiters that are listed of each key."""
+MAX_WAITERS: Final = 50
+"""How many waiters are listed for each key."""
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The status of one object; `at` is the local monotonic clock when it was read."""
+    """The status of one object or key, with the time at which it was read."""
 
     status: Status
     at: float
+    """When the status was read, by this process' monotonic clock."""
 
     def now_ms(self, now: float) -> int:
         """Return the server's clock at the local moment `now`."""
@@ -59,17 +61,22 @@ class Seen:
 
 @dataclass(frozen=True, slots=True)
 class Frame:
-    """The content of one drawing; `outage` says why Redis is away since `outage_at`, monotonic."""
+    """The content of one drawing."""
 
     namespace: str
     where: str
+    """The address of Redis."""
     objects: tuple[Seen, ...] = ()
     events: tuple[ObjectEvent, ...] = ()
     outage: str = ""
+    """Why Redis is unreachable. Empty while it answers."""
     outage_at: float = 0.0
+    """When the outage began, by this process' monotonic clock."""
     causes: tuple[Cause, ...] = ()
+    """The root causes of the waits, as `koncli explain` gives them."""
     ahead_ms: float = 0.0
-    """The server's clock less the local monotonic one. A namespace may have waits, and no object with a time."""
+    """The server's clock minus the monotonic one. It gives the time in a namespace that has waiting pods but no
+    objects."""
     gated: int = 0
     """The number of pods whose `wait-for` is not met."""
 
@@ -86,32 +93,38 @@ class Board:
         self._seen: dict[tuple[Kind, str], list[Seen]] = {}
         self._events: dict[ObjectRef, list[Event]] = {}
         self._outage = ("", 0.0)
+        """The message of the present outage, and when that began."""
         self._newest: tuple[ObjectEvent, ...] | None = None
+        """The newest events of all objects. None if they must be chosen again."""
         self._diagnosed: NamespaceSnapshot | None = None
+        """The snapshot from which `_causes` were derived."""
         self._causes: tuple[Cause, ...] = ()
 
     def _read_rows(self, key: tuple[Kind, str], statuses: Sequence[Status]) -> None:
-        """Read what only the tables show: an object's events, also after its deletion, and its latest keys."""
+        """After each read of an object, read what only `top` shows: its events, and its recently used keys.
+
+        The events of a deleted object are still read, so that the deletion shows.
+        """
         kind, name = key
         ref, handle = ObjectRef(kind, self._client.namespace, name), getattr(self._client, kind.key)(name)
         if error := self._live.unreadable.get(ref):
             raise error
         if statuses and statuses[0].spec.keyed:
             with suppress(NotFound):
-                statuses = handle.keys(KEYS, waiters=WAITERS).statuses or statuses
-        events = handle.events(limit=EVENTS)
+                statuses = handle.keys(MAX_KEYS, waiters=MAX_WAITERS).statuses or statuses
+        events = handle.events(limit=MAX_EVENTS)
         with self._lock:
             self._seen[key] = [Seen(status, time.monotonic()) for status in statuses]
             if events:
                 self._events[ref], self._newest = events, None
 
     def lost(self, error: Unavailable) -> None:
-        """Note that Redis is away."""
+        """Record that Redis is unreachable. A repeated failure keeps the time of the first."""
         with self._lock:
             self._outage = (error.message, self._outage[1] or time.monotonic())
 
     def answered(self) -> None:
-        """Note that Redis answers."""
+        """Record that Redis answers."""
         with self._lock:
             self._outage = ("", 0.0)
 
@@ -126,7 +139,7 @@ class Board:
                     for ref, events in self._events.items()
                     for event in events
                 )
-                self._newest = tuple(heapq.nlargest(EVENTS, every, key=lambda each: each.event.order))
+                self._newest = tuple(heapq.nlargest(MAX_EVENTS, every, key=lambda each: each.event.order))
             if (snapshot := self._live.latest) and snapshot is not self._diagnosed:
                 self._diagnosed, self._causes = (
                     snapshot,

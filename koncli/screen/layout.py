@@ -1,4 +1,7 @@
-"""Layout of tables for a screen: a narrow screen drops columns, a low one rows. Pure text."""
+"""Lays out the tables of `koncli top` for a screen. A narrow screen drops columns, and a low one rows. Does no I/O.
+
+Widths are counted in the terminal's character cells. `room` is the width, or number of rows, that is available.
+"""
 
 from __future__ import annotations
 
@@ -16,17 +19,17 @@ if TYPE_CHECKING:
 GAP = 2
 """Spaces between columns."""
 
-NARROWEST = 16
-"""Least width of a name; narrower screens drop other columns first."""
+MIN_FLEXIBLE_WIDTH = 16
+"""A flexible column is cut below this width only after all droppable columns are gone."""
 
-CONTINUED = " \\"
+SHELL_CONTINUATION = " \\"
 
 HEADER, DIM, ALERT = "bold", "dim", "bold red"
 
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """Text in one style; a style is a word or two that rich understands."""
+    """A piece of text in one style of rich, such as "bold red"."""
 
     text: str
     style: str = ""
@@ -37,25 +40,27 @@ Line = tuple[Span, ...]
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """One column. A narrow screen drops the highest `drop` first, and 0 never; a `flexible` column may be cut."""
+    """One column of a table, and what a narrow screen may do to it."""
 
     header: str
     drop: int = 0
+    """The column with the highest number is dropped first. 0 means never."""
     flexible: bool = False
+    """True if the column's texts may be cut."""
 
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """A table. `total` counts all rows, also those that are not listed; `rest` is the word for hidden ones.
-
-    A table that `wraps` has a label and a text in each row. The text is never cut, because it may be a command.
-    """
+    """One table of the screen."""
 
     columns: tuple[Column, ...]
     rows: Sequence[Sequence[Span]]
     total: int
+    """The number of all rows, including those that were not read and so are not in `rows`."""
     rest: str = "more"
+    """The word in the line that counts the hidden rows, as in "… 12 more"."""
     wraps: bool = False
+    """True if each row has a label and a text that continues in further lines. A cut command could not be copied."""
 
 
 def cut(text: str, columns: int) -> str:
@@ -73,34 +78,41 @@ def cut(text: str, columns: int) -> str:
 
 
 def fit(columns: Sequence[Column], natural: Sequence[int], room: int) -> dict[int, int]:
-    """Return the columns to show with their widths. `natural` are their full widths, `room` is the screen's."""
-    wanted = dict(enumerate(natural))
+    """Return the width of each column that is shown, by its index. `natural` are the widths without cuts."""
+    widths = dict(enumerate(natural))
 
     def total(least: int) -> int:
-        sizes = (min(wish, least) if columns[i].flexible else wish for i, wish in wanted.items())
-        return sum(sizes) + GAP * (len(wanted) - 1)
+        """Return the table's width if no flexible column is wider than `least`."""
+        sizes = (min(wish, least) if columns[i].flexible else wish for i, wish in widths.items())
+        return sum(sizes) + GAP * (len(widths) - 1)
 
-    while total(NARROWEST) > room:
-        droppable = [i for i in wanted if columns[i].drop]
+    # Drop columns until the table would fit with its flexible columns cut.
+    while total(MIN_FLEXIBLE_WIDTH) > room:
+        droppable = [i for i in widths if columns[i].drop]
         if not droppable:
             break
-        del wanted[max(droppable, key=lambda i: columns[i].drop)]
-    flexible = [i for i in wanted if columns[i].flexible]
-    while flexible and total(room) > room and max(wanted[i] for i in flexible) > 1:
-        widest = max(flexible, key=lambda i: wanted[i])
-        wanted[widest] -= 1
-    return wanted
+        del widths[max(droppable, key=lambda i: columns[i].drop)]
+    # Then cut the widest flexible column, cell by cell.
+    flexible = [i for i in widths if columns[i].flexible]
+    while flexible and total(room) > room and max(widths[i] for i in flexible) > 1:
+        widest = max(flexible, key=lambda i: widths[i])
+        widths[widest] -= 1
+    return widths
 
 
 def share(needs: Sequence[int], room: int) -> list[int]:
-    """Divide `room` rows fairly, so that one long table does not hide the others."""
+    """Return how many of the `room` rows each table gets, so that one long table does not hide the others.
+
+    Each table gets an equal part, and what a short table leaves is divided again: needs of 2, 50 and 50 get 2, 9 and 9
+    of 20 rows.
+    """
     given = [0] * len(needs)
     while room > 0:
-        open_ = [i for i, need in enumerate(needs) if given[i] < need]
-        if not open_:
+        unsatisfied = [i for i, need in enumerate(needs) if given[i] < need]
+        if not unsatisfied:
             break
-        part = max(1, room // len(open_))
-        for i in open_:
+        part = max(1, room // len(unsatisfied))
+        for i in unsatisfied:
             more = min(part, needs[i] - given[i], room)
             given[i] += more
             room -= more
@@ -108,7 +120,7 @@ def share(needs: Sequence[int], room: int) -> list[int]:
 
 
 def _table(section: Section, room: int, rows: int) -> list[Line]:
-    """Return the headers and at most `rows` lines; the last one counts the hidden rows."""
+    """Return the line of headers, and at most `rows` further lines. If rows are hidden, the last line counts them."""
     natural = [
         max(width(column.header), *(width(row[i].text) for row in section.rows), 0)
         for i, column in enumerate(section.columns)
@@ -132,47 +144,52 @@ def _table(section: Section, room: int, rows: int) -> list[Line]:
 
 
 def _wrapped(section: Section, room: int) -> Section:
-    """Continue long texts in further rows."""
+    """Return the section with each long text continued in further rows, which have no label."""
     labels = [section.columns[0].header, *(label.text for label, _ in section.rows)]
-    columns = max(NARROWEST, room - max(map(width, labels)) - GAP - len(CONTINUED))
+    text_width = max(MIN_FLEXIBLE_WIDTH, room - max(map(width, labels)) - GAP - len(SHELL_CONTINUATION))
     rows = []
     for label, cell in section.rows:
-        lines = _lines_of(cell.text, columns)
+        lines = _lines_of(cell.text, text_width)
         rows += [(Span("") if number else label, Span(line, cell.style)) for number, line in enumerate(lines)]
     return replace(section, rows=rows, total=len(rows))
 
 
 def _lines_of(text: str, columns: int) -> list[str]:
-    """Wrap a text. The lines of a command end as a shell needs them."""
+    """Wrap a text. The lines of a command end in a backslash, so that the command can be pasted into a shell."""
     lines = textwrap.wrap(text, columns, break_on_hyphens=False)
     if not text.startswith(("kubectl ", "koncli ")):
         return lines
     if max(map(len, text.split())) > columns:  # a shell would take the parts of that word for two arguments
         return textwrap.wrap("koncli explain prints this command; the screen is too narrow", columns)
-    return [*(line + CONTINUED for line in lines[:-1]), lines[-1]]
+    return [*(line + SHELL_CONTINUATION for line in lines[:-1]), lines[-1]]
 
 
 def _needs(section: Section) -> int:
+    """Return the lines that a section would fill below its headers, with the line that counts unread rows."""
     return len(section.rows) + (len(section.rows) < section.total)
 
 
 def page(head: Sequence[Line], sections: Sequence[Section], room: int, height: int | None) -> list[Line]:
-    """Return the lines of the screen, at most `height`; None means all."""
+    """Return the screen's lines: the `head`, and then the sections, of which a low screen drops the last.
+
+    `height` is None for output that is not a screen, which gets all rows.
+    """
     lines = [_cut_line(line, room) for line in head]
     kept = [_wrapped(section, room) if section.wraps and height is not None else section for section in sections]
     if height is None:
-        parts = [_needs(section) for section in kept]
+        row_counts = [_needs(section) for section in kept]
     else:
         while kept and len(lines) + 3 * len(kept) > height:  # a blank line, the headers and one row each
             kept.pop()
-        parts = share([_needs(section) for section in kept], height - len(lines) - 2 * len(kept))
-    for section, part in zip(kept, parts, strict=True):
-        is_unbounded = section.wraps and height is None  # plain text has no edge
-        lines += [(), *_table(section, sys.maxsize if is_unbounded else room, part)]
+        row_counts = share([_needs(section) for section in kept], height - len(lines) - 2 * len(kept))
+    for section, row_count in zip(kept, row_counts, strict=True):
+        is_unbounded = section.wraps and height is None  # printed output must not cut a command
+        lines += [(), *_table(section, sys.maxsize if is_unbounded else room, row_count)]
     return lines if height is None else lines[:height]
 
 
 def _cut_line(line: Line, room: int) -> Line:
+    """Return the line cut to the width `room`."""
     spans: list[Span] = []
     for span in line:
         text = cut(span.text, room)

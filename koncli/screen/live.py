@@ -1,4 +1,4 @@
-"""The screen, drawn with rich after every change, key and resize, and each second."""
+"""Draws the screen of `koncli top` with rich: after each change in Redis, keystroke or resize, and every second."""
 
 from __future__ import annotations
 
@@ -26,18 +26,19 @@ if TYPE_CHECKING:
     from koncli.screen.layout import Line
     from konductor_core.errors import Unavailable
 
-TICK = 1.0
-"""Seconds between drawings without a change, so that durations advance."""
+REDRAW_SECONDS = 1.0
+"""The time between drawings while nothing changes, so that the durations on the screen advance."""
 
-FRAME = 0.1
-"""Least seconds between two drawings."""
+MIN_FRAME_SECONDS = 0.1
+"""The least time between two drawings."""
 
 
 def run(app: App) -> None:
     """Show the screen until q or an interrupt. Raises `Unavailable` only at the start."""
-    first = app.client(whole=True)
-    first.objects()  # with the retries of every command; the screen shows later failures immediately
-    client = Konductor(settings=first.settings._replace(retries=0))
+    retrying_client = app.client(whole=True)
+    # Check the connection with the usual retries. The screen's own client has none, so it shows an outage at once.
+    retrying_client.objects()
+    client = Konductor(settings=retrying_client.settings._replace(retries=0))
     board, waker = Board(client, app.flags, app.cluster), Waker()
 
     def changed() -> None:
@@ -53,7 +54,8 @@ def run(app: App) -> None:
     try:
         feeder.ready.wait()
         while (signum := _show(board, feeder, waker, color=app.out.color)) is not None:
-            signal.raise_signal(signum)  # returns only after SIGTSTP and SIGCONT
+            # The terminal is restored, so the signal may take effect. After Ctrl-Z and `fg`, the screen comes back.
+            signal.raise_signal(signum)
     finally:
         feeder.stop()
     if feeder.error is not None:
@@ -61,19 +63,19 @@ def run(app: App) -> None:
 
 
 def _show(board: Board, feeder: Feeder, waker: Waker, *, color: bool) -> int | None:
-    """Draw until q is typed or the feeder ends (None), or until a signal, and return its number."""
+    """Draw until a signal comes, and return its number. Return None if the user types q, or the feeder fails."""
     console = Console(file=sys.stdout, no_color=not color, highlight=False, markup=False, emoji=False)
     live = Live(console=console, screen=True, auto_refresh=False, redirect_stdout=False, redirect_stderr=False)
     try:
         with Terminal(waker) as terminal, live:
-            drawn = 0.0
+            drawn_at = 0.0
             while terminal.signum is None and feeder.error is None:
                 now = time.monotonic()
-                if now >= drawn + FRAME:
+                if now >= drawn_at + MIN_FRAME_SECONDS:
                     _draw(live, board.frame(), now)
-                    drawn, pause = now, TICK
+                    drawn_at, pause = now, REDRAW_SECONDS
                 else:
-                    pause = drawn + FRAME - now
+                    pause = drawn_at + MIN_FRAME_SECONDS - now
                 if set(terminal.wait(pause)) & {"q", "Q"}:
                     return None
             return terminal.signum
@@ -85,10 +87,10 @@ def _draw(live: Live, frame: Frame, now: float) -> None:
     columns, rows = os.get_terminal_size(sys.stdout.fileno())
     size = ConsoleDimensions(columns or 80, rows or 24)
     live.console.size = size  # not COLUMNS and LINES, which don't follow the terminal
-    above = head(frame, now)
-    *counts, where = above[0]
-    above[0] = (*counts, Span("  q ends", DIM), where)  # a long URL is what the edge may cut
-    lines = page(above, sections(frame, now), size.width, size.height)
+    header = head(frame, now)
+    *counts, where = header[0]
+    header[0] = (*counts, Span("  q ends", DIM), where)  # Redis' address is last, so only it gets cut
+    lines = page(header, sections(frame, now), size.width, size.height)
     live.update(Group(*(as_text(line) for line in lines)), refresh=True)
 
 

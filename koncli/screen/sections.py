@@ -1,4 +1,8 @@
-"""The sections of the screen: a header, then objects, holders, waiters and events as tables."""
+"""Turns a `Frame` into the parts of `koncli top`: a header, and tables of causes, objects, holders, waiters and events.
+
+`now` is always this process' monotonic clock. Work is *superseded* if a mutex's `onConflict` has ended it in favour of
+other work. That is no failure that needs a repair, so it is shown in grey.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +28,7 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 NAMESPACES_SHOWN = 3
+"""How many namespaces are listed in the row of a semaphore that several namespaces share."""
 
 EVENT_COLORS = {
     "failed": "red",
@@ -37,18 +42,18 @@ EVENT_COLORS = {
 }
 
 
-_FULL = frozenset({"Full", "Held", "Locked", "Paused", "ReadLocked", "Running", "WriteLocked"})
+_FULL_PHASES = frozenset({"Full", "Held", "Locked", "Paused", "ReadLocked", "Running", "WriteLocked"})
 """Phases in which an object grants nothing, or not to every request."""
 
 
 def head(frame: Frame, now: float) -> list[Line]:
-    """Return the header: namespace, counts, server time and address; in red, the time since Redis is away."""
-    leases = [seen.status for seen in frame.objects if isinstance(seen.status, PermitStatus)]
+    """Return the header: the namespace, counts, and Redis' time and address. During an outage, add a red line."""
+    locks = [seen.status for seen in frame.objects if isinstance(seen.status, PermitStatus)]
     counts = ", ".join(
         _count(number, what)
         for number, what in (
             (len(frame.objects), "object"),
-            (sum(status.holders_total for status in leases), "holder"),
+            (sum(status.holders_total for status in locks), "holder"),
             (sum(_waiting(seen.status) for seen in frame.objects) + frame.gated, "waiter"),
         )
     )
@@ -74,21 +79,21 @@ def urgency(status: Status) -> int:
     """
     if is_superseded(status) and not _waiting(status):
         return 4
-    is_full = status.phase in _FULL
+    is_full = status.phase in _FULL_PHASES
     return 2 * (_waiting(status) == 0) + (not is_full)
 
 
 def sections(frame: Frame, now: float) -> list[Section]:
     """Return the tables that have rows, the most important first. All list the most urgent objects first."""
     frame = replace(frame, objects=tuple(sorted(frame.objects, key=lambda seen: urgency(seen.status))))
-    made = (
+    all_sections = (
         _causes(frame, now),
         _objects(frame, now),
         _holders(frame, now),
         _waiters(frame, now),
         _events(frame),
     )
-    return [section for section in made if section.total]
+    return [section for section in all_sections if section.total]
 
 
 def _objects(frame: Frame, now: float) -> Section:
@@ -107,7 +112,7 @@ def _objects(frame: Frame, now: float) -> Section:
 
 
 def _causes(frame: Frame, now: float) -> Section:
-    """Return the causes that need action, each with what it blocks and its first remedies."""
+    """Return the root causes that need action, each with what it blocks and its first remedies."""
     now_ms = max((seen.now_ms(now) for seen in frame.objects), default=int(now * SECOND + frame.ahead_ms))
     cards = without_repeats(cause.rows(now_ms // SECOND * SECOND) for cause in frame.causes if cause.needs_action)
     rows = [
@@ -130,20 +135,20 @@ def _holders(frame: Frame, now: float) -> Section:
             continue
         total += seen.status.holders_total
         at_ms = seen.now_ms(now)
-        for each in seen.status.holders:
-            if each.pending:
+        for holder in seen.status.holders:
+            if holder.pending:
                 left = Span("not confirmed", "yellow")
-            elif each.expires_ms is None:
-                left = Span("with its pod" if each.grace_ms else "never")
+            elif holder.expires_ms is None:
+                left = Span("with its pod" if holder.grace_ms else "never")
             else:
-                ms = each.expires_ms - at_ms
-                left = Span(_round(ms) if ms > 0 else "due", "yellow" if ms < 10 * SECOND else "")
-            held = Span(_round(at_ms - each.since_ms))
+                left_ms = holder.expires_ms - at_ms
+                left = Span(_round(left_ms) if left_ms > 0 else "due", "yellow" if left_ms < 10 * SECOND else "")
+            held = Span(_round(at_ms - holder.since_ms))
             rows.append(
                 (
-                    Span(each.holder),
+                    Span(holder.holder),
                     Span(seen.status.ref.id),
-                    Span(each.mode or ",".join(each.slots) or str(each.permits)),
+                    Span(holder.mode or ",".join(holder.slots) or str(holder.permits)),
                     held,
                     left,
                 )
@@ -163,15 +168,21 @@ def _waiters(frame: Frame, now: float) -> Section:
     rows = []
     for seen in frame.objects:
         at_ms = seen.now_ms(now)
-        for each in (*getattr(seen.status, "waiters", ()), *getattr(seen.status, "listeners", ())):
-            facts = (each.position, each.mode or each.permits, each.priority) if isinstance(each, Waiter) else "---"
+        for waiter in (*getattr(seen.status, "waiters", ()), *getattr(seen.status, "listeners", ())):
+            facts = (
+                (waiter.position, waiter.mode or waiter.permits, waiter.priority)
+                if isinstance(waiter, Waiter)
+                else "---"
+            )
             numbers = (Span(str(fact)) for fact in facts)
-            rows.append((Span(each.holder), Span(seen.status.ref.id), *numbers, Span(_round(at_ms - each.since_ms))))
+            rows.append(
+                (Span(waiter.holder), Span(seen.status.ref.id), *numbers, Span(_round(at_ms - waiter.since_ms)))
+            )
     return Section(columns, rows, sum(_waiting(seen.status) for seen in frame.objects))
 
 
 def _waiting(status: Status) -> int:
-    """Return the number of waiters of an object: in its queue, and until it opens."""
+    """Return the number of an object's waiters. A Once has both a queue, and listeners for its result."""
     return int(getattr(status, "waiting", 0)) + int(getattr(status, "listening", 0))
 
 
@@ -186,23 +197,23 @@ def _events(frame: Frame) -> Section:
     superseded = _superseded(frame)
     rows = [
         (
-            Span(rfc3339(each.event.at_ms)[11:19], DIM),
-            _event_type("superseded" if (each.ref, each.event.id) in superseded else each.event.type),
-            Span(each.ref.id),
-            Span(each.event.who),
-            Span(_detail(each), DIM),
+            Span(rfc3339(entry.event.at_ms)[11:19], DIM),
+            _event_type("superseded" if (entry.ref, entry.event.id) in superseded else entry.event.type),
+            Span(entry.ref.id),
+            Span(entry.event.who),
+            Span(_detail(entry), DIM),
         )
-        for each in frame.events
+        for entry in frame.events
     ]
     return Section(columns, rows, len(rows), rest="earlier")
 
 
 def _superseded(frame: Frame) -> set[tuple[ObjectRef, str]]:
-    """Return object and ID of the events that report superseded work as a failure."""
+    """Return the object and ID of each event that Redis has stored as a failure, but that is due to superseded work."""
     statuses = {seen.status.ref: seen.status for seen in frame.objects}
     marked = set()
-    for ref in {happened.ref for happened in frame.events}:
-        history = [happened.event for happened in reversed(frame.events) if happened.ref == ref]
+    for ref in {entry.ref for entry in frame.events}:
+        history = [entry.event for entry in reversed(frame.events) if entry.ref == ref]
         marked |= {(ref, event.id) for event in superseded_events(statuses.get(ref), history)}
     return marked
 
@@ -211,13 +222,13 @@ def _event_type(name: str) -> Span:
     return Span(one_line(name), EVENT_COLORS.get(name, ""))
 
 
-def _detail(each: ObjectEvent) -> str:
-    until, since = each.event.until_ms, each.event.since_ms
+def _detail(entry: ObjectEvent) -> str:
+    until, since = entry.event.until_ms, entry.event.since_ms
     if until is not None:
         return f"until {rfc3339(until)[11:19]}"
-    return one_line(detail_of(each.event)) if since is None else f"since {rfc3339(since)[11:19]}"
+    return one_line(detail_of(entry.event)) if since is None else f"since {rfc3339(since)[11:19]}"
 
 
 def _round(ms: int) -> str:
-    """Return a duration in whole seconds, so that it does not flicker."""
+    """Return a duration as text, without fractions of a second, which would flicker."""
     return about(ms) if ms >= 10 * MINUTE else about(max(0, ms) // SECOND * SECOND)

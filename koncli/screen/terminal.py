@@ -1,4 +1,4 @@
-"""The terminal of the screen: single keys, deferred signals, and its modes restored afterwards."""
+"""Reads single keystrokes for `koncli top`, and defers signals until the terminal's modes are restored."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Any, Self
 if TYPE_CHECKING:
     from types import FrameType
 
-LEAVE = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGTSTP)
+DEFERRED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGTSTP)
 """Signals that take effect after the terminal is restored."""
 
 
 class Waker:
-    """Ends a wait from another thread or a signal handler."""
+    """Lets another thread or a signal handler end `Terminal.wait`, through a pipe on which that wait also selects."""
 
     def __init__(self) -> None:
         self.read_end, self._write_end = os.pipe()
@@ -38,17 +38,21 @@ class Waker:
 
 
 class Terminal:
-    """Reads keys without echo, and defers signals. `signum` is the signal that ends the screen."""
+    """A context in which keys are read without echo, and in which signals are only recorded."""
 
     def __init__(self, waker: Waker) -> None:
         self.signum: int | None = None
+        """The signal that has come. The caller must leave the context, and then raise the signal again."""
         self._waker = waker
         self._keys = sys.stdin.fileno() if sys.stdin is not None and sys.stdin.isatty() else -1
+        """The file descriptor of the keyboard, or -1 if stdin is no terminal."""
         self._modes: list[Any] | None = None
+        """The terminal's former modes."""
         self._handlers: dict[int, Any] = {}
+        """The former signal handlers."""
 
     def __enter__(self) -> Self:
-        for signum in LEAVE:
+        for signum in DEFERRED_SIGNALS:
             if signal.getsignal(signum) is not signal.SIG_IGN:
                 self._handlers[signum] = signal.signal(signum, self._note)
         self._handlers[signal.SIGWINCH] = signal.signal(signal.SIGWINCH, lambda *_: self._waker.wake())
@@ -78,6 +82,7 @@ class Terminal:
         return typed.decode(errors="replace")
 
     def _note(self, signum: int, frame: FrameType | None) -> None:
+        """Record a signal, and end the wait. A second signal goes to its former handler at once."""
         again, self.signum = self.signum is not None, signum
         self._waker.wake()
         handler = self._handlers[signum]

@@ -9,7 +9,7 @@ from dataclasses import replace
 from itertools import repeat
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from koncli.follow import AT_ONCE
+from koncli.follow import PARALLEL_READS
 from konductor_core.errors import NotFound, Unavailable, Unreadable
 from konductor_core.flows.protocol.objects import events
 from konductor_core.flows.reading import origins
@@ -68,7 +68,7 @@ class Histories:
     def of(self, refs: Sequence[ObjectRef], limit: int = HISTORY) -> dict[ObjectRef, Sequence[Event]]:
         """Return the newest events of objects, oldest first."""
         old = [] if self._is_away() else [ref for ref in refs if self._is_old(ref, limit)]
-        with suppress(Unavailable), ThreadPoolExecutor(AT_ONCE) as pool:  # the feed notices an outage, too
+        with suppress(Unavailable), ThreadPoolExecutor(PARALLEL_READS) as pool:  # the feed notices an outage, too
             list(pool.map(self._read, old, repeat(limit)))
         return {ref: self._known.get(ref, _Known()).events[-limit:] for ref in refs}
 

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from koncli.follow import AT_ONCE
+from koncli.follow import PARALLEL_READS
 from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from koncli.ui.views import holder, pipeline, timeline
@@ -115,10 +115,10 @@ def test_the_history_of_an_object_is_read_only_after_a_change(k: Konductor, valk
 
 
 def test_histories_are_read_together_as_redis_may_be_far_away(k: Konductor, monkeypatch: pytest.MonkeyPatch) -> None:
-    refs = [ObjectRef("Mutex", "etl", f"m{number}") for number in range(AT_ONCE)]
+    refs = [ObjectRef("Mutex", "etl", f"m{number}") for number in range(PARALLEL_READS)]
     for ref in refs:
         k.mutex(ref.name).define()
-    together, run = threading.Barrier(AT_ONCE, timeout=PATIENCE), k.driver.run
+    together, run = threading.Barrier(PARALLEL_READS, timeout=PATIENCE), k.driver.run
 
     def run_together(flow):
         together.wait()

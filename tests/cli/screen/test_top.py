@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from koncli.follow import FAR, UNANNOUNCED, Follower
+from koncli.follow import FINISH_AGAIN_SECONDS, SLOW_READ_SECONDS, Follower
 from koncli.output.events import ObjectEvent
 from koncli.output.formats import width
 from koncli.screen.board import Board, Frame, Seen
@@ -260,7 +260,7 @@ def test_the_objects_of_a_far_away_redis_are_read_at_the_same_time(url: str) -> 
 
     def far(key: tuple[Kind, str]) -> int:
         if key == found[0]:
-            threading.Event().wait(2 * FAR)
+            threading.Event().wait(2 * SLOW_READ_SECONDS)
         else:
             both.wait()
         read.append(key)
@@ -276,7 +276,7 @@ def test_a_pod_with_wait_for_appears_without_a_nudge_and_counts_as_a_waiter(cli,
     board = Board(cli.k)
     board.follower.read_all()
     cli.k.driver.run(gated_pods.publish(cli.k.namespace, [GatedPod("report-x", 1, (unmet,))]))
-    now.seconds += UNANNOUNCED
+    now.seconds += FINISH_AGAIN_SECONDS
     assert board.follower.read_due()
     assert "1 waiter" in plain(head(board.frame(), 0))
 
