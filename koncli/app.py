@@ -130,7 +130,7 @@ class App:
         """The name under which locks are held by default: this pod, or outside pods the process that called koncli."""
         if self._holder is None:
             self._holder = self.settings.holder
-            if self.settings.holder_is_shared:
+            if self.settings.holder_is_shared:  # the host's name: all scripts on this machine would be one holder
                 from konductor_core.settings import callers
 
                 self._holder += f"/{callers.calling(self.env)}"
@@ -146,8 +146,10 @@ class App:
 
         That is `--timeout` if it is given. Otherwise it is 0 without `wait`, and else the timeout of the settings.
         """
-        if timeout is not None or not wait:
-            return "0" if timeout is None else timeout
+        if timeout is not None:
+            return timeout
+        if not wait:
+            return "0"
         return None if self.settings.timeout_ms is None else self.settings.timeout_ms / 1000
 
     def client(self, namespace: str | None = None, shown: str = "konductor", *, whole: bool = False) -> Konductor:
@@ -158,23 +160,23 @@ class App:
 
         Raises `Unavailable` if the cluster of kubeconfig's context refuses the user.
         """
-        chosen_namespace, run = namespace or self.settings.namespace, None if whole else self.settings.run
-        if (chosen_namespace, run) not in self._clients:
+        namespace = namespace or self.settings.namespace
+        run = None if whole else self.settings.run
+        if (namespace, run) not in self._clients:
             from konductor_core.client import Konductor
 
-            if chosen_namespace not in self._located:
-                self._located[chosen_namespace] = self._locate(
-                    self.settings._replace(namespace=chosen_namespace), shown
-                )
-                self._log(self._located[chosen_namespace])
-            self._clients[chosen_namespace, run] = Konductor(settings=self._located[chosen_namespace]._replace(run=run))
-        return self._clients[chosen_namespace, run]
+            if namespace not in self._located:
+                self._located[namespace] = self._locate(self.settings._replace(namespace=namespace), shown)
+                self._log(self._located[namespace])
+            self._clients[namespace, run] = Konductor(settings=self._located[namespace]._replace(run=run))
+        return self._clients[namespace, run]
 
     def forget(self, namespace: str) -> None:
         """Close the connections of a namespace, and find Redis again for the next ones."""
         self._located.pop(namespace, None)
-        for client_key in [key for key in self._clients if key[0] == namespace]:
-            self._clients.pop(client_key).close()
+        for client_namespace, run in list(self._clients):
+            if client_namespace == namespace:
+                self._clients.pop((namespace, run)).close()
 
     def _locate(self, settings: Settings, shown: str) -> Settings:
         """Return the settings with the URL of the cluster's Redis, unless they name a Redis themselves."""
@@ -192,10 +194,14 @@ class App:
         Options take precedence over variables, and variables over the config file. Within one of these sources, a Redis
         URL takes precedence over a context.
         """
-        settings, named = self.settings, self.flags.context or self.flags.kubeconfig
+        settings = self.settings
+        if self.flags.redis_url:
+            return None
+        chosen_cluster = self.flags.context or self.flags.kubeconfig
         if settings.url_from != "KONDUCTOR_REDIS_URL":
-            named = named or self.env.get("KONDUCTOR_CONTEXT")
-        if self.flags.redis_url or (settings.url_from and not named):
+            chosen_cluster = chosen_cluster or self.env.get("KONDUCTOR_CONTEXT")
+        has_url = bool(settings.url_from)
+        if has_url and not chosen_cluster:
             return None
         from koncli.cluster.connection import find_cluster
 
@@ -209,9 +215,10 @@ class App:
         import logging
 
         logging.basicConfig(level=settings.log_level.upper(), format="%(levelname)s %(name)s: %(message)s")
-        where, source = settings.redis.display, settings.url_from or "the defaults"
+        address = settings.redis.display
+        source = settings.url_from or "the defaults"
         text = "%s, namespace %s, holder %s; the URL is from %s"
-        logging.getLogger("koncli").info(text, where, settings.namespace, settings.holder, source)
+        logging.getLogger("koncli").info(text, address, settings.namespace, settings.holder, source)
 
     def ref(self, kind: Kind, name: str, key: str = "", namespace: str | None = None) -> ObjectRef:
         """Return the reference of an object, by default in the namespace of the flags and settings.
@@ -229,18 +236,23 @@ class App:
     def handle(self, ref: ObjectRef, *, whole: bool = False, as_pod: bool = False) -> Handle:
         """Return the handle of an object of any kind. For `whole`, see `client`.
 
-        With `as_pod`, the handle acts for the whole pod: see `Konductor.as_pod`.
+        With `as_pod`, all processes of this pod or host count as one user of a lease, so that one koncli process can
+        release what another has acquired.
         """
         kind = Kind(ref.kind)
         client = self.client(ref.namespace, f"{kind.plural}.{GROUP} {ref.name}", whole=whole)
-        handle: Handle = getattr(client.as_pod() if as_pod else client, kind.key)(**self.named(ref))
+        if as_pod:
+            client = client.as_pod()
+        handle: Handle = getattr(client, kind.key)(**self.named(ref))  # such as `client.mutex(name=…, key=…)`
         return handle
 
     def states(self, ref: ObjectRef) -> list[Status]:
         """Return an object's status, or for a keyed object without a key its keys' statuses. Raises `NotFound`."""
         handle = self.handle(ref, whole=True)
         status = handle.status()
-        return [status] if ref.key or not status.spec.keyed else [*handle.keys(KEYS_SHOWN).statuses] or [status]
+        if ref.key or not status.spec.keyed:
+            return [status]
+        return list(handle.keys(KEYS_SHOWN).statuses) or [status]
 
     @staticmethod
     def named(ref: ObjectRef) -> dict[str, Any]:
@@ -255,8 +267,8 @@ class App:
         """Return the objects that a target means: the one that it names, or without a name all of its kind."""
         if target.name:
             return [target]
-        found = self.client(target.namespace).objects(Kind(target.kind))
-        return [self.ref(*each, namespace=target.namespace) for each in found]
+        objects = self.client(target.namespace).objects(Kind(target.kind))
+        return [self.ref(kind, name, namespace=target.namespace) for kind, name in objects]
 
     def report(self, ref: ObjectRef, text: str, fields: Mapping[str, object]) -> None:
         """Print the result of a command: a line of text, or the object and the fields as JSON or YAML."""

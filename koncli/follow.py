@@ -163,19 +163,19 @@ class Follower:
                     return
                 # `nudges` yields None after a quiet interval, and also at once after each connect. So an early None
                 # means that the connection is new, and that nudges may have been lost.
-                has_news = nudge is not None or time.monotonic() - listening_since < ROUND_SECONDS / 2
+                is_new_connection = nudge is None and time.monotonic() - listening_since < ROUND_SECONDS / 2
                 if nudge is not None:
                     self.nudged(nudge)
-                elif has_news:
+                elif is_new_connection:
                     self._all_due()
-                yield self.read_due() or has_news
+                yield self.read_due() or nudge is not None or is_new_connection
                 listening_since = time.monotonic()
 
     def nudged(self, key: Key) -> None:
         """Schedule the read of an object that has changed."""
         if key in self._due or self._wants(key):
-            calm = self._read_at.get(key, 0.0) + self._calm
-            self._due[key] = min(self._due.get(key, calm), calm)
+            earliest = self._read_at.get(key, 0.0) + self._calm
+            self._due[key] = min(self._due.get(key, inf), earliest)
 
     def read_all(self) -> None:
         """Read every object now. Raises `Unavailable`."""
@@ -194,16 +194,21 @@ class Follower:
             for key in self._find():
                 self._due.setdefault(key, 0.0)
             self._find_at = now + HEARTBEAT / 1000
-            self._is_unfinished, self._finish_at = True, 0.0
+            self._is_unfinished = True
+            self._finish_at = 0.0
+
+        # Read what is due, and schedule each object's next read.
         max_wait_ms = max(HEARTBEAT, 1000 * self._rest * len(self._due))
         due = [key for key, due_at in self._due.items() if due_at <= now]
         for key, next_change_ms in self._read_each(due):
-            if next_change_ms is None:
+            if next_change_ms is None:  # the object is gone
                 del self._due[key]
-            else:
-                wait_ms = max(MIN_REREAD_MS, next_change_ms) if next_change_ms >= 0 else max_wait_ms
-                self._due[key] = self._read_at[key] + min(wait_ms, max_wait_ms) / 1000
-        self._is_unfinished |= bool(due) or now >= self._finish_again_at
+                continue
+            wait_ms = max(MIN_REREAD_MS, next_change_ms) if next_change_ms >= 0 else max_wait_ms
+            self._due[key] = self._read_at[key] + min(wait_ms, max_wait_ms) / 1000
+
+        if due or now >= self._finish_again_at:
+            self._is_unfinished = True
         return self._finish_round() or bool(due)
 
     def _finish_round(self) -> bool:
@@ -215,9 +220,11 @@ class Follower:
         # Each nudge starts a round. If each round called `finish`, the nudges of a busy namespace would pile up. So
         # `finish` takes at most a third of the time, and normally at most a fiftieth while nothing changes.
         ended = time.monotonic()
-        self._is_unfinished, self._finish_at = False, ended + max(ROUND_SECONDS, 2 * (ended - began))
-        pause = max(FINISH_AGAIN_SECONDS, self._rest, 50 * (ended - began))
-        self._finish_again_at = ended + min(pause, HEARTBEAT / 1000)
+        duration = ended - began
+        self._is_unfinished = False
+        self._finish_at = ended + max(ROUND_SECONDS, 2 * duration)
+        idle_pause = max(FINISH_AGAIN_SECONDS, self._rest, 50 * duration)
+        self._finish_again_at = ended + min(idle_pause, HEARTBEAT / 1000)
         return True
 
     def _read_each(self, keys: Sequence[Key]) -> Iterator[tuple[Key, int | None]]:

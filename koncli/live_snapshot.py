@@ -69,10 +69,14 @@ class LiveSnapshot:
 
     def objects(self) -> namespace_snapshots.NamespaceSnapshot:
         """Return a snapshot of only the statuses that were read so far, which is not enough for a diagnosis."""
-        objects = self._objects.copy()
-        statuses = tuple(status for key in sorted(objects) for status in objects[key][0])
-        unread = len(self._beyond_limit - objects.keys()) + sum(keys for _, keys in objects.values())
-        return namespace_snapshots.NamespaceSnapshot(self._client.namespace, statuses, unread=unread)
+        objects = self._objects.copy()  # the follower's thread may change the original
+        statuses: list[Status] = []
+        unread = len(self._beyond_limit - objects.keys())
+        for key in sorted(objects):
+            object_statuses, unread_keys = objects[key]
+            statuses += object_statuses
+            unread += unread_keys
+        return namespace_snapshots.NamespaceSnapshot(self._client.namespace, tuple(statuses), unread=unread)
 
     def _complete(self) -> None:
         """Read what a diagnosis needs beyond the statuses, and replace `latest`."""
@@ -92,10 +96,12 @@ class LiveSnapshot:
 
     def _read(self, key: Key) -> int | None:
         """Read one object. Return the milliseconds until it changes by itself, -1 for never, or None if it is gone."""
-        ref = ObjectRef(key[0], self._client.namespace, key[1])
+        kind, name = key
+        ref = ObjectRef(kind, self._client.namespace, name)
         statuses: list[Status] = []
         try:
-            statuses, _ = self._objects[key] = self._client.driver.run(namespace_snapshots.read_object(ref))
+            statuses, unread_keys = self._client.driver.run(namespace_snapshots.read_object(ref))
+            self._objects[key] = statuses, unread_keys
             self.ahead_ms = statuses[0].now_ms - time.monotonic() * 1000
             self.unreadable.pop(ref, None)
         except NotFound:

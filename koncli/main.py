@@ -29,13 +29,14 @@ def _interrupt(_signum: int, _frame: FrameType | None) -> None:
 def _listen_to_signals() -> None:
     """Let signals end waits cleanly. Ignored signals (`nohup`, `&` in a script) stay ignored."""
     handlers = {signal.SIGINT: _interrupt, signal.SIGTERM: _terminate, signal.SIGHUP: _terminate}
-    end_on({signum: handler for signum, handler in handlers.items() if signal.getsignal(signum) is not signal.SIG_IGN})
+    ignored = {signum for signum in handlers if signal.getsignal(signum) is signal.SIG_IGN}
+    end_on({signum: handler for signum, handler in handlers.items() if signum not in ignored})
 
 
-def _silence(descriptor: int) -> None:
-    """Point a file descriptor at /dev/null, so that Python's last flush at exit cannot fail with a traceback."""
+def _silence_stdout() -> None:
+    """Point stdout at /dev/null, so that Python's last flush at exit cannot fail with a traceback."""
     sink = os.open(os.devnull, os.O_WRONLY)
-    os.dup2(sink, descriptor)
+    os.dup2(sink, 1)
     os.close(sink)
 
 
@@ -45,10 +46,10 @@ def _flush(code: int) -> int:
         if sys.stdout is not None:
             sys.stdout.flush()
     except BrokenPipeError:
-        _silence(1)
+        _silence_stdout()
         return code or 128 + signal.SIGPIPE
     except OSError as error:
-        _silence(1)
+        _silence_stdout()
         if code == 0:
             sys.stderr.write(f"error: cannot write the output: {error.strerror}\n")
         return code or 1
@@ -91,7 +92,7 @@ def main() -> int:
     except TerminatedError as error:
         code = _ended("terminated", 128 + error.signum)
     except BrokenPipeError:
-        _silence(1)
+        _silence_stdout()
         code = 128 + signal.SIGPIPE
     except BaseException as error:  # noqa: BLE001 - the outermost frame: every error becomes one line and an exit code
         from koncli.output.failures import report

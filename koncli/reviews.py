@@ -78,34 +78,43 @@ class Reviews:
 
 
 def reviews_of(documents: Sequence[Document], pipeline: Pipeline) -> Reviews:
-    """Review documents in their order, as a webhook with the default settings would."""
+    """Review documents in their order, as a webhook with the default settings would.
+
+    `pipeline` is what the check has read from the same documents: their objects, workloads and namespaces.
+    """
     reviews = Reviews({text for *_, text in pipeline.typos}, is_whole=pipeline.is_whole)
-    gates: dict[ObjectRef, list[ObjectRef]] = {}
-    defaults = _defaults(pipeline)
+    gates: dict[ObjectRef, list[ObjectRef]] = {}  # `review` collects them here, to find cycles
+    defaults_by_namespace = _defaults(pipeline)
     namespaces = {id(document): ref.namespace for ref, document in pipeline.definitions}
     for document in documents:
-        settings = defaults.get(namespaces.get(id(document), ""), Defaults(image=""))
-        templates = [*templates_in(document.body)]
-        verdict, place = (
-            review(document.body, settings, gates),
-            replace(document, template=templates[0].path if templates else ()),
-        )
-        if refusal := _refused_name(document) or verdict.refusal:
-            reviews.refusals.append(
-                finding(place, (document.anchor_in(refusal),), f"a cluster refuses {document.id}: {refusal}")
-            )
-        elif _is_reviewed(document):
-            reviews.warn(place, verdict.warnings, document.body if templates else None)
-        else:
-            reviews.warn(place, verdict.warnings)
-            for template in templates:
-                _review_foreign(reviews, replace(document, template=template.path), template, settings, len(templates))
+        namespace = namespaces.get(id(document), "")
+        defaults = defaults_by_namespace.get(namespace, Defaults(image=""))
+        _review_document(reviews, document, defaults, gates)
         if is_of_other_group(document.body):
             text = f"{document.id} is for LogicIQ's Konductor: write apiVersion: {API_VERSION}"
             reviews.refusals.append(finding(document, ("apiVersion",), text))
     if not reviews.refusals:
         _warn_of_retries(reviews, pipeline)
     return reviews
+
+
+def _review_document(
+    reviews: Reviews, document: Document, defaults: Defaults, gates: dict[ObjectRef, list[ObjectRef]]
+) -> None:
+    """Add the refusal of one document, or else its warnings."""
+    templates = list(templates_in(document.body))
+    verdict = review(document.body, defaults, gates)
+    # A message's line number is looked up in the first pod template, where the annotations are.
+    place = replace(document, template=templates[0].path if templates else ())
+    if refusal := _refused_name(document) or verdict.refusal:
+        text = f"a cluster refuses {document.id}: {refusal}"
+        reviews.refusals.append(finding(place, (document.anchor_in(refusal),), text))
+    elif _is_reviewed(document):
+        reviews.warn(place, verdict.warnings, document.body if templates else None)
+    else:
+        reviews.warn(place, verdict.warnings)
+        for template in templates:
+            _review_foreign(reviews, replace(document, template=template.path), template, defaults, len(templates))
 
 
 def _labels_by_warning(document: Document) -> dict[str, str]:
@@ -139,8 +148,9 @@ def _defaults(pipeline: Pipeline) -> dict[str, Defaults]:
 
 def _is_reviewed(document: Document) -> bool:
     """Return whether the webhook sees the document's pod template. Of other kinds, it sees only the pods."""
-    kind = str(document.body.get("apiVersion")).rpartition("/")[0], str(document.body.get("kind"))
-    return kind in TEMPLATES or kind == ("", "Pod")
+    group, _, _ = str(document.body.get("apiVersion")).rpartition("/")
+    kind = str(document.body.get("kind"))
+    return (group, kind) in TEMPLATES or (group, kind) == ("", "Pod")
 
 
 def _review_foreign(
@@ -151,8 +161,11 @@ def _review_foreign(
     The webhook does not know the kind, so the template is wrapped in a Job or a long-running workload. The resource's
     operator may change the pods, so a refusal becomes only a warning.
     """
-    kind, spec = str(document.body.get("kind")), mapping_in(template.body, "spec")
-    is_job = kind in JOB_MAKERS or not template.maker.keys().isdisjoint({"completions", "parallelism", "backoffLimit"})
+    kind = str(document.body.get("kind"))
+    spec = mapping_in(template.body, "spec")
+    # The template's `maker` is the mapping that contains the template, as a Job's spec does.
+    has_job_fields = any(name in template.maker for name in ("completions", "parallelism", "backoffLimit"))
+    is_job = kind in JOB_MAKERS or has_job_fields
     policy = template.maker.get("restartPolicy") or ("OnFailure" if is_job else "Always")
     pod = {**template.body, "spec": {"restartPolicy": policy, **spec}}
     metadata = {"name": document.id.partition("/")[2], "annotations": document.annotations if count == 1 else {}}
@@ -173,21 +186,25 @@ def _warn_of_retries(reviews: Reviews, pipeline: Pipeline) -> None:
     In a cluster, the webhook looks up the mutex for this warning. Here the mutex comes from the manifests.
     """
     for workload in pipeline.workloads:
-        for acquire in workload.requested.acquires if _is_reviewed(workload.document) else ():
-            ref = acquire.ref(workload.ref.namespace).parent
-            if getattr(pipeline.objects.get(ref), "on_conflict", "Queue") != "Queue":
-                reviews.warn(workload.document, filter(None, [superseded_warning(ref, workload.document.body)]))
-                break
+        if not _is_reviewed(workload.document):
+            continue
+        for acquire in workload.requested.acquires:
+            lock = acquire.ref(workload.ref.namespace).parent  # without its key
+            if getattr(pipeline.objects.get(lock), "on_conflict", "Queue") == "Queue":
+                continue
+            if warning := superseded_warning(lock, workload.document.body):
+                reviews.warn(workload.document, [warning])
+            break  # one warning for each workload is enough
 
 
 def _refused_name(document: Document) -> str:
     """Return why the API server would refuse the name of a Konductor object or a workload, or ""."""
-    metadata, kind = document.body.get("metadata"), str(document.body.get("kind"))
+    kind = str(document.body.get("kind"))
     is_ours = document.body.get("apiVersion") == API_VERSION
+    is_workload = kind in _NAME_LENGTHS and document.body.get("apiVersion") in _WORKLOAD_VERSIONS
+    metadata = document.body.get("metadata")
     name = metadata.get("name") if isinstance(metadata, dict) else None
-    if name is None or not (
-        is_ours or (kind in _NAME_LENGTHS and document.body.get("apiVersion") in _WORKLOAD_VERSIONS)
-    ):
+    if name is None or not (is_ours or is_workload):
         return ""
     try:
         check_name(name, "metadata.name")

@@ -55,19 +55,11 @@ class Root(Group):
         Users of kubectl tend to put the verb first. `koncli create semaphore db` gets the hint "begin with the kind:
         koncli semaphore create db".
         """
-        import shlex
-
         verb, *rest = args
-        verbs, program = (verb, *SYNONYMS.get(verb, ())), ctx.command_path
-        if rest:
-            kind, _, name = rest[0].partition("/")
-            group = find(kind.lower())
-            for known_verb in verbs:
-                if isinstance(group, Group) and known_verb in group.commands:
-                    # Options are left out: one may have a password.
-                    names = [name] if name else [word for word in rest[1:2] if not word.startswith("-")]
-                    more = " ..." if any(word.startswith("-") for word in rest) else ""
-                    return f"begin with the kind: {program} {group.name} {shlex.join([known_verb, *names])}{more}"
+        verbs = (verb, *SYNONYMS.get(verb, ()))
+        program = ctx.command_path
+        if reordered := _with_kind_first(verbs, rest):
+            return f"begin with the kind: {program} {reordered}"
         if verb == "create" and any(word.startswith(("-f", "--filename")) for word in rest):
             return f"{program} apply -f FILE creates the objects of a manifest"
         if verbs[-1] in {"create", "pause", "resume"}:
@@ -77,6 +69,25 @@ class Root(Group):
         if verb == "operator":
             return "kubectl -n konductor-system get pods shows the controller, and koncli doctor checks Redis"
         return super().advise(ctx, args)
+
+
+def _with_kind_first(verbs: Sequence[str], arguments: Sequence[str]) -> str:
+    """Return `KIND VERB NAME` for the arguments `KIND NAME` or `KIND/NAME`, or "" if the kind has none of `verbs`."""
+    import shlex
+
+    if not arguments:
+        return ""
+    kind, _, name = arguments[0].partition("/")
+    group = find(kind.lower())
+    if not isinstance(group, Group):
+        return ""
+    verb = next((verb for verb in verbs if verb in group.commands), None)
+    if verb is None:
+        return ""
+    # Options are left out, because one of them may contain a password.
+    names = [name] if name else [word for word in arguments[1:2] if not word.startswith("-")]
+    ellipsis = " ..." if any(word.startswith("-") for word in arguments) else ""
+    return f"{group.name} {shlex.join([verb, *names])}{ellipsis}"
 
 
 root = Root("koncli", TEXT)
@@ -98,18 +109,24 @@ def run(arguments: Sequence[str]) -> int:
     except click.exceptions.Exit as error:
         return error.exit_code
     except click.ClickException as error:
-        usage = error.ctx if isinstance(error, click.UsageError) else None
-        hint = None if usage is None else f"see {usage.command_path} --help"
+        misused = error.ctx if isinstance(error, click.UsageError) else None
+        hint = None if misused is None else f"see {misused.command_path} --help"
         raise InvalidInput(error.format_message(), hint=hint) from None
     except Unavailable as error:
-        if app.cluster and app.cluster.remedy and error.is_transient and not (error.answered and error.hint):
-            error.hint = app.cluster.remedy
-        if app.without_redis and not isinstance(error, NotShared):
-            error.hint = "; ".join(filter(None, (error.hint, app.without_redis)))
+        _improve_hint(error, app)
         raise
     finally:
         app.close()
     return 0
+
+
+def _improve_hint(error: Unavailable, app: App) -> None:
+    """Give the error of an outage the advice that the library lacks: about the cluster, and about the command."""
+    has_hint_for_answer = error.answered and error.hint  # Redis has replied, and the hint is about that reply
+    if app.cluster and app.cluster.remedy and error.is_transient and not has_hint_for_answer:
+        error.hint = app.cluster.remedy
+    if app.without_redis and not isinstance(error, NotShared):  # NotShared is a refusal, not an outage
+        error.hint = f"{error.hint}; {app.without_redis}" if error.hint else app.without_redis
 
 
 def complete(arguments: Sequence[str]) -> int:
@@ -119,5 +136,7 @@ def complete(arguments: Sequence[str]) -> int:
     for item in completions:
         if item.type == "plain":
             print(f"{item.value}\t{item.help or ''}".rstrip())  # noqa: T201
-    print(":4" if completions and all(item.type == "plain" for item in completions) else ":0")  # noqa: T201 - :0 completes files, too
+    # The directive :4 tells the shell to offer only these words, and :0 lets it offer files too.
+    offers_only_words = completions and all(item.type == "plain" for item in completions)
+    print(":4" if offers_only_words else ":0")  # noqa: T201
     return 0

@@ -31,7 +31,8 @@ def end_on(handlers: dict[int, object]) -> None:
 
     def resend(signum: int, interrupted: object) -> None:
         """Handle the timer's SIGALRM, which has interrupted the stack frame `interrupted`."""
-        if getattr(interrupted, "f_globals", None) is globals():  # still in the hook, which would drop it again
+        is_still_in_hook = getattr(interrupted, "f_globals", None) is globals()
+        if is_still_in_hook:  # an exception in the hook would be dropped again
             _signal.setitimer(_signal.ITIMER_REAL, RESEND_AFTER_SECONDS)
         else:
             _signal.raise_signal(signum)

@@ -64,9 +64,10 @@ ALIASES = {alias: kind.key for kind in Kind for alias in (kind.short, kind.plura
 
 def find(name: str) -> click.Command | None:
     """Import a command's module and return the command, or None."""
-    target = COMMANDS.get(ALIASES.get(name, name))
-    if target is None:
+    entry = COMMANDS.get(ALIASES.get(name, name))
+    if entry is None:
         return None
-    module, _, attribute = target[0].partition(":")
+    location, _help = entry
+    module, _, attribute = location.partition(":")
     command: click.Command = getattr(import_module(module), attribute)
     return command

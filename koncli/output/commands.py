@@ -23,23 +23,26 @@ __all__ = ["runnable", "url_option", "with_options"]
 def runnable(command: str, flags: Flags) -> str:
     """Return a command line with the user's flags in each call of koncli or kubectl. Calls are joined by ` && `."""
     options = {"--kubeconfig": flags.kubeconfig, "--context": flags.context}
-    words = [shlex.quote(f"{name}={value}") for name, value in options.items() if value]
+    cluster_options = [shlex.quote(f"{name}={value}") for name, value in options.items() if value]
     calls = []
-    for call in command.split(" && ") if command else ():
-        program, _, rest = call.partition(" ")
-        url = [url_option(flags.redis_url)] if program == "koncli" and flags.redis_url else []
-        calls.append(" ".join((program, *words, *url, rest)) if program in {"koncli", "kubectl"} else call)
+    for call in command.split(" && "):
+        program, _, arguments = call.partition(" ")
+        if program == "koncli" and flags.redis_url:
+            calls.append(" ".join([program, *cluster_options, url_option(flags.redis_url), arguments]))
+        elif program in {"koncli", "kubectl"}:
+            calls.append(" ".join([program, *cluster_options, arguments]))
+        else:
+            calls.append(call)
     return " && ".join(calls)
 
 
 def with_options(causes: Iterable[Cause], flags: Flags) -> tuple[Cause, ...]:
     """Return the causes of a diagnosis with the user's flags in the commands of their remedies."""
-    return tuple(
-        replace(
-            cause, remedies=tuple(replace(remedy, command=runnable(remedy.command, flags)) for remedy in cause.remedies)
-        )
-        for cause in causes
-    )
+    changed_causes = []
+    for cause in causes:
+        remedies = tuple(replace(remedy, command=runnable(remedy.command, flags)) for remedy in cause.remedies)
+        changed_causes.append(replace(cause, remedies=remedies))
+    return tuple(changed_causes)
 
 
 def url_option(url: str) -> str:

@@ -22,16 +22,24 @@ class ObjectEvent(NamedTuple):
 
 def event_facts(ref: ObjectRef, event: Event) -> list[str]:
     """Return what an event says beyond its object, type and holder: `permits=2`, `token=17…`, `until=…`, `since=…`."""
-    moments = (("until", event.until_ms), ("since", event.since_ms))
-    detail = next((f"{word}={rfc3339(at_ms)}" for word, at_ms in moments if at_ms is not None), detail_of(event))
-    return [fact for fact in (_amount_of(ref, event), f"token={event.token}" if event.token else "", detail) if fact]
+    # Some events store a time as their detail.
+    if event.until_ms is not None:
+        detail = f"until={rfc3339(event.until_ms)}"
+    elif event.since_ms is not None:
+        detail = f"since={rfc3339(event.since_ms)}"
+    else:
+        detail = detail_of(event)
+    token = f"token={event.token}" if event.token else ""
+    return [fact for fact in (_amount_of(ref, event), token, detail) if fact]
 
 
 def detail_of(event: Event) -> str:
     """Return an event's detail in a form for people, to whom the UID of a custom resource would mean nothing."""
-    if event.type == "overdue":
+    if event.type == "overdue":  # the detail is the limit that the holder has exceeded
         return f"maxHold={event.detail}ms"
-    return "by its custom resource" if is_by_resource(event.detail) else event.detail or ""
+    if is_by_resource(event.detail):
+        return "by its custom resource"
+    return event.detail or ""
 
 
 def _amount_of(ref: ObjectRef, event: Event) -> str:

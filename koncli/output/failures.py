@@ -22,11 +22,11 @@ def _last_value(arguments: Sequence[str], short: str, long: str) -> str | None:
     for position, argument in enumerate(arguments):
         if argument == "--":
             break
-        if argument in (short, long) and position + 1 < len(arguments):
+        if argument in (short, long) and position + 1 < len(arguments):  # -o json
             value = arguments[position + 1]
-        elif argument.startswith(long + "="):
+        elif argument.startswith(long + "="):  # --output=json
             value = argument[len(long) + 1 :]
-        elif argument.startswith(short) and not argument.startswith("--") and len(argument) > len(short):
+        elif argument.startswith(short) and not argument.startswith("--") and len(argument) > len(short):  # -ojson
             value = argument[len(short) :]
     return value
 
@@ -57,7 +57,8 @@ def for_each(out: Output, actions: Iterable[Callable[[], None]]) -> int:
 
     Raises `Unavailable` at once, because the other actions need Redis, too.
     """
-    exit_code, last_message = 0, ""
+    exit_code = 0
+    last_message = ""
     for action in actions:
         try:
             action()
@@ -68,7 +69,8 @@ def for_each(out: Output, actions: Iterable[Callable[[], None]]) -> int:
                 if wants_traceback(sys.argv[1:]):
                     print_traceback(error)
                 print_error(error, as_json=out.mode == "json")
-            exit_code, last_message = exit_code or error.exit_code, error.message
+            exit_code = exit_code or error.exit_code
+            last_message = error.message
     return exit_code
 
 

@@ -44,12 +44,24 @@ def width(text: str) -> int:
         return len(text)
     import unicodedata
 
-    return sum(0 if unicodedata.combining(c) else 2 if unicodedata.east_asian_width(c) in "WF" else 1 for c in text)
+    columns = 0
+    for character in text:
+        if not unicodedata.combining(character):
+            is_wide = unicodedata.east_asian_width(character) in {"W", "F"}
+            columns += 2 if is_wide else 1
+    return columns
 
 
 def unbroken(text: str) -> str:
     """Return the text with escapes for line breaks and control characters, so that it cannot imitate another line."""
-    return text if text.isprintable() else "".join(c if c.isprintable() else repr(c)[1:-1] for c in text)
+    if text.isprintable():
+        return text
+    return "".join(character if character.isprintable() else _escaped(character) for character in text)
+
+
+def _escaped(character: str) -> str:
+    """Return a control character as Python writes it in a string literal."""
+    return repr(character)[1:-1]
 
 
 def pad(text: str, columns: int) -> str:
@@ -118,15 +130,19 @@ class Output:
 
     def table(self, headers: Sequence[str], rows: Iterable[Sequence[str]], *, indent: str = "") -> str:
         """Return rows below their headers, with aligned columns; the column PHASE is coloured."""
-        lines = [list(headers), *([*map(unbroken, row)] for row in rows)]
+        lines = [list(headers)]
+        lines += [[unbroken(cell) for cell in row] for row in rows]
         widths = [max(width(line[i]) for line in lines) for i in range(len(headers))]
-        colored = headers.index("PHASE") if self.color and "PHASE" in headers else -1
+        phase_column = headers.index("PHASE") if self.color and "PHASE" in headers else None
         printed = []
         for number, line in enumerate(lines):
             cells = [pad(cell, columns) for cell, columns in zip(line, widths, strict=True)]
-            cells[-1] = line[-1]
-            if number and colored >= 0:
-                cells[colored] = cells[colored].replace(line[colored], self.phase(line[colored]), 1)
+            cells[-1] = line[-1]  # no spaces at the end of a line
+            # Colour after padding, because colour codes would count as width.
+            is_header = number == 0
+            if phase_column is not None and not is_header:
+                phase = line[phase_column]
+                cells[phase_column] = cells[phase_column].replace(phase, self.phase(phase), 1)
             printed.append(indent + "   ".join(cells))
         return "\n".join(printed)
 
@@ -144,7 +160,7 @@ def wants_color(*, no_color: bool, env: Mapping[str, str] = os.environ) -> bool:
     return sys.stdout is not None and sys.stdout.isatty()
 
 
-_CONTROLS = re.compile(r"(\x1b\[[\d;]*m)|[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+_CONTROLS = re.compile(r"(?P<color>\x1b\[[\d;]*m)|[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 """Matches colour codes, which stay, and other control characters. Users can write names with those to Redis."""
 
 
@@ -157,7 +173,7 @@ def write(text: str, end: str = "\n") -> None:
         return
     try:
         if sys.stdout.isatty():
-            text = _CONTROLS.sub(lambda match: match[1] or repr(match[0])[1:-1], text)
+            text = _CONTROLS.sub(lambda match: match["color"] or _escaped(match[0]), text)
         sys.stdout.write(text + end)
     except BrokenPipeError:
         raise
@@ -194,7 +210,10 @@ def remind_of_runs(ref: ObjectRef, open_ms: int) -> None:
     only because of last night's run.
     """
     in_pod = bool(process.owner(os.environ).uid)
-    if not ref.key and open_ms - (container_age() * 1000 if in_pod else 0) > HOUR:
+    if ref.key:
+        return
+    own_age_ms = container_age() * 1000 if in_pod else 0
+    if open_ms - own_age_ms > HOUR:
         message(
             f"hint: it opened {about(open_ms)} ago, before this {'pod' if in_pod else 'command'} was started; "
             "if each run needs its own, create it with --keyed and name the run: docs/every-night.md"

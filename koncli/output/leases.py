@@ -54,8 +54,11 @@ def mode(history: LeaseHistory, lease: PastLease) -> str:
 
 def max_hold_ms(lease: PastLease) -> int | None:
     """Return the `maxHold` that a lease has exceeded, or None if it has exceeded none."""
-    limit = lease.stop.detail if lease.stop and lease.stop.type == "overdue" else None
-    return int(limit) if limit and limit.isdecimal() and len(limit) < 20 else None
+    if not lease.stop or lease.stop.type != "overdue":
+        return None
+    limit = lease.stop.detail or ""
+    is_number = limit.isdecimal() and len(limit) < 20  # users can write anything into their namespace's events
+    return int(limit) if is_number else None
 
 
 def _held(history: LeaseHistory, lease: PastLease) -> str:
@@ -77,7 +80,8 @@ def _end(lease: PastLease) -> str:
     if lease.stop.type == "superseded":
         return f"superseded by {lease.stop.detail} ({end})"
     limit_ms = max_hold_ms(lease)
-    return f"exceeded maxHold{f' of {to_text(limit_ms)}' if limit_ms else ''} ({end})"
+    limit = f" of {to_text(limit_ms)}" if limit_ms else ""
+    return f"exceeded maxHold{limit} ({end})"
 
 
 def summary(history: LeaseHistory) -> list[tuple[str, str]]:

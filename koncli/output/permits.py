@@ -32,7 +32,8 @@ def grant_shown(ref: ObjectRef, lease: Lease, verb: str) -> Shown:
         what = f"{lease.permits} permit{'' if lease.permits == 1 else 's'} of {what}"
     if lease.slots:
         fields["slots"] = list(lease.slots)
-        what = f"{'slots' if lease.slots[1:] else 'slot'} {' '.join(lease.slots)} of {ref.id}"
+        noun = "slot" if len(lease.slots) == 1 else "slots"
+        what = f"{noun} {' '.join(lease.slots)} of {ref.id}"
     if ref.kind is Kind.RWMUTEX:
         fields["mode"] = mode_of(lease.permits)
         what += f" to {fields['mode']}"

@@ -16,6 +16,8 @@ from konductor_core.values.durations import about
 REWRITE_SECONDS = 1.0
 """The time between two rewrites of the line on a terminal, so that its countdown moves."""
 
+_ERASE_LINE = "\r\x1b[K"
+
 
 class Step(Protocol):
     """One report about a wait, as the library passes it to `on_progress`."""
@@ -57,7 +59,7 @@ class Waiting:
         if self._ticker is not None:
             if self._ticker.is_alive():  # an interrupt may have come before it started
                 self._ticker.join()
-            self._write("\r\x1b[K")
+            self._write(_ERASE_LINE)
 
     def __call__(self, step: Step) -> None:
         """Show a step of the wait; in a log only if its text has changed."""
@@ -84,7 +86,7 @@ class Waiting:
             columns = os.get_terminal_size(sys.stderr.fileno()).columns or 80
         except (OSError, ValueError):
             columns = 80
-        self._write("\r\x1b[K" + self._line()[: max(1, columns - 1)])
+        self._write(_ERASE_LINE + self._line()[: max(1, columns - 1)])
 
     def _tick(self) -> None:
         """Start the thread that updates the countdown between steps."""

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     Fields = list[tuple[str, str]]
     """Labels and values of a status page; empty values are left out."""
 
+MAX_NAMES_IN_CELL = 3
+
 
 @dataclass(frozen=True, slots=True)
 class Column:
@@ -53,10 +55,13 @@ class TableLayout:
 
     def table(self, statuses: Iterable[Status], out: Output, *, prefix: str = "", with_namespace: bool = False) -> str:
         """Return a table with a row for each status. `prefix`, such as `barrier/`, stands before each name."""
-        columns = [*([NAMESPACE] if with_namespace else ()), *self.shown(wide=out.wide)]
+        columns = list(self.shown(wide=out.wide))
+        if with_namespace:
+            columns.insert(0, NAMESPACE)
         rows = [[column.text(status) for column in columns] for status in statuses]
+        name_index = columns.index(NAME)
         for row in rows:
-            row[with_namespace] = prefix + row[with_namespace]
+            row[name_index] = prefix + row[name_index]
         return out.table([column.header for column in columns], rows)
 
     def page(self, kind: Kind, status: Status, out: Output) -> str:
@@ -100,7 +105,8 @@ def until(status: Status, at_ms: int | None) -> str:
     if at_ms is None:
         return ""
     left = at_ms - status.now_ms
-    return f"{rfc3339(at_ms)} ({'in ' + about(left) if left > 0 else 'passed'})"
+    relative = f"in {about(left)}" if left > 0 else "passed"
+    return f"{rfc3339(at_ms)} ({relative})"
 
 
 def pause_fields(status: Status) -> Fields:
@@ -151,54 +157,75 @@ def listed(out: Output, headers: Sequence[str], rows: Sequence[Sequence[str]], t
     return [out.table(headers, rows) + rest]
 
 
+def if_wide(out: Output, *cells: str) -> tuple[str, ...]:
+    """Return the cells or headers for `--output=wide`, and none otherwise."""
+    return cells if out.wide else ()
+
+
 def listener_tables(status: Status, listeners: Iterable[Listener], total: int, out: Output) -> list[str]:
     """Return the table of clients that wait until the object opens, if there are any."""
     rows = [
-        [listener.holder, *([listener.pod or "-"] if out.wide else ()), ago(status, listener.since_ms)]
-        for listener in listeners
+        [listener.holder, *if_wide(out, listener.pod or "-"), ago(status, listener.since_ms)] for listener in listeners
     ]
-    return listed(out, ["WAITER", *(["POD"] if out.wide else ()), "SINCE"], rows, total, "waiters")
+    return listed(out, ["WAITER", *if_wide(out, "POD"), "SINCE"], rows, total, "waiters")
 
 
-_AMOUNTS = {Kind.SEMAPHORE: ["PERMITS"], Kind.RWMUTEX: ["MODE"]}
+_AMOUNTS = {Kind.SEMAPHORE: "PERMITS", Kind.RWMUTEX: "MODE"}
 """The header for how much a holder has, for the kinds in which that can differ between holders."""
 
 
 def holder_tables(status: PermitStatus, out: Output) -> list[str]:
-    """Return the tables of holders, waiters, holds and namespaces, each only if there are any."""
-    amounts = _AMOUNTS.get(status.kind, [])
-
-    def amount(each: Holder | Waiter) -> list[str]:
-        return [each.mode or str(each.permits)] if amounts else []
-
-    slots = ["SLOTS"] if any(lease.slots for lease in status.holders) else []
-    limit = ["TIME-LEFT"] if status.max_hold_ms else []
-    holders = [
-        [
-            *(each.holder, *amount(each), *(",".join(each.slots) or "-" for _ in slots)),
-            *(str(each.token), rfc3339(each.since_ms), expiry_text(status, each)),
-            *(_time_left(status, each) for _ in limit),
-            *(_of_members(each, name) for name in ("pod", "node", "uid") if out.wide),
-        ]
-        for each in status.holders
-    ]
-    waiters = [
-        [str(each.position), each.holder, *amount(each), str(each.priority), ago(status, each.since_ms)]
-        for each in status.waiters
-    ]
-    owner = ["POD", "NODE", "UID"] if out.wide else []
+    """Return a lock's tables of holders, waiters, holds and namespaces, each only if it has rows."""
     return [
-        *listed(
-            out,
-            ["HOLDER", *amounts, *slots, "TOKEN", "SINCE", "EXPIRES", *limit, *owner],
-            holders,
-            status.holders_total,
-            "holders",
-        ),
-        *listed(out, ["POSITION", "WAITER", *amounts, "PRIORITY", "SINCE"], waiters, status.waiting, "waiters"),
+        *_holders_table(status, out),
+        *_waiters_table(status, out),
         *_hold_tables(status, out),
         *_namespace_tables(status, out),
     ]
+
+
+def _holders_table(status: PermitStatus, out: Output) -> list[str]:
+    has_slots = any(holder.slots for holder in status.holders)
+    rows = []
+    for holder in status.holders:
+        cells = {"HOLDER": holder.holder, **_amount_cell(status, holder)}
+        if has_slots:
+            cells["SLOTS"] = ",".join(holder.slots) or "-"
+        cells["TOKEN"] = str(holder.token)
+        cells["SINCE"] = rfc3339(holder.since_ms)
+        cells["EXPIRES"] = expiry_text(status, holder)
+        if status.max_hold_ms:
+            cells["TIME-LEFT"] = _time_left(status, holder)
+        if out.wide:
+            cells |= {field.upper(): _of_members(holder, field) for field in ("pod", "node", "uid")}
+        rows.append(cells)
+    return _listed_by_header(out, rows, status.holders_total, "holders")
+
+
+def _waiters_table(status: PermitStatus, out: Output) -> list[str]:
+    rows = [
+        {
+            "POSITION": str(waiter.position),
+            "WAITER": waiter.holder,
+            **_amount_cell(status, waiter),
+            "PRIORITY": str(waiter.priority),
+            "SINCE": ago(status, waiter.since_ms),
+        }
+        for waiter in status.waiters
+    ]
+    return _listed_by_header(out, rows, status.waiting, "waiters")
+
+
+def _amount_cell(status: PermitStatus, party: Holder | Waiter) -> dict[str, str]:
+    """Return the header and cell for how much a holder has or a waiter wants, if that can differ for the kind."""
+    header = _AMOUNTS.get(status.kind)
+    return {header: party.mode or str(party.permits)} if header else {}
+
+
+def _listed_by_header(out: Output, rows: Sequence[Mapping[str, str]], total: int, what: str) -> list[str]:
+    """Return `listed` for rows that each map the same headers to their cells."""
+    headers = list(rows[0]) if rows else []
+    return listed(out, headers, [list(row.values()) for row in rows], total, what)
 
 
 def _hold_tables(status: PermitStatus, out: Output) -> list[str]:
@@ -206,28 +233,43 @@ def _hold_tables(status: PermitStatus, out: Output) -> list[str]:
 
     A keyed object lists the holds of all its keys, so it needs a column that names the key.
     """
-    lock = ["LOCK"] if status.spec.keyed and not status.key else []
+    lists_all_keys = status.spec.keyed and not status.key
     rows = []
     for hold in status.holds:
-        if not hold.is_done:
-            state = f"{hold.state} ({hold.outcome})" if hold.outcome else hold.state
-            replacing = ",".join([pod.name for pod in hold.pods if pod.state == "replacing"][:3])
-            cells = [hold.holder, *([hold.lock] if lock else ()), state, hold.run, ago(status, hold.since_ms)]
-            rows.append([one_line(cell) or "-" for cell in (*cells, replacing, hold.overtaken_by)])
-    return listed(out, ["HOLD", *lock, "STATE", "RUN", "SINCE", "REPLACEMENTS", "OVERTAKEN-BY"], rows, len(rows), "")
+        if hold.is_done:
+            continue
+        cells = {"HOLD": hold.holder}
+        if lists_all_keys:
+            cells["LOCK"] = hold.lock
+        cells["STATE"] = f"{hold.state} ({hold.outcome})" if hold.outcome else hold.state
+        cells["RUN"] = hold.run
+        cells["SINCE"] = ago(status, hold.since_ms)
+        replacements = [pod.name for pod in hold.pods if pod.state == "replacing"]
+        cells["REPLACEMENTS"] = ",".join(replacements[:MAX_NAMES_IN_CELL])
+        cells["OVERTAKEN-BY"] = hold.overtaken_by
+        rows.append({header: one_line(cell) or "-" for header, cell in cells.items()})
+    return _listed_by_header(out, rows, len(rows), "")
 
 
 def _of_members(lease: Holder, field: str) -> str:
     """Return the distinct values of `field` (pod, node or uid) among those who share a lease, as in `a,b,c,+2`."""
-    values = list(dict.fromkeys(filter(None, (getattr(member, field) for member in lease.users))))
-    return ",".join([*values[:3], *([f"+{len(values) - 3}"] if values[3:] else ())]) or "-"
+    all_values = [getattr(member, field) for member in lease.users]
+    values = list(dict.fromkeys(value for value in all_values if value))
+    shown = values[:MAX_NAMES_IN_CELL]
+    if len(values) > len(shown):
+        shown.append(f"+{len(values) - len(shown)}")
+    return ",".join(shown) or "-"
 
 
 def _namespace_tables(status: PermitStatus, out: Output) -> list[str]:
     """Return the table of the namespaces that share a lock. CAP is the semaphore's `maxPerNamespace`."""
-    cap = [str(most)] if (most := cap_of(status)) else []
-    rows = [[share.namespace, str(share.in_use), *cap, str(share.waiting)] for share in status.namespaces]
-    return listed(out, ["NAMESPACE", "IN-USE", *(["CAP"] if cap else ()), "WAITING"], rows, len(rows), "")
+    cap = cap_of(status)
+    cap_cell = {"CAP": str(cap)} if cap else {}
+    rows = [
+        {"NAMESPACE": share.namespace, "IN-USE": str(share.in_use), **cap_cell, "WAITING": str(share.waiting)}
+        for share in status.namespaces
+    ]
+    return _listed_by_header(out, rows, len(rows), "")
 
 
 NAMESPACE = Column("NAMESPACE", lambda status: str(status.namespace))

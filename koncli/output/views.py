@@ -22,6 +22,7 @@ from koncli.output.tables import (
     TableLayout,
     expiry_text,
     holder_tables,
+    if_wide,
     listed,
     listener_tables,
     phase_of,
@@ -89,35 +90,39 @@ def _participants(
     out: Output, headers: list[str], items: Sequence[Arrival | Member], total: int, what: str
 ) -> list[str]:
     """Return the table of a barrier's arrivals or a wait group's members. `headers` are those of name and time."""
-    rows = [
-        (participant.shown, *([participant.id] if out.wide else ()), rfc3339(participant.at_ms))
-        for participant in items
-    ]
-    return listed(out, [headers[0], *(["ID"] if out.wide else ()), headers[1]], rows, total, what)
+    name_header, time_header = headers
+    rows = [(item.shown, *if_wide(out, item.id), rfc3339(item.at_ms)) for item in items]
+    return listed(out, [name_header, *if_wide(out, "ID"), time_header], rows, total, what)
 
 
 def _missing(out: Output, status: BarrierStatus | WaitGroupStatus) -> list[str]:
     """Return the tables of participants that have not arrived: failed (with commands), superseded, and outstanding."""
     failed = [failure for failure in status.failures if failure.needs_action]
     superseded = [failure for failure in status.failures if not failure.needs_action]
-    logs = (failure.logs_command(status.namespace) for failure in failed[:3])
-    commands = {f"Logs:   {command}": None for command in logs if command}
-    reruns = (each.rerun_command(status.namespace) for each in failed)
-    commands |= {f"Rerun:  {command}": None for command in reruns if command}
-    ended_ids = {each.id for each in status.failures}
-    rows = [[each.shown, *([each.id] if out.wide else ())] for each in status.missing if each.id not in ended_ids]
-    return [
-        *_ended(out, "FAILED", failed),
-        *(["\n".join(commands)] if commands else ()),
-        *(out.paint(table, GREY) for table in _ended(out, "SUPERSEDED", superseded)),
-        *listed(out, ["MISSING", *(["ID"] if out.wide else ())], rows, len(rows), ""),
-    ]
+    ended_ids = {failure.id for failure in status.failures}
+    outstanding = [participant for participant in status.missing if participant.id not in ended_ids]
+
+    tables = _ended(out, "FAILED", failed)
+    if commands := _commands_for(failed, status.namespace):
+        tables.append(commands)
+    tables += [out.paint(table, GREY) for table in _ended(out, "SUPERSEDED", superseded)]
+    rows = [[participant.shown, *if_wide(out, participant.id)] for participant in outstanding]
+    return tables + listed(out, ["MISSING", *if_wide(out, "ID")], rows, len(rows), "")
+
+
+def _commands_for(failures: Sequence[Failure], namespace: str) -> str:
+    """Return the commands that show the logs of the first three failures, and that rerun all, each on a line."""
+    logs = [failure.logs_command(namespace) for failure in failures[:3]]
+    reruns = [failure.rerun_command(namespace) for failure in failures]
+    lines = [f"Logs:   {command}" for command in logs if command]
+    lines += [f"Rerun:  {command}" for command in reruns if command]
+    return "\n".join(dict.fromkeys(lines))  # several participants can belong to one Job
 
 
 def _ended(out: Output, header: str, failures: Sequence[Failure]) -> list[str]:
     """Return the table of failed or superseded participants, with their reasons."""
-    rows = [[failure.shown, *([failure.id] if out.wide else ()), one_line(failure.reason)] for failure in failures]
-    return listed(out, [header, *(["ID"] if out.wide else ()), "REASON"], rows, len(rows), "")
+    rows = [[failure.shown, *if_wide(out, failure.id), one_line(failure.reason)] for failure in failures]
+    return listed(out, [header, *if_wide(out, "ID"), "REASON"], rows, len(rows), "")
 
 
 def _barrier_tables(status: BarrierStatus, out: Output) -> list[str]:
@@ -130,19 +135,20 @@ def _barrier_tables(status: BarrierStatus, out: Output) -> list[str]:
 
 def _semaphore_fields(status: SemaphoreStatus) -> Fields:
     spec = status.spec
-    limit = [
-        ("Permits", f"{spec.permits}, {status.in_use} in use, {status.available} available"),
-        ("Waiting", str(status.waiting)),
-        ("TTL", ttl_text(status)),
-    ]
-    if spec.window_ms is not None:
+    waiting = ("Waiting", str(status.waiting))
+    if spec.window_ms is None:
+        permits = f"{spec.permits}, {status.in_use} in use, {status.available} available"
+        usage = [("Permits", permits), waiting, ("TTL", ttl_text(status))]
+    else:  # a rate limit, which counts the starts within its window
         starts = f"{spec.permits} in {to_text(spec.window_ms)}, {status.in_use} started, {status.available} left"
-        limit = [("Starts", starts), ("Next", until(status, status.next_start_ms) or "now"), limit[1]]
+        usage = [("Starts", starts), ("Next", until(status, status.next_start_ms) or "now"), waiting]
+    # Slots are named permits. One that was removed from the spec is draining while it is still held.
+    held_slots = [slot for holder in status.holders for slot in holder.slots]
     return [
         ("Phase", status.phase),
-        *limit,
+        *usage,
         ("Slots", ", ".join(spec.slots)),
-        ("Draining", ", ".join(slot for lease in status.holders for slot in lease.slots if slot not in spec.slots)),
+        ("Draining", ", ".join(slot for slot in held_slots if slot not in spec.slots)),
         ("Overrides", ", ".join(map(str, spec.overrides))),
         ("Cap", f"{spec.max_per_namespace} per namespace" if spec.max_per_namespace else ""),
         ("Policy", spec.policy),
@@ -164,11 +170,14 @@ def _lock_terms(status: LeaseStatus | MutexStatus | RWMutexStatus | OnceStatus) 
 
 
 def _lease_fields(status: LeaseStatus) -> Fields:
-    first = status.first
+    holder = status.first  # a Lease has at most one
+    expires = ""
+    if holder:
+        expires = until(status, holder.expires_ms) or "never"
     return [
         ("Phase", status.phase),
-        ("Holder", first.holder if first else ""),
-        ("Expires", until(status, first.expires_ms) or "never" if first else ""),
+        ("Holder", holder.holder if holder else ""),
+        ("Expires", expires),
         ("Waiting", str(status.waiting)),
         *_lock_terms(status),
         ("Renewals", str(status.renewals)),
@@ -243,6 +252,7 @@ def _gate_fields(status: GateStatus) -> Fields:
     from konductor_core.conditions.evaluate import present_state  # slow to import
 
     timeout = status.spec.timeout_ms
+    # `override` is set if a user has opened or closed the gate by hand. `verdict` is what its conditions alone say.
     return [
         ("Phase", f"{status.phase}, manually" if status.override else phase_of(status)),
         ("Conditions", f"{status.verdict}, without effect" if status.override else ""),
@@ -270,7 +280,9 @@ def _gate_tables(status: GateStatus, out: Output) -> list[str]:
     rows = [
         (check.ref.relative_to(status.namespace), _wanted(check), "yes" if check.met else "no", check.message)
         for check in status.checks
-    ] or [(str(each), _wanted(each), "-", "not evaluated yet") for each in status.spec.conditions]
+    ]
+    if not rows:
+        rows = [(str(condition), _wanted(condition), "-", "not evaluated yet") for condition in status.spec.conditions]
     state = "WHEN DECIDED" if status.decided_ms else "STANDS"
     return [
         *listed(out, ["CONDITION", "WANTED", "MET", state], rows, len(rows), "conditions"),

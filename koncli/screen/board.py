@@ -106,7 +106,8 @@ class Board:
         The events of a deleted object are still read, so that the deletion shows.
         """
         kind, name = key
-        ref, handle = ObjectRef(kind, self._client.namespace, name), getattr(self._client, kind.key)(name)
+        ref = ObjectRef(kind, self._client.namespace, name)
+        handle = getattr(self._client, kind.key)(name)  # such as `client.mutex(name)`
         if error := self._live.unreadable.get(ref):
             raise error
         if statuses and statuses[0].spec.keyed:
@@ -116,12 +117,14 @@ class Board:
         with self._lock:
             self._seen[key] = [Seen(status, time.monotonic()) for status in statuses]
             if events:
-                self._events[ref], self._newest = events, None
+                self._events[ref] = events
+                self._newest = None
 
     def lost(self, error: Unavailable) -> None:
         """Record that Redis is unreachable. A repeated failure keeps the time of the first."""
         with self._lock:
-            self._outage = (error.message, self._outage[1] or time.monotonic())
+            _, began_at = self._outage
+            self._outage = (error.message, began_at or time.monotonic())
 
     def answered(self) -> None:
         """Record that Redis answers."""
@@ -133,26 +136,28 @@ class Board:
         settings = self._client.settings
         with self._lock:
             objects = tuple(seen for key in sorted(self._seen) for seen in self._seen[key])
+            # The screen is drawn every second, so choose the events and diagnose only after a change.
             if self._newest is None:
-                every = (
-                    ObjectEvent(ref._replace(key=event.key or ""), event)
-                    for ref, events in self._events.items()
-                    for event in events
-                )
-                self._newest = tuple(heapq.nlargest(MAX_EVENTS, every, key=lambda each: each.event.order))
-            if (snapshot := self._live.latest) and snapshot is not self._diagnosed:
-                self._diagnosed, self._causes = (
-                    snapshot,
-                    with_options(Diagnosis(WaitGraph(snapshot)).causes(), self._flags),
-                )
-            where = settings.redis.display
+                self._newest = self._newest_events()
+            snapshot = self._live.latest
+            if snapshot and snapshot is not self._diagnosed:
+                self._causes = with_options(Diagnosis(WaitGraph(snapshot)).causes(), self._flags)
+                self._diagnosed = snapshot
+            outage, outage_at = self._outage
             return Frame(
                 settings.namespace,
-                where,
+                settings.redis.display,
                 objects,
                 self._newest,
-                *self._outage,
+                outage,
+                outage_at,
                 causes=self._causes,
                 ahead_ms=self._live.ahead_ms,
                 gated=len(snapshot.notes.gated) if snapshot else 0,
             )
+
+    def _newest_events(self) -> tuple[ObjectEvent, ...]:
+        entries: list[ObjectEvent] = []
+        for ref, events in self._events.items():
+            entries += [ObjectEvent(ref._replace(key=event.key or ""), event) for event in events]
+        return tuple(heapq.nlargest(MAX_EVENTS, entries, key=lambda entry: entry.event.order))

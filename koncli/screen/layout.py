@@ -36,6 +36,7 @@ class Span:
 
 
 Line = tuple[Span, ...]
+BLANK_LINE: Line = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +138,8 @@ def _table(section: Section, room: int, rows: int) -> list[Line]:
 
     fits = section.total <= rows and len(section.rows) == section.total
     shown = section.rows if fits else section.rows[: max(0, rows - 1)]
-    lines = [line([Span(column.header, HEADER) for column in section.columns]), *(line(row) for row in shown)]
+    headers = [Span(column.header, HEADER) for column in section.columns]
+    lines = [line(headers), *(line(row) for row in shown)]
     if len(shown) < section.total and rows > 0:
         lines.append((Span(cut(f"… {section.total - len(shown)} {section.rest}", room), DIM),))
     return lines
@@ -146,7 +148,8 @@ def _table(section: Section, room: int, rows: int) -> list[Line]:
 def _wrapped(section: Section, room: int) -> Section:
     """Return the section with each long text continued in further rows, which have no label."""
     labels = [section.columns[0].header, *(label.text for label, _ in section.rows)]
-    text_width = max(MIN_FLEXIBLE_WIDTH, room - max(map(width, labels)) - GAP - len(SHELL_CONTINUATION))
+    label_width = max(width(label) for label in labels)
+    text_width = max(MIN_FLEXIBLE_WIDTH, room - label_width - GAP - len(SHELL_CONTINUATION))
     rows = []
     for label, cell in section.rows:
         lines = _lines_of(cell.text, text_width)
@@ -166,7 +169,8 @@ def _lines_of(text: str, columns: int) -> list[str]:
 
 def _needs(section: Section) -> int:
     """Return the lines that a section would fill below its headers, with the line that counts unread rows."""
-    return len(section.rows) + (len(section.rows) < section.total)
+    has_unread_rows = len(section.rows) < section.total
+    return len(section.rows) + (1 if has_unread_rows else 0)
 
 
 def page(head: Sequence[Line], sections: Sequence[Section], room: int, height: int | None) -> list[Line]:
@@ -175,17 +179,21 @@ def page(head: Sequence[Line], sections: Sequence[Section], room: int, height: i
     `height` is None for output that is not a screen, which gets all rows.
     """
     lines = [_cut_line(line, room) for line in head]
-    kept = [_wrapped(section, room) if section.wraps and height is not None else section for section in sections]
     if height is None:
-        row_counts = [_needs(section) for section in kept]
-    else:
-        while kept and len(lines) + 3 * len(kept) > height:  # a blank line, the headers and one row each
-            kept.pop()
-        row_counts = share([_needs(section) for section in kept], height - len(lines) - 2 * len(kept))
+        for section in sections:
+            section_room = sys.maxsize if section.wraps else room  # printed output must not cut a command
+            lines += [BLANK_LINE, *_table(section, section_room, _needs(section))]
+        return lines
+
+    kept = [_wrapped(section, room) if section.wraps else section for section in sections]
+    # Each table takes two lines, a blank one and its headers, and is shown only with at least one row.
+    while kept and len(lines) + 3 * len(kept) > height:
+        kept.pop()
+    free_rows = height - len(lines) - 2 * len(kept)
+    row_counts = share([_needs(section) for section in kept], free_rows)
     for section, row_count in zip(kept, row_counts, strict=True):
-        is_unbounded = section.wraps and height is None  # printed output must not cut a command
-        lines += [(), *_table(section, sys.maxsize if is_unbounded else room, row_count)]
-    return lines if height is None else lines[:height]
+        lines += [BLANK_LINE, *_table(section, room, row_count)]
+    return lines[:height]
 
 
 def _cut_line(line: Line, room: int) -> Line:

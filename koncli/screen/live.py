@@ -39,7 +39,8 @@ def run(app: App) -> None:
     # Check the connection with the usual retries. The screen's own client has none, so it shows an outage at once.
     retrying_client.objects()
     client = Konductor(settings=retrying_client.settings._replace(retries=0))
-    board, waker = Board(client, app.flags, app.cluster), Waker()
+    board = Board(client, app.flags, app.cluster)
+    waker = Waker()
 
     def changed() -> None:
         board.answered()
@@ -73,7 +74,8 @@ def _show(board: Board, feeder: Feeder, waker: Waker, *, color: bool) -> int | N
                 now = time.monotonic()
                 if now >= drawn_at + MIN_FRAME_SECONDS:
                     _draw(live, board.frame(), now)
-                    drawn_at, pause = now, REDRAW_SECONDS
+                    drawn_at = now
+                    pause = REDRAW_SECONDS
                 else:
                     pause = drawn_at + MIN_FRAME_SECONDS - now
                 if set(terminal.wait(pause)) & {"q", "Q"}:

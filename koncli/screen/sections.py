@@ -24,7 +24,7 @@ from konductor_core.values.durations import MINUTE, SECOND, about, rfc3339
 if TYPE_CHECKING:
     from koncli.output.events import ObjectEvent
     from koncli.screen.board import Frame
-    from konductor_core.models import Status
+    from konductor_core.models import Holder, Status
     from konductor_core.values.identity import ObjectRef
 
 NAMESPACES_SHOWN = 3
@@ -48,23 +48,17 @@ _FULL_PHASES = frozenset({"Full", "Held", "Locked", "Paused", "ReadLocked", "Run
 
 def head(frame: Frame, now: float) -> list[Line]:
     """Return the header: the namespace, counts, and Redis' time and address. During an outage, add a red line."""
-    locks = [seen.status for seen in frame.objects if isinstance(seen.status, PermitStatus)]
-    counts = ", ".join(
-        _count(number, what)
-        for number, what in (
-            (len(frame.objects), "object"),
-            (sum(status.holders_total for status in locks), "holder"),
-            (sum(_waiting(seen.status) for seen in frame.objects) + frame.gated, "waiter"),
-        )
-    )
+    holders = sum(seen.status.holders_total for seen in frame.objects if isinstance(seen.status, PermitStatus))
+    waiters = sum(_waiting(seen.status) for seen in frame.objects) + frame.gated
+    counts = ", ".join([_count(len(frame.objects), "object"), _count(holders, "holder"), _count(waiters, "waiter")])
     newest = max(frame.objects, key=lambda seen: seen.at, default=None)
-    clock = "" if newest is None or frame.outage else f"  {rfc3339(newest.now_ms(now))[11:19]} UTC"
+    clock = "" if newest is None or frame.outage else f"  {_time_of_day(newest.now_ms(now))} UTC"
     lines: list[Line] = [
         (Span(frame.namespace, HEADER), Span(f"  {counts}{clock}"), Span(f"  {frame.where}", DIM)),
     ]
     if frame.outage:
-        ago = about(int((now - frame.outage_at) * 1000) // SECOND * SECOND)
-        lines.append((Span(f"NO CONNECTION for {ago}, showing the last known state: {frame.outage}", ALERT),))
+        duration = about(int((now - frame.outage_at) * 1000) // SECOND * SECOND)
+        lines.append((Span(f"NO CONNECTION for {duration}, showing the last known state: {frame.outage}", ALERT),))
     return lines
 
 
@@ -73,14 +67,13 @@ def _count(number: int, what: str) -> str:
 
 
 def urgency(status: Status) -> int:
-    """Return the rank of an object: 0 if it is full and waited for, 1 if only waited for, 2 if only full, else 3.
-
-    A superseded object without waiters comes last.
-    """
-    if is_superseded(status) and not _waiting(status):
-        return 4
+    """Return the rank of an object on the screen, from 0 for the top."""
     is_full = status.phase in _FULL_PHASES
-    return 2 * (_waiting(status) == 0) + (not is_full)
+    if _waiting(status):
+        return 0 if is_full else 1
+    if is_superseded(status):
+        return 4
+    return 2 if is_full else 3
 
 
 def sections(frame: Frame, now: float) -> list[Section]:
@@ -100,6 +93,7 @@ def _objects(frame: Frame, now: float) -> Section:
     columns = (Column("OBJECT", flexible=True), Column("PHASE"), Column("COUNTS", flexible=True), Column("AGE", drop=1))
     rows = []
     for seen in frame.objects:
+        # COUNTS sums up the columns that `koncli get` shows for the kind, as in "permits 3, in-use 2".
         columns_shown = (column for column in view_of(seen.status.kind).columns if not column.wide)
         cells = {column.header: column.text(seen.status) for column in columns_shown}
         phase = cells.pop("PHASE", "")
@@ -115,9 +109,10 @@ def _causes(frame: Frame, now: float) -> Section:
     """Return the root causes that need action, each with what it blocks and its first remedies."""
     now_ms = max((seen.now_ms(now) for seen in frame.objects), default=int(now * SECOND + frame.ahead_ms))
     cards = without_repeats(cause.rows(now_ms // SECOND * SECOND) for cause in frame.causes if cause.needs_action)
-    rows = [
-        (Span(label), Span(one_line(text), "red" if label == "Cause" else "")) for card in cards for label, text in card
-    ]
+    rows = []
+    for card in cards:  # the labelled lines of one cause
+        for label, text in card:
+            rows.append((Span(label), Span(one_line(text), "red" if label == "Cause" else "")))
     return Section((Column("STUCK"), Column("", flexible=True)), rows, len(rows), wraps=True)
 
 
@@ -129,31 +124,29 @@ def _holders(frame: Frame, now: float) -> Section:
         Column("SINCE", drop=2),
         Column("EXPIRES IN"),
     )
-    rows, total = [], 0
+    rows = []
+    total = 0
     for seen in frame.objects:
         if not isinstance(seen.status, PermitStatus):
             continue
         total += seen.status.holders_total
         at_ms = seen.now_ms(now)
         for holder in seen.status.holders:
-            if holder.pending:
-                left = Span("not confirmed", "yellow")
-            elif holder.expires_ms is None:
-                left = Span("with its pod" if holder.grace_ms else "never")
-            else:
-                left_ms = holder.expires_ms - at_ms
-                left = Span(_round(left_ms) if left_ms > 0 else "due", "yellow" if left_ms < 10 * SECOND else "")
-            held = Span(_round(at_ms - holder.since_ms))
-            rows.append(
-                (
-                    Span(holder.holder),
-                    Span(seen.status.ref.id),
-                    Span(holder.mode or ",".join(holder.slots) or str(holder.permits)),
-                    held,
-                    left,
-                )
-            )
+            amount = holder.mode or ",".join(holder.slots) or str(holder.permits)
+            held = _round(at_ms - holder.since_ms)
+            expiry = _expiry(holder, at_ms)
+            rows.append((Span(holder.holder), Span(seen.status.ref.id), Span(amount), Span(held), expiry))
     return Section(columns, rows, total)
+
+
+def _expiry(holder: Holder, at_ms: int) -> Span:
+    """Return the time until a holder's lease expires, in yellow if that is soon."""
+    if holder.pending:  # the waiter has yet to confirm its grant
+        return Span("not confirmed", "yellow")
+    if holder.expires_ms is None:  # only a lease that is bound to its pod has a grace period
+        return Span("with its pod" if holder.grace_ms else "never")
+    left_ms = holder.expires_ms - at_ms
+    return Span(_round(left_ms) if left_ms > 0 else "due", "yellow" if left_ms < 10 * SECOND else "")
 
 
 def _waiters(frame: Frame, now: float) -> Section:
@@ -169,15 +162,12 @@ def _waiters(frame: Frame, now: float) -> Section:
     for seen in frame.objects:
         at_ms = seen.now_ms(now)
         for waiter in (*getattr(seen.status, "waiters", ()), *getattr(seen.status, "listeners", ())):
-            facts = (
-                (waiter.position, waiter.mode or waiter.permits, waiter.priority)
-                if isinstance(waiter, Waiter)
-                else "---"
-            )
-            numbers = (Span(str(fact)) for fact in facts)
-            rows.append(
-                (Span(waiter.holder), Span(seen.status.ref.id), *numbers, Span(_round(at_ms - waiter.since_ms)))
-            )
+            if isinstance(waiter, Waiter):
+                place_in_queue = [str(waiter.position), waiter.mode or str(waiter.permits), str(waiter.priority)]
+            else:  # it waits until a barrier or the like opens, so it stands in no queue
+                place_in_queue = ["-", "-", "-"]
+            cells = [waiter.holder, seen.status.ref.id, *place_in_queue, _round(at_ms - waiter.since_ms)]
+            rows.append(tuple(Span(cell) for cell in cells))
     return Section(columns, rows, sum(_waiting(seen.status) for seen in frame.objects))
 
 
@@ -197,7 +187,7 @@ def _events(frame: Frame) -> Section:
     superseded = _superseded(frame)
     rows = [
         (
-            Span(rfc3339(entry.event.at_ms)[11:19], DIM),
+            Span(_time_of_day(entry.event.at_ms), DIM),
             _event_type("superseded" if (entry.ref, entry.event.id) in superseded else entry.event.type),
             Span(entry.ref.id),
             Span(entry.event.who),
@@ -223,10 +213,17 @@ def _event_type(name: str) -> Span:
 
 
 def _detail(entry: ObjectEvent) -> str:
-    until, since = entry.event.until_ms, entry.event.since_ms
-    if until is not None:
-        return f"until {rfc3339(until)[11:19]}"
-    return one_line(detail_of(entry.event)) if since is None else f"since {rfc3339(since)[11:19]}"
+    event = entry.event
+    if event.until_ms is not None:
+        return f"until {_time_of_day(event.until_ms)}"
+    if event.since_ms is not None:
+        return f"since {_time_of_day(event.since_ms)}"
+    return one_line(detail_of(event))
+
+
+def _time_of_day(at_ms: int) -> str:
+    """Return a moment as `03:04:05`, in UTC."""
+    return rfc3339(at_ms)[11:19]
 
 
 def _round(ms: int) -> str:

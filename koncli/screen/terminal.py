@@ -70,8 +70,10 @@ class Terminal:
 
     def wait(self, seconds: float) -> str:
         """Return the typed keys, or nothing after `seconds` or a wake. Raises `OSError` if the terminal is closed."""
-        ends = [self._waker.read_end, *([self._keys] if self._keys >= 0 else [])]
-        ready, _, _ = select.select(ends, [], [], max(0.0, seconds))
+        descriptors = [self._waker.read_end]
+        if self._keys >= 0:
+            descriptors.append(self._keys)
+        ready, _, _ = select.select(descriptors, [], [], max(0.0, seconds))
         if self._waker.read_end in ready:
             self._waker.clear()
         if self._keys not in ready:
@@ -83,8 +85,9 @@ class Terminal:
 
     def _note(self, signum: int, frame: FrameType | None) -> None:
         """Record a signal, and end the wait. A second signal goes to its former handler at once."""
-        again, self.signum = self.signum is not None, signum
+        is_second_signal = self.signum is not None
+        self.signum = signum
         self._waker.wake()
         handler = self._handlers[signum]
-        if again and callable(handler):  # the screen did not end on the first signal
+        if is_second_signal and callable(handler):  # the screen did not end on the first signal
             handler(signum, frame)
