@@ -12,9 +12,6 @@ from itertools import takewhile
 from koncli.output.formats import Output, message, print_error
 from konductor_core.errors import KonductorError, Unavailable
 
-USAGE = 64
-"""The exit code for wrong usage, `EX_USAGE`."""
-
 
 def _last_value(arguments: Sequence[str], short: str, long: str) -> str | None:
     """Return the last value of an option in the raw arguments, because click may have failed before it read them."""
