@@ -1,4 +1,8 @@
-"""`koncli acquire`, `renew`, `release`: permits, leases and locks of several objects."""
+"""`koncli acquire`, `renew` and `release`, which each act on several locks.
+
+A *lease* is what a holder has of one lock. `koncli acquire` exits while its leases last, so a later koncli process
+renews or releases them by the holder's name.
+"""
 
 from __future__ import annotations
 
@@ -68,9 +72,14 @@ def acquire(
     wanted = dict(amounts)
     if len(wanted) < len(amounts):
         raise InvalidInput("an object is named twice: name each once, with the whole amount")
-    refs = [app.ref(*leased_object(each)) for each in sorted(wanted)]
-    with Waiting(", ".join(sorted(wanted))) as progress, asking(app, refs, holder, progress) as asker:
-        leases = app.client().as_pod().acquire_all(wanted, timeout=app.limit(timeout, wait=wait), **asker, **options)
+    refs = [app.ref(*leased_object(name)) for name in sorted(wanted)]
+    # `asking` chooses the holder's name. `as_pod` lets other processes of this pod or host end the leases.
+    with Waiting(", ".join(sorted(wanted))) as progress, asking(app, refs, holder, progress) as holder_arguments:
+        leases = (
+            app.client()
+            .as_pod()
+            .acquire_all(wanted, timeout=app.limit(timeout, wait=wait), **holder_arguments, **options)
+        )
     granted = [(app.ref(*leased_object(lease.ref)), lease) for lease in leases]
     _show(app, [(ref, grant_shown(ref, lease, "acquired")) for ref, lease in granted])
 
@@ -84,8 +93,8 @@ def renew(app: App, objects: tuple[tuple[Kind, str, str], ...], ttl: str | None,
     """Renew several leases: each ends one TTL from now. Exit 6 if one is lost, after renewing the others."""
 
     def one(ref: ObjectRef) -> Shown:
-        with acting(app, ref, holder) as who:
-            lease = app.permits(ref).renew(holder=who, ttl=ttl)
+        with acting(app, ref, holder) as holder_name:
+            lease = app.permits(ref).renew(holder=holder_name, ttl=ttl)
         return grant_shown(ref, lease, "renewed")
 
     _each(app, objects, one)
@@ -105,32 +114,32 @@ def release(app: App, objects: tuple[tuple[Kind, str, str], ...], holder: str | 
     """
 
     def one(ref: ObjectRef) -> Shown:
-        with acting(app, ref, holder) as who:
-            outcome = release_lease(app, ref, who, ignore_not_held=ignore_not_held)
-            return release_shown(ref, holder=who, outcome=outcome, ignore_not_held=ignore_not_held)
+        with acting(app, ref, holder) as holder_name:
+            outcome = release_lease(app, ref, holder_name, ignore_not_held=ignore_not_held)
+            return release_shown(ref, holder=holder_name, outcome=outcome, ignore_not_held=ignore_not_held)
 
     _each(app, objects, one)
 
 
 def _each(app: App, objects: Sequence[tuple[Kind, str, str]], act: Callable[[ObjectRef], Shown]) -> None:
-    """Act on each object and print the results; exit with the code of the first error."""
-    done: list[tuple[ObjectRef, Shown]] = []
+    """Call `act` for each object, even after an error, and print the results. Exit with the code of the first error."""
+    results: list[tuple[ObjectRef, Shown]] = []
 
     def one(ref: ObjectRef) -> None:
-        done.append((ref, act(ref)))
+        results.append((ref, act(ref)))
 
     try:
-        failed = for_each(app.out, [partial(one, app.ref(*each)) for each in objects])
+        exit_code = for_each(app.out, [partial(one, app.ref(*kind_name_key)) for kind_name_key in objects])
     finally:
-        _show(app, done)
-    if failed:
-        sys.exit(failed)
+        _show(app, results)
+    if exit_code:
+        sys.exit(exit_code)
 
 
-def _show(app: App, done: Sequence[tuple[ObjectRef, Shown]]) -> None:
+def _show(app: App, results: Sequence[tuple[ObjectRef, Shown]]) -> None:
     """Print a line of text for each object, or one list of documents."""
     app.out.show(
-        lambda: [{**ref.to_dict(), **fields} for ref, (_, fields) in done],
-        lambda: "\n".join(text for _, (text, _) in done),
-        [ref.id for ref, _ in done],
+        lambda: [{**ref.to_dict(), **fields} for ref, (_, fields) in results],
+        lambda: "\n".join(text for _, (text, _) in results),
+        [ref.id for ref, _ in results],
     )

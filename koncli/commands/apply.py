@@ -1,4 +1,7 @@
-"""`koncli apply` and `koncli delete`: manifests and named objects. All input is checked before the first write."""
+"""`koncli apply` and `koncli delete`, and the reading of manifest files, which `koncli check` shares.
+
+Both commands write directly to Redis, not to Kubernetes. They check all input before their first write.
+"""
 
 from __future__ import annotations
 
@@ -27,8 +30,7 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 SUFFIXES = (".yaml", ".yml", ".json")
-LARGEST: Final = 32 << 20
-"""Bytes of one file."""
+MAX_FILE_BYTES: Final = 32 << 20
 
 files_option = click.option(
     "-f",
@@ -47,19 +49,19 @@ def apply(app: App, files: tuple[str, ...]) -> None:
     """Create or update the objects of manifests. Nothing is written if any manifest is invalid."""
     if not files:
         raise InvalidInput("nothing to apply", hint="koncli apply -f FILE, a directory, or - for stdin")
-    done: list[tuple[ObjectRef, str]] = []
+    results: list[tuple[ObjectRef, str]] = []
 
     def define(manifest: Manifest) -> None:
         ref = app.ref(manifest.kind, manifest.name, namespace=manifest.namespace)
-        done.append((ref, app.handle(ref).define_spec(manifest.spec, labels=manifest.labels).action))
+        results.append((ref, app.handle(ref).define_spec(manifest.spec, labels=manifest.labels).action))
 
     actions = [partial(define, manifest) for manifest in load(app, files)]
     try:
-        failed = for_each(app.out, actions)
+        exit_code = for_each(app.out, actions)
     finally:
-        show_actions(app, done)
-    if failed:
-        sys.exit(failed)
+        show_actions(app, results)
+    if exit_code:
+        sys.exit(exit_code)
 
 
 @click.command("delete", cls=Command, example="koncli delete barriers -l pipeline=etl-demo")
@@ -75,7 +77,7 @@ def delete(
     if not objects and not files:
         raise InvalidInput("nothing to delete", hint="koncli delete -f FILE, or koncli delete KIND/NAME")
     manifests = load(app, files) if files else []
-    chosen = [app.ref(each.kind, each.name, namespace=each.namespace) for each in manifests]
+    chosen = [app.ref(manifest.kind, manifest.name, namespace=manifest.namespace) for manifest in manifests]
     matches = parse_selector(selector)
     for target in parse_targets(objects, app.settings.namespace) if objects else []:
         if target.name:
@@ -88,23 +90,25 @@ def delete(
             )
         else:
             chosen += _matching(app, target, matches)
+    # With only `-f`, an object that is already gone is no error.
     delete_objects(app, chosen, ignore_not_found=ignore_not_found or not objects)
 
 
 def _matching(app: App, target: ObjectRef, matches: Matcher) -> list[ObjectRef]:
-    found = []
+    """Return the objects of the target's kind whose labels match a selector."""
+    refs = []
     for ref in app.find(target):
         try:
             labels = app.handle(ref).status().labels
-        except NotFound:
+        except NotFound:  # deleted since it was listed
             continue
         if matches(labels):
-            found.append(ref)
-    return found
+            refs.append(ref)
+    return refs
 
 
 def load(app: App, files: Iterable[str]) -> list[Manifest]:
-    """Return the manifests of the files. Raises `InvalidInput` if one is invalid, or for another namespace than -n."""
+    """Return the manifests of the files. Raises `InvalidInput` if one is invalid, or its namespace contradicts `-n`."""
     from konductor_core.models.manifests import parse_documents
 
     manifests: list[Manifest] = []
@@ -112,25 +116,29 @@ def load(app: App, files: Iterable[str]) -> list[Manifest]:
         manifests += parse_documents(text, source)
     if not manifests:
         raise InvalidInput(f"no objects in {', '.join(files)}")
-    flag = app.flags.namespace
+    chosen_namespace = app.flags.namespace
     for manifest in manifests:
-        if flag and manifest.namespace and manifest.namespace != flag:
+        if chosen_namespace and manifest.namespace and manifest.namespace != chosen_namespace:
             ref = app.ref(manifest.kind, manifest.name)
             raise InvalidInput(
-                f"{ref.id} is for namespace {manifest.namespace}, not for {quoted(flag)}",
+                f"{ref.id} is for namespace {manifest.namespace}, not for {quoted(chosen_namespace)}",
                 hint="leave out -n, or the namespace in the manifest",
             )
     return manifests
 
 
 def read_texts(files: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Yield (name for messages, text) of each file, `-` for stdin; of a directory all manifests, sorted by name.
+    """Yield the name, for messages, and the text of each file. Raises `InvalidInput`.
 
-    A directory for kustomize or Helm is built by its program. Raises `InvalidInput`.
+    `-` means stdin. A directory means its manifests, sorted by name, or the output of kustomize or Helm if it has their
+    file.
     """
     for file in files:
         if file == "-":
-            yield "stdin", _decoded("stdin", sys.stdin.buffer.read(LARGEST + 1) if sys.stdin is not None else b"")
+            yield (
+                "stdin",
+                _decoded("stdin", sys.stdin.buffer.read(MAX_FILE_BYTES + 1) if sys.stdin is not None else b""),
+            )
             continue
         path = Path(file)
         try:
@@ -141,10 +149,10 @@ def read_texts(files: Iterable[str]) -> Iterator[tuple[str, str]]:
                 continue
             else:
                 paths = _manifests_in(path)
-            for each in paths:
-                with each.open("rb") as opened:
-                    data = opened.read(LARGEST + 1)
-                yield str(each), _decoded(str(each), data)
+            for manifest_path in paths:
+                with manifest_path.open("rb") as opened:
+                    data = opened.read(MAX_FILE_BYTES + 1)
+                yield str(manifest_path), _decoded(str(manifest_path), data)
         except (OSError, ValueError) as error:
             reason = error.strerror if isinstance(error, OSError) else str(error)
             raise InvalidInput(f"cannot read {file!r}: {reason}") from error
@@ -157,43 +165,45 @@ _BUILDERS: Final = {
     "Kustomization": _KUSTOMIZE,
     "Chart.yaml": (("helm", "template"),),
 }
-"""File of a directory → the commands that print its manifests, of which the first installed one is used."""
+"""The files that mark a directory as source, each with the commands that can build it. The first installed is used."""
 
 
 def _build(directory: str, commands: Iterable[tuple[str, str]]) -> bytes:
-    """Return the manifests that a directory is the source of."""
+    """Return the manifests that kustomize or Helm builds from a directory. Raises `InvalidInput`."""
     import re
     import shutil
     import subprocess
 
     for program, verb in commands:
-        if found := shutil.which(program):
-            done = subprocess.run([found, verb, directory], capture_output=True, check=False)  # noqa: S603
-            if done.returncode:
-                said = done.stderr.decode(errors="replace").strip()
-                why = re.sub(r'(?s)^.*?\berr="(.*)"$|^[Ee]rror: ', r"\1", said)
-                raise InvalidInput(f"{program} {verb} {directory}: {one_line(why)}")
-            return done.stdout
+        if program_path := shutil.which(program):
+            result = subprocess.run([program_path, verb, directory], capture_output=True, check=False)  # noqa: S603
+            if result.returncode:
+                stderr = result.stderr.decode(errors="replace").strip()
+                # Keep only the reason: the value of `err="…"` in a log line, or what follows "error: ".
+                reason = re.sub(r'(?s)^.*?\berr="(.*)"$|^[Ee]rror: ', r"\1", stderr)
+                raise InvalidInput(f"{program} {verb} {directory}: {one_line(reason)}")
+            return result.stdout
     names = " or ".join(program for program, _ in commands)
     raise InvalidInput(f"{directory!r} must be built by {names}, which is not on the PATH: install it")
 
 
 def _manifests_in(directory: Path) -> list[Path]:
-    found = sorted(each for each in directory.iterdir() if each.suffix in SUFFIXES and each.is_file())
-    if not found:
-        below = next((each.parent for each in directory.rglob("*.yaml")), None)
+    """Return the manifest files directly in a directory, sorted. Raises `InvalidInput` if there are none."""
+    files = sorted(path for path in directory.iterdir() if path.suffix in SUFFIXES and path.is_file())
+    if not files:
+        subfolder = next((path.parent for path in directory.rglob("*.yaml")), None)
         hint = "names of manifests end in .yaml, .yml or .json"
         raise InvalidInput(
             f"directory {str(directory)!r} has no manifests",
-            hint=hint if below is None else f"folders inside it are not read: name one, such as {below}",
+            hint=hint if subfolder is None else f"folders inside it are not read: name one, such as {subfolder}",
         )
-    return found
+    return files
 
 
 def _decoded(source: str, data: bytes) -> str:
     """Return a manifest's text: UTF-8, or UTF-16 with a byte order mark, as PowerShell writes kubectl's output."""
-    if len(data) > LARGEST:
-        raise InvalidInput(f"{source}: is larger than {LARGEST >> 20} MiB: split it into several files")
+    if len(data) > MAX_FILE_BYTES:
+        raise InvalidInput(f"{source}: is larger than {MAX_FILE_BYTES >> 20} MiB: split it into several files")
     is_utf16 = data.startswith((codecs.BOM_UTF16_BE, codecs.BOM_UTF16_LE))
     try:
         return data.decode("utf-16" if is_utf16 else "utf-8-sig")

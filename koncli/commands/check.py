@@ -1,4 +1,8 @@
-"""`koncli check`: finds what can never finish in manifests, without running anything."""
+"""`koncli check`: finds what can never finish in manifests, without running anything.
+
+A *finding* is such a mistake, and fails the command. A *warning* is only printed. The searches are in
+`konductor_core/check`.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,7 @@ if TYPE_CHECKING:
     from konductor_core.check.documents import Document
 
 EXIT_CODES: Final = {"never": 6, "unknown": 4}
+"""The exit code for each answer of a report that has findings."""
 _NO_MANIFEST: Final = "the input has no manifest: see whether the command that renders it has failed"
 
 
@@ -62,9 +67,9 @@ def check(app: App, paths: tuple[str, ...], files: tuple[str, ...], *, strict: b
 
 
 def examine(documents: list[Document], namespace: str | None = None, *, is_whole: bool = False) -> CheckReport:
-    """Return what the webhook would refuse of these documents, or else what can never finish; and all warnings.
+    """Return the report on these documents. If a cluster would refuse some, it has only those refusals, and warnings.
 
-    `namespace` is that of `-n`, and `is_whole` is `--strict`.
+    `namespace` is the value of `-n`, and `is_whole` that of `--strict`.
     """
     from dataclasses import replace
 

@@ -15,6 +15,6 @@ SHELLS = ("bash", "zsh", "fish")
 @click.argument("shell", type=click.Choice(SHELLS))
 def completion(shell: str) -> None:
     """Print the completion script of a shell, to source in its start-up file."""
-    made = {"bash": shell_completion.BashComplete, "zsh": shell_completion.ZshComplete}
-    script = made.get(shell, shell_completion.FishComplete)
-    write(script(click.Command("koncli"), {}, "koncli", "_KONCLI_COMPLETE").source())
+    classes = {"bash": shell_completion.BashComplete, "zsh": shell_completion.ZshComplete}
+    completion_class = classes.get(shell, shell_completion.FishComplete)
+    write(completion_class(click.Command("koncli"), {}, "koncli", "_KONCLI_COMPLETE").source())

@@ -1,4 +1,7 @@
-"""`koncli events`: past events of objects, oldest first, in UTC; with -f also new ones."""
+"""`koncli events`: prints the events that Redis keeps for each object, oldest first, and with `-f` new ones too.
+
+A *target* is what an argument names: one object, or, with an empty name, all objects of a kind.
+"""
 
 from __future__ import annotations
 
@@ -46,32 +49,36 @@ def events(app: App, objects: tuple[str, ...], *, follow: bool, limit: int, time
     )
 
 
-def _sorted(found: Iterable[ObjectEvent]) -> list[ObjectEvent]:
-    return sorted(found, key=lambda each: each.event.order)
+def _sorted(entries: Iterable[ObjectEvent]) -> list[ObjectEvent]:
+    return sorted(entries, key=lambda entry: entry.event.order)
 
 
 class _Reader:
-    """Reads the events of objects, each event once."""
+    """Reads the events of objects. It remembers where it stopped, so each read returns only new events."""
 
     def __init__(self, app: App, limit: int) -> None:
         self._app = app
         self._limit = limit
         self._last: dict[ObjectRef, str] = {}
+        """The ID of the last event that was read of each object."""
 
     def read(self, ref: ObjectRef, target: ObjectRef) -> list[ObjectEvent]:
-        """Return the new events of an object. Raises `NotFound` if `target` names it, and it never existed."""
+        """Return an object's new events. Raises `NotFound` if `target` names the object, and it has never existed.
+
+        The first read returns the newest `limit` events. Later reads return all events since, in pages of `limit`.
+        """
         handle = self._app.handle(ref, whole=True)
-        found: list[ObjectEvent] = []
+        entries: list[ObjectEvent] = []
         while True:
-            last = self._last.get(ref)
-            new = handle.events(limit=self._limit, since_id=last)
-            found += [ObjectEvent(ref._replace(key=event.key or ref.key), event) for event in new]
-            if new:
-                self._last[ref] = new[-1].id
-            elif last is None and target.name:
-                handle.status()
-            if last is None or len(new) < self._limit:
-                return found
+            last_id = self._last.get(ref)
+            page = handle.events(limit=self._limit, since_id=last_id)
+            entries += [ObjectEvent(ref._replace(key=event.key or ref.key), event) for event in page]
+            if page:
+                self._last[ref] = page[-1].id
+            elif last_id is None and target.name:
+                handle.status()  # no events at all: raises NotFound if the name is wrong
+            if last_id is None or len(page) < self._limit:
+                return entries
 
 
 def _follow(app: App, targets: Sequence[ObjectRef], reader: _Reader, timeout: str | None) -> None:
@@ -105,16 +112,17 @@ def _follow(app: App, targets: Sequence[ObjectRef], reader: _Reader, timeout: st
             return
 
 
-def _line(each: ObjectEvent) -> str:
-    """`2026-01-02T03:04:05.678Z  semaphore/x  granted  holder=a permits=2 token=17… until=…`."""
-    ref, event = each
+def _line(entry: ObjectEvent) -> str:
+    """Return an event as a line, such as `2026-01-02T03:04:05.678Z  semaphore/x  granted  holder=a permits=2`."""
+    ref, event = entry
     facts = [f"holder={event.who}" if event.who else "", *event_facts(ref, event)]
     parts = (rfc3339(event.at_ms), ref.id, event.type, " ".join(filter(None, facts)))
     return unbroken("  ".join(filter(None, parts)))
 
 
-def _document(each: ObjectEvent) -> dict[str, object]:
-    ref, event = each
+def _document(entry: ObjectEvent) -> dict[str, object]:
+    """Return the JSON of an event, without its empty fields."""
+    ref, event = entry
     fields = {
         "at": rfc3339(event.at_ms),
         **ref.to_dict(),

@@ -1,4 +1,4 @@
-"""`koncli exec`: hold permits while a command runs, and end the command before its lease ends."""
+"""The options of `koncli exec`, which holds locks while a command runs. `koncli/execution` does the work."""
 
 from __future__ import annotations
 
@@ -33,11 +33,12 @@ F = TypeVar("F", bound="Callable[..., Any]")
 
 
 def _held_option(kind: Kind, metavar: str, text: str) -> Callable[[F], F]:
-    """Return the option that names an object of the kind, and the amount to hold."""
+    """Return the option, such as `--semaphore api=2`, that names a lock of this kind and the amount to hold."""
 
     def parse(value: str, what: str) -> tuple[str, int]:
         name, amount = split_amount(kind, value)
-        split_key(name, what)  # so that errors name the option
+        # `read_amount` checks the value too, but only these errors name the option (`what`).
+        split_key(name, what)
         if amount is not None and "/" not in name:
             amount_of(kind, amount, what)
         return read_amount(f"{kind.key}/{value}")
@@ -66,6 +67,7 @@ def _amounts(held: list[tuple[str, int]]) -> dict[str, int]:
 
 
 def _exit_code(value: str, what: str) -> int:
+    """Return the number of an exit code. Raises `InvalidInput` unless the text is a number from 0 to 255."""
     return check_count(int(value) if value.isdigit() and len(value) < 9 else 256, what, 0, 255)
 
 
@@ -135,5 +137,5 @@ def exec_(app: App, /, **options: Any) -> None:  # noqa: ANN401 - the arguments 
     """
     from koncli.execution.run import run_holding
 
-    held = [each for kind in LEASED for each in options.pop(f"{kind.key}_held")]
+    held = [amount for kind in LEASED for amount in options.pop(f"{kind.key}_held")]
     run_holding(app, _amounts(held), **options)

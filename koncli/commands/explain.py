@@ -1,4 +1,9 @@
-"""`koncli explain`: the causes of waits, what they block and their remedies; then the waits themselves."""
+"""`koncli explain`: reads a namespace, and prints why its pods and programs wait.
+
+`konductor_core/explain/live` makes the diagnosis. That is an `Explanation` for one *subject* (an object, workload, pod
+or holder), and an `Overview` for a whole namespace. Both begin with the root *causes*, each printed as a *card*: a few
+labelled lines with the cause, what it blocks, and its remedies. The waits themselves follow.
+"""
 
 from __future__ import annotations
 
@@ -25,16 +30,17 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.overview import Overview, Stuck
 
 CAUSES_SHOWN = 5
+"""How many causes are printed without `-o wide`."""
 
 
 class Subject(Checked):
-    """An object as KIND/NAME, a pod or a holder; completes from all of them."""
+    """The click type of the argument: an object as KIND/NAME, a pod or a holder."""
 
     def __init__(self) -> None:
         super().__init__("subject", lambda value, _what: check_holder(value, "KIND/NAME, POD or HOLDER"))
 
     def complete(self, app: App, _incomplete: str) -> Iterable[str]:
-        """Return the objects, pods and holders of the namespace."""
+        """Return the objects, pods and holders of the namespace, for the shell's completion."""
         from konductor_core.explain.live.explanation import explainable
         from konductor_core.flows.reading.namespace_snapshots import read_namespace_snapshot
 
@@ -55,19 +61,19 @@ def explain(app: App, subject: str | None) -> None:
     barrier or through several processes of a pod. A deadlock does not change the exit code: with -o json, see
     `deadlock` and `certain`.
     """
-    events = f"kubectl -n {app.settings.namespace} get events --field-selector source={CONTROLLER}"
-    app.without_redis = f"Events say what unscheduled pods wait for: {events}"
+    events_command = f"kubectl -n {app.settings.namespace} get events --field-selector source={CONTROLLER}"
+    app.without_redis = f"Events say what unscheduled pods wait for: {events_command}"
     try:
-        found = _explain(app, subject)
+        diagnosis = _explain(app, subject)
     except Unavailable:
         if (from_events := _without_secret(app, subject)) is None:
             raise
-        found = from_events
-    _show(app, found)
+        diagnosis = from_events
+    _show(app, diagnosis)
 
 
 def _explain(app: App, subject: str | None) -> Explanation | Overview:
-    """Ask Redis. Only the cluster knows the pods and workloads that have never used Konductor."""
+    """Return the diagnosis from the data in Redis. Raises `NotFound` for an unknown subject, and `Unavailable`."""
     from koncli.cluster.awaited_pods import PodReader
     from koncli.cluster.workloads import is_workload
     from konductor_core.explain.live import explanation, overview
@@ -80,15 +86,20 @@ def _explain(app: App, subject: str | None) -> Explanation | Overview:
     try:
         return explanation.explain(snapshot, subject)
     except NotFound:
-        if snapshot.missing_controller:  # then the waits of a workload are unknown
+        if snapshot.missing_controller:  # without a controller's notes, a workload that waits would look idle
             raise
+        # Redis knows nothing of a workload that has never used Konductor, so ask Kubernetes whether it exists.
         if app.cluster and app.cluster.has_redis and is_workload(app.cluster, client.namespace, subject):
             return explanation.explain_idle(subject, snapshot.namespace, snapshot.notes.now_ms)
         raise
 
 
 def _without_secret(app: App, subject: str | None) -> Explanation | Overview | None:
-    """Explain from Events. A namespace gets its connection with its first pod, which the webhook may prevent."""
+    """Return a diagnosis from Kubernetes' Events, for a namespace whose pods the webhook refuses. Otherwise None.
+
+    A namespace gets the Secret with its Redis connection only with its first pod. If the webhook refuses that pod,
+    koncli cannot reach Redis, and only the workload's Events say why.
+    """
     from koncli.cluster.workloads import refused_by_webhook
     from konductor_core.explain.live import explanation, overview
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
@@ -106,67 +117,75 @@ def _show(app: App, result: Explanation | Overview) -> None:
     from koncli.output.commands import with_options
     from konductor_core.explain.live.overview import Overview
 
-    found = replace(result, causes=with_options(result.causes, app.flags))
-    if isinstance(found, Overview):
-        names = [_name(each) for each in found.stuck]
-        app.out.show(found.to_dict, lambda: _overview(app, found), names, empty=_nothing(found))
+    diagnosis = replace(result, causes=with_options(result.causes, app.flags))
+    if isinstance(diagnosis, Overview):
+        names = [_name(stuck) for stuck in diagnosis.stuck]
+        app.out.show(diagnosis.to_dict, lambda: _overview(app, diagnosis), names, empty=_nothing(diagnosis))
     else:
-        app.out.show(found.to_dict, lambda: _text(app, found), [found.subject])
+        app.out.show(diagnosis.to_dict, lambda: _text(app, diagnosis), [diagnosis.subject])
 
 
 def _name(stuck: Stuck) -> str:
-    """Return the name under which an object is explained: that of a shared namespace begins with it."""
+    """Return the name that `koncli explain` takes for an object. For another namespace's lock, it includes that."""
     return f"{stuck.namespace}/{stuck.object}" if stuck.namespace else stuck.object
 
 
-def _overview(app: App, found: Overview) -> str:
-    """Return the causes, then a line for each object that is waited for, and one for all superseded work."""
+def _overview(app: App, overview: Overview) -> str:
+    """Return the text of an overview: the causes, a line for each awaited object, and grey lines for what is over.
+
+    Work is *superseded* if a mutex's `onConflict` has ended it in favour of other work, which needs no repair.
+    """
     from konductor_core.explain.live.past_failures import describe_past_failures
     from konductor_core.explain.live.sentences import superseded
 
-    lines = [unbroken(each.text) for each in found.stuck if not each.deadlock]
-    if (found.superseded or found.past_failures) and not found.stuck and not found.causes:
-        lines.append(_nothing(found))
-    if found.past_failures:
-        lines.append(app.out.paint(unbroken(describe_past_failures(found.past_failures)), GREY))
-    if found.superseded:
-        lines.append(app.out.paint(unbroken(superseded(found.superseded)), GREY))
-    return _page(app, found, lines)
+    # A deadlock has a card of its own.
+    lines = [unbroken(stuck.text) for stuck in overview.stuck if not stuck.deadlock]
+    if (overview.superseded or overview.past_failures) and not overview.stuck and not overview.causes:
+        lines.append(_nothing(overview))
+    if overview.past_failures:
+        lines.append(app.out.paint(unbroken(describe_past_failures(overview.past_failures)), GREY))
+    if overview.superseded:
+        lines.append(app.out.paint(unbroken(superseded(overview.superseded)), GREY))
+    return _page(app, overview, lines)
 
 
-def _nothing(found: Overview) -> str:
-    return f"nothing waits in namespace {found.namespace}"
+def _nothing(overview: Overview) -> str:
+    return f"nothing waits in namespace {overview.namespace}"
 
 
-def _text(app: App, found: Explanation) -> str:
-    """Return the causes, then the chain of waits, each below what it blocks."""
-    return _page(app, found, ["  " * link.depth + unbroken(link.text) for link in found.chain])
+def _text(app: App, explanation: Explanation) -> str:
+    """Return the text of an explanation: the causes, and then each wait indented below what it blocks."""
+    return _page(app, explanation, ["  " * link.depth + unbroken(link.text) for link in explanation.chain])
 
 
-def _page(app: App, found: Explanation | Overview, details: list[str]) -> str:
+def _page(app: App, diagnosis: Explanation | Overview, details: list[str]) -> str:
+    """Return the cards of the causes, the `details` that no card repeats, and notes on what is left out."""
     from konductor_core.explain.live.causes import without_repeats
 
-    is_whole = app.out.mode == "wide"
-    shown = found.causes if is_whole else found.causes[:CAUSES_SHOWN]
-    cards = without_repeats(cause.rows(found.now_ms, is_whole=is_whole) for cause in shown)
+    is_wide = app.out.mode == "wide"
+    shown = diagnosis.causes if is_wide else diagnosis.causes[:CAUSES_SHOWN]
+    cards = without_repeats(cause.rows(diagnosis.now_ms, is_whole=is_wide) for cause in shown)
     blocks = [_card(app, cause, rows) for cause, rows in zip(shown, cards, strict=True)]
-    told = {unbroken(cause.text) for cause in shown}
-    details = [line for line in details if line.strip() not in told]
-    notes = [f"{found.unread} more objects of the namespace were not read"] if found.unread else []
-    if note := _left_out(found, shown, is_whole=is_whole):
+    cause_texts = {unbroken(cause.text) for cause in shown}
+    details = [line for line in details if line.strip() not in cause_texts]
+    notes = [f"{diagnosis.unread} more objects of the namespace were not read"] if diagnosis.unread else []
+    if note := _left_out(diagnosis, shown, is_whole=is_wide):
         notes.append(note)
     return "\n\n".join("\n".join(lines) for lines in (*blocks, details, notes) if lines)
 
 
-def _left_out(found: Explanation | Overview, shown: tuple[Cause, ...], *, is_whole: bool) -> str:
-    """Return how many causes the page leaves out, and how to see them or further remedies; nothing if it has all."""
+def _left_out(diagnosis: Explanation | Overview, shown: tuple[Cause, ...], *, is_whole: bool) -> str:
+    """Return a note on how many causes are not shown, and how to see them or more remedies. "" if all is shown.
+
+    `is_whole` is `-o wide`. Even that lacks the `omitted_causes`, which exceed the limit of a diagnosis.
+    """
     if is_whole:
         how = "name a workload or a resource to see its causes"
-    elif found.omitted_causes:
-        how = f"-o wide shows {len(found.causes)} causes with all their remedies"
+    elif diagnosis.omitted_causes:
+        how = f"-o wide shows {len(diagnosis.causes)} causes with all their remedies"
     else:
         how = "-o wide shows all causes and remedies"
-    hidden = len(found.causes) + found.omitted_causes - len(shown)
+    hidden = len(diagnosis.causes) + diagnosis.omitted_causes - len(shown)
     if hidden:
         return f"{hidden} more {'cause is' if hidden == 1 else 'causes are'} not shown; {how}"
     has_more_remedies = not is_whole and any(cause.remedies[2:] for cause in shown)
@@ -174,6 +193,7 @@ def _left_out(found: Explanation | Overview, shown: tuple[Cause, ...], *, is_who
 
 
 def _card(app: App, cause: Cause, rows: list[tuple[str, str]]) -> list[str]:
+    """Return a cause's lines. The first is red if the user must act, else yellow. A past cause is all grey."""
     lines = [f"{label:<8} {unbroken(text)}" for label, text in rows]
     if cause.is_over:
         return [app.out.paint(line, GREY) for line in lines]

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from koncli.app import App
 
 EVERYTHING = ((), ("all",), ("konductor",))
-"""The words for the objects of all kinds, as in `kubectl get konductor`."""
+"""The arguments that mean the objects of all kinds: none, `all`, or `konductor` as in `kubectl get konductor`."""
 
 
 @click.command("get", cls=Command, example="koncli get barriers,semaphores -l pipeline=etl-demo")
@@ -32,20 +32,21 @@ def get(app: App, objects: tuple[str, ...], selector: str | None, *, keys: bool,
     """
     targets = parse_targets(() if objects in EVERYTHING else objects, app.settings.namespace)
     if all_namespaces:
-        if any(each.name for each in targets):
+        if any(target.name for target in targets):
             raise InvalidInput("a name is that of one namespace", hint="leave out the name, or use -n in place of -A")
-        targets = [each._replace(namespace=name) for name in _namespaces(app) for each in targets]
+        targets = [target._replace(namespace=name) for name in _namespaces(app) for target in targets]
     show(app, targets, selector, keys=keys, all_namespaces=all_namespaces)
 
 
 def _namespaces(app: App) -> list[str]:
+    """Return the namespaces for `-A`. Raises `Unavailable` if the user may not list them."""
     from koncli.cluster.namespaces import list_namespaces
 
-    found = list_namespaces(app.find_cluster(), app.settings)
-    if found is None:
+    namespaces = list_namespaces(app.find_cluster(), app.settings)
+    if namespaces is None:
         hint = "name one with -n; kubectl get konductor -A needs no rights in Redis"
         raise Unavailable("this user may not list the namespaces", hint=hint)
-    return found
+    return namespaces
 
 
 @click.command("status", cls=Command, example="koncli status barrier extract-complete")

@@ -12,9 +12,10 @@ from koncli.arguments.usage import Command
 @click.pass_context
 def help_(ctx: click.Context, words: tuple[str, ...]) -> None:
     """Show the help of a command, as -h and --help do."""
-    page, rest = ctx.find_root(), list(words)
-    while rest and isinstance(page.command, click.Group):
-        name, command, rest = page.command.resolve_command(page, rest)
+    # Walk down the command tree, one word at a time, as click would for `koncli mutex lock --help`.
+    context, remaining_words = ctx.find_root(), list(words)
+    while remaining_words and isinstance(context.command, click.Group):
+        name, command, remaining_words = context.command.resolve_command(context, remaining_words)
         if command is not None:
-            page = click.Context(command, parent=page, info_name=name)
-    click.echo(page.get_help())
+            context = click.Context(command, parent=context, info_name=name)
+    click.echo(context.get_help())

@@ -1,4 +1,4 @@
-"""`koncli history`: one row for each lease of an object, and how busy the object was."""
+"""`koncli history`: one row for each past lease (one grant to one holder) of a lock, and how busy the lock was."""
 
 from __future__ import annotations
 
@@ -49,55 +49,58 @@ def history(app: App, words: tuple[str, ...], since: str | None) -> None:
         raise InvalidInput(f"{ref.id} has no leases", hint=f"its past is in: koncli events {ref.id} -n {ref.namespace}")
     span_ms = None if since is None else to_ms(since)
     try:
-        past = app.client(ref.namespace, whole=True).driver.run(read_lease_history(ref, span_ms))
+        lease_history = app.client(ref.namespace, whole=True).driver.run(read_lease_history(ref, span_ms))
     except NotFound as error:
         error.hint = f"a history ends with its object; list the objects: koncli get -n {ref.namespace}"
         raise
-    holders = dict.fromkeys(lease.holder for lease in past.leases)
-    app.out.show(lambda: _document(past), lambda: _text(app, past), holders)
+    holders = dict.fromkeys(lease.holder for lease in lease_history.leases)
+    app.out.show(lambda: _document(lease_history), lambda: _text(app, lease_history), holders)
 
 
-def _text(app: App, past: LeaseHistory) -> str:
+def _text(app: App, lease_history: LeaseHistory) -> str:
+    """Return the table of leases, without the columns that are empty in every row, and the summary below it."""
     rows = []
-    for lease in past.leases:
-        row = cells(past, lease)
+    for lease in lease_history.leases:
+        row = cells(lease_history, lease)
         if app.out.wide:
-            row |= {"TOKEN": str(lease.token or ""), "PODS": ",".join(past.work_of(lease).pods)}
+            row |= {"TOKEN": str(lease.token or ""), "PODS": ",".join(lease_history.work_of(lease).pods)}
         rows.append(row)
-    table = f"no leases of {past.ref.id} since {date_time(past.start_ms)} UTC"
+    table = f"no leases of {lease_history.ref.id} since {date_time(lease_history.start_ms)} UTC"
     if rows:
         headers = [header for header in rows[0] if any(row[header] for row in rows)]
         table = app.out.table(headers, ([row[header] or "-" for header in headers] for row in rows))
-    return f"{table}\n\n{app.out.fields(summary(past))}".rstrip()
+    return f"{table}\n\n{app.out.fields(summary(lease_history))}".rstrip()
 
 
-def _document(past: LeaseHistory) -> dict[str, object]:
+def _document(lease_history: LeaseHistory) -> dict[str, object]:
+    """Return the output for `-o json` and `-o yaml`."""
     return {
-        **past.ref.to_dict(),
-        "since": rfc3339(past.start_ms),
-        "observedAt": rfc3339(past.now_ms),
-        "cutOff": past.is_cut,
-        "leases": [_lease(past, lease) for lease in past.leases],
-        "waited": _spread(past.waited),
-        "held": _spread(past.held),
-        "full": {"share": round(past.full_share, 4), "since": rfc3339(past.measured_ms)},
+        **lease_history.ref.to_dict(),
+        "since": rfc3339(lease_history.start_ms),
+        "observedAt": rfc3339(lease_history.now_ms),
+        "cutOff": lease_history.is_cut,
+        "leases": [_lease(lease_history, lease) for lease in lease_history.leases],
+        "waited": _spread(lease_history.waited),
+        "held": _spread(lease_history.held),
+        "full": {"share": round(lease_history.full_share, 4), "since": rfc3339(lease_history.measured_ms)},
     }
 
 
-def _lease(past: LeaseHistory, lease: PastLease) -> dict[str, object]:
-    result = past.result_of(lease)
+def _lease(lease_history: LeaseHistory, lease: PastLease) -> dict[str, object]:
+    """Return the JSON of one lease, without its empty fields."""
+    result = lease_history.result_of(lease)
     fields = {
         "holder": lease.holder,
-        **past.work_of(lease)._asdict(),
+        **lease_history.work_of(lease)._asdict(),  # the holder's pods, Jobs and run
         "key": lease.key,
         "slots": list(lease.slots),
-        "permits": lease.permits if past.ref.kind == Kind.SEMAPHORE else None,
-        "mode": mode(past, lease),
+        "permits": lease.permits if lease_history.ref.kind == Kind.SEMAPHORE else None,
+        "mode": mode(lease_history, lease),
         "token": lease.token,
         "grantedAt": lease.granted_ms and rfc3339(lease.granted_ms),
         "endedAt": lease.ended_ms and rfc3339(lease.ended_ms),
         "waitedMs": lease.waited_ms,
-        "heldMs": past.held_so_far(lease),
+        "heldMs": lease_history.held_so_far(lease),
         "outcome": lease.outcome,
         "detail": lease.detail,
         "result": result.state,
@@ -110,6 +113,7 @@ def _lease(past: LeaseHistory, lease: PastLease) -> dict[str, object]:
 
 
 def _spread(spread: Percentiles | None) -> dict[str, int]:
+    """Return the JSON of the median and the 95th percentile of a time."""
     if spread is None:
         return {"leases": 0}
     return {"leases": spread.leases, "medianMs": spread.median_ms, "p95Ms": spread.p95_ms}

@@ -46,6 +46,7 @@ def _is_terminal(app: App) -> bool:
 
 
 def _print_once(app: App) -> None:
+    """Read the namespace once, and print the screen's tables in full, or their data as JSON or YAML."""
     import time
 
     from koncli.screen.board import Board
@@ -63,9 +64,10 @@ def _print_once(app: App) -> None:
 
 
 def _document(frame: Frame) -> Document:
+    """Return the output for `-o json` and `-o yaml`, which has the oldest event first."""
     return {
         "namespace": frame.namespace,
         "causes": [cause.to_dict() for cause in frame.causes],
         "objects": [seen.status.to_dict() for seen in frame.objects],
-        "events": [{**each.ref.to_dict(), **each.event.to_dict()} for each in reversed(frame.events)],
+        "events": [{**entry.ref.to_dict(), **entry.event.to_dict()} for entry in reversed(frame.events)],
     }

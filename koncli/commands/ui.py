@@ -31,12 +31,12 @@ def ui(app: App, what: str | None, *, port: int, no_browser: bool) -> None:
 
     It runs until Ctrl-C, listens on this machine only, and shows what your Redis user may read. It changes nothing.
     """
-    with packages():
+    with packages():  # a missing optional package becomes an error that says what to install
         from koncli.ui.links import url
         from koncli.ui.server import serve
         from koncli.ui.source import AppSource
 
     source = AppSource(app)
-    app.client(whole=True).objects()  # a failure is reported here, with the retries of every command
+    app.client(whole=True).objects()  # try Redis first, so that a failure ends the command with the usual error
     path = url(source.namespace, what or "")
     asyncio.run(serve(source, path, port, message, opens=not no_browser))
