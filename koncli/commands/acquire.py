@@ -80,8 +80,11 @@ def acquire(
             .as_pod()
             .acquire_all(wanted, timeout=app.limit(timeout, wait=wait), **holder_arguments, **options)
         )
-    granted = [(app.ref(*leased_object(lease.ref)), lease) for lease in leases]
-    _show(app, [(ref, grant_shown(ref, lease, "acquired")) for ref, lease in granted])
+    results = []
+    for lease in leases:
+        ref = app.ref(*leased_object(lease.ref))
+        results.append((ref, grant_shown(ref, lease, "acquired")))
+    _show(app, results)
 
 
 @click.command("renew", cls=Command, example="koncli renew semaphore/load-concurrency mutex/index --ttl 30m")
@@ -92,12 +95,12 @@ def acquire(
 def renew(app: App, objects: tuple[tuple[Kind, str, str], ...], ttl: str | None, holder: str | None) -> None:
     """Renew several leases: each ends one TTL from now. Exit 6 if one is lost, after renewing the others."""
 
-    def one(ref: ObjectRef) -> Shown:
+    def renew_one(ref: ObjectRef) -> Shown:
         with acting(app, ref, holder) as holder_name:
             lease = app.permits(ref).renew(holder=holder_name, ttl=ttl)
         return grant_shown(ref, lease, "renewed")
 
-    _each(app, objects, one)
+    _each(app, objects, renew_one)
 
 
 @click.command(
@@ -113,23 +116,24 @@ def release(app: App, objects: tuple[tuple[Kind, str, str], ...], holder: str | 
     The others are released in any case. Use --ignore-not-held in a cleanup that may run twice.
     """
 
-    def one(ref: ObjectRef) -> Shown:
+    def release_one(ref: ObjectRef) -> Shown:
         with acting(app, ref, holder) as holder_name:
             outcome = release_lease(app, ref, holder_name, ignore_not_held=ignore_not_held)
             return release_shown(ref, holder=holder_name, outcome=outcome, ignore_not_held=ignore_not_held)
 
-    _each(app, objects, one)
+    _each(app, objects, release_one)
 
 
 def _each(app: App, objects: Sequence[tuple[Kind, str, str]], act: Callable[[ObjectRef], Shown]) -> None:
     """Call `act` for each object, even after an error, and print the results. Exit with the code of the first error."""
     results: list[tuple[ObjectRef, Shown]] = []
 
-    def one(ref: ObjectRef) -> None:
+    def act_and_record(ref: ObjectRef) -> None:
         results.append((ref, act(ref)))
 
     try:
-        exit_code = for_each(app.out, [partial(one, app.ref(*kind_name_key)) for kind_name_key in objects])
+        refs = [app.ref(kind, name, key) for kind, name, key in objects]
+        exit_code = for_each(app.out, [partial(act_and_record, ref) for ref in refs])
     finally:
         _show(app, results)
     if exit_code:

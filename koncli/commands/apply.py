@@ -53,7 +53,8 @@ def apply(app: App, files: tuple[str, ...]) -> None:
 
     def define(manifest: Manifest) -> None:
         ref = app.ref(manifest.kind, manifest.name, namespace=manifest.namespace)
-        results.append((ref, app.handle(ref).define_spec(manifest.spec, labels=manifest.labels).action))
+        defined = app.handle(ref).define_spec(manifest.spec, labels=manifest.labels)
+        results.append((ref, defined.action))
 
     actions = [partial(define, manifest) for manifest in load(app, files)]
     try:
@@ -79,7 +80,8 @@ def delete(
     manifests = load(app, files) if files else []
     chosen = [app.ref(manifest.kind, manifest.name, namespace=manifest.namespace) for manifest in manifests]
     matches = parse_selector(selector)
-    for target in parse_targets(objects, app.settings.namespace) if objects else []:
+    targets = parse_targets(objects, app.settings.namespace) if objects else []
+    for target in targets:
         if target.name:
             chosen.append(app.handle(target).resolve())
         elif selector is None:
@@ -135,27 +137,35 @@ def read_texts(files: Iterable[str]) -> Iterator[tuple[str, str]]:
     """
     for file in files:
         if file == "-":
-            yield (
-                "stdin",
-                _decoded("stdin", sys.stdin.buffer.read(MAX_FILE_BYTES + 1) if sys.stdin is not None else b""),
-            )
+            # One byte more than the limit shows that the input is too large, without reading all of it.
+            data = sys.stdin.buffer.read(MAX_FILE_BYTES + 1) if sys.stdin is not None else b""
+            yield "stdin", _decoded("stdin", data)
             continue
-        path = Path(file)
         try:
-            if not path.is_dir():
-                paths = [path]
-            elif builders := next((commands for name, commands in _BUILDERS.items() if (path / name).is_file()), None):
-                yield file, _decoded(file, _build(file, builders))
-                continue
-            else:
-                paths = _manifests_in(path)
-            for manifest_path in paths:
-                with manifest_path.open("rb") as opened:
-                    data = opened.read(MAX_FILE_BYTES + 1)
-                yield str(manifest_path), _decoded(str(manifest_path), data)
+            yield from _read_path(file)
         except (OSError, ValueError) as error:
             reason = error.strerror if isinstance(error, OSError) else str(error)
             raise InvalidInput(f"cannot read {file!r}: {reason}") from error
+
+
+def _read_path(file: str) -> Iterator[tuple[str, str]]:
+    """Yield what `read_texts` does, for one file or directory."""
+    path = Path(file)
+    if not path.is_dir():
+        yield _read_file(path)
+        return
+    for marker, commands in _BUILDERS.items():
+        if (path / marker).is_file():
+            yield file, _decoded(file, _build(file, commands))
+            return
+    for manifest_path in _manifests_in(path):
+        yield _read_file(manifest_path)
+
+
+def _read_file(path: Path) -> tuple[str, str]:
+    with path.open("rb") as opened:
+        data = opened.read(MAX_FILE_BYTES + 1)
+    return str(path), _decoded(str(path), data)
 
 
 _KUSTOMIZE: Final = (("kubectl", "kustomize"), ("kustomize", "build"))

@@ -52,16 +52,17 @@ def check(app: App, paths: tuple[str, ...], files: tuple[str, ...], *, strict: b
 
     if not paths and not files:
         raise InvalidInput("no manifests given: name a file, a folder, or - for stdin", hint="see koncli check --help")
-    texts = list(read_texts(paths + files))
+    sources = paths + files
+    texts = list(read_texts(sources))
     documents = [document for source, text in texts for document in split_documents(text, source)]
     if strict and not any(document.body.get("kind") for document in documents):
-        source = texts[0][0] if texts else (paths + files)[0]
-        report = CheckReport((Finding(source, 1, _NO_MANIFEST),))
+        names = [name for name, _ in texts] or sources
+        report = CheckReport((Finding(names[0], 1, _NO_MANIFEST),))
     else:
         report = examine(documents, app.flags.namespace, is_whole=strict)
     for warning in report.warnings:
         message(warning)
-    app.out.show(report.to_dict, lambda: "\n".join(map(str, report.findings)), [report.answer])
+    app.out.show(report.to_dict, lambda: "\n".join(str(finding) for finding in report.findings), [report.answer])
     if report.findings:
         sys.exit(EXIT_CODES[report.answer])
 
@@ -78,10 +79,12 @@ def examine(documents: list[Document], namespace: str | None = None, *, is_whole
     from konductor_core.check.reader import home_of, read_pipeline
     from konductor_core.check.warnings import once_per_cause
 
-    pipeline = read_pipeline(documents, home_of(documents, namespace))
+    default_namespace = home_of(documents, namespace)
+    pipeline = read_pipeline(documents, default_namespace)
     pipeline.is_whole = is_whole
     reviews = reviews_of(documents, pipeline)
     report = CheckReport(tuple(reviews.refusals)) if reviews.refusals else check(pipeline)
     if reviews.findings:
         report = replace(report, findings=tuple(sorted({*report.findings, *reviews.findings})), fine=False)
-    return replace(report, warnings=tuple(dict.fromkeys((*once_per_cause(reviews.warnings), *report.warnings))))
+    warnings = (*once_per_cause(reviews.warnings), *report.warnings)
+    return replace(report, warnings=tuple(dict.fromkeys(warnings)))

@@ -33,18 +33,22 @@ if TYPE_CHECKING:
 @click.pass_obj
 def events(app: App, objects: tuple[str, ...], *, follow: bool, limit: int, timeout: str | None) -> None:
     """Print the events of objects, or of all: grants, releases, expiries, arrivals, openings."""
-    targets = [
-        app.handle(each).resolve() if each.name else each for each in parse_targets(objects, app.settings.namespace)
-    ]
+    targets = parse_targets(objects, app.settings.namespace)
+    # For a keyed object that is named without a key, `resolve` takes the key from `--run`.
+    targets = [app.handle(target).resolve() if target.name else target for target in targets]
     reader = _Reader(app, limit)
     if follow:
         _follow(app, targets, reader, timeout)
         return
-    found = _sorted(each for target in targets for ref in app.find(target) for each in reader.read(ref, target))
+    entries: list[ObjectEvent] = []
+    for target in targets:
+        for ref in app.find(target):
+            entries += reader.read(ref, target)
+    entries = _sorted(entries)
     app.out.show(
-        lambda: [_document(each) for each in found],
-        lambda: "\n".join(_line(each) for each in found),
-        dict.fromkeys(each.ref.id for each in found),
+        lambda: [_document(entry) for entry in entries],
+        lambda: "\n".join(_line(entry) for entry in entries),
+        dict.fromkeys(entry.ref.id for entry in entries),
         empty=f"no events in namespace {app.settings.namespace}",
     )
 
@@ -89,24 +93,27 @@ def _follow(app: App, targets: Sequence[ObjectRef], reader: _Reader, timeout: st
     deadline = None if timeout is None else time.monotonic() + to_ms(timeout) / 1000
     new: list[ObjectEvent] = []
 
-    def target_of(key: tuple[Kind, str]) -> ObjectRef | None:
-        return next((each for each in targets if each.kind is key[0] and each.name in {"", key[1]}), None)
+    def target_of(changed: tuple[Kind, str]) -> ObjectRef | None:
+        """Return the first target that covers an object, if any does."""
+        kind, name = changed
+        return next((target for target in targets if target.kind is kind and target.name in {"", name}), None)
 
-    def read(key: tuple[Kind, str]) -> int:
-        target = target_of(key)
-        ref = target if target and target.name else app.ref(*key)
+    def read(changed: tuple[Kind, str]) -> int:
+        target = target_of(changed)
+        ref = target if target and target.name else app.ref(*changed)  # a named target may have a key
         new.extend(reader.read(ref, target or ref))
-        return -1
+        return -1  # tells the Follower that no change is due without an announcement
 
     follower = Follower(
         app.client(),
         find=lambda: [(Kind(ref.kind), ref.name) for target in targets for ref in app.find(target)],
         read=read,
-        wants=lambda key: target_of(key) is not None,
+        wants=lambda changed: target_of(changed) is not None,
     )
+    # The Follower calls `read` for the objects that Redis announces as changed, and yields several times a second.
     for _ in follower.follow(tell_outage):
-        for each in _sorted(new):
-            app.out.stream(_document(each), _line(each), each.ref.id)
+        for entry in _sorted(new):
+            app.out.stream(_document(entry), _line(entry), entry.ref.id)
         new.clear()
         if deadline is not None and time.monotonic() >= deadline:
             return
@@ -115,24 +122,28 @@ def _follow(app: App, targets: Sequence[ObjectRef], reader: _Reader, timeout: st
 def _line(entry: ObjectEvent) -> str:
     """Return an event as a line, such as `2026-01-02T03:04:05.678Z  semaphore/x  granted  holder=a permits=2`."""
     ref, event = entry
-    facts = [f"holder={event.who}" if event.who else "", *event_facts(ref, event)]
-    parts = (rfc3339(event.at_ms), ref.id, event.type, " ".join(filter(None, facts)))
-    return unbroken("  ".join(filter(None, parts)))
+    facts = event_facts(ref, event)
+    if event.who:
+        facts.insert(0, f"holder={event.who}")
+    parts = (rfc3339(event.at_ms), ref.id, event.type, " ".join(facts))
+    return unbroken("  ".join(part for part in parts if part))
 
 
 def _document(entry: ObjectEvent) -> dict[str, object]:
     """Return the JSON of an event, without its empty fields."""
     ref, event = entry
+    name_field = "pod" if event.type == "waited" else "arrivalName"  # what `event.name` is depends on the type
+    is_rwmutex_lease = ref.kind is Kind.RWMUTEX and event.holder
     fields = {
         "at": rfc3339(event.at_ms),
         **ref.to_dict(),
         "id": event.id,
         "type": event.type,
         "holder": event.holder,
-        "pod" if event.type == "waited" else "arrivalName": event.name,
+        name_field: event.name,
         "token": event.token,
         "permits": event.permits if ref.kind in {Kind.SEMAPHORE, Kind.BARRIER} else None,
-        "mode": mode_of(event.permits) if event.permits and event.holder and ref.kind is Kind.RWMUTEX else None,
+        "mode": mode_of(event.permits) if is_rwmutex_lease and event.permits else None,
         "detail": event.detail,
     }
     return {key: value for key, value in fields.items() if value not in (None, "")}

@@ -68,7 +68,9 @@ def _amounts(held: list[tuple[str, int]]) -> dict[str, int]:
 
 def _exit_code(value: str, what: str) -> int:
     """Return the number of an exit code. Raises `InvalidInput` unless the text is a number from 0 to 255."""
-    return check_count(int(value) if value.isdigit() and len(value) < 9 else 256, what, 0, 255)
+    is_short_number = value.isdigit() and len(value) < 9
+    number = int(value) if is_short_number else 256  # any other text gets the error of a number out of range
+    return check_count(number, what, 0, 255)
 
 
 @click.command(
@@ -137,5 +139,7 @@ def exec_(app: App, /, **options: Any) -> None:  # noqa: ANN401 - the arguments 
     """
     from koncli.execution.run import run_holding
 
-    held = [amount for kind in LEASED for amount in options.pop(f"{kind.key}_held")]
+    held = []
+    for kind in LEASED:
+        held += options.pop(f"{kind.key}_held")  # the values of `_held_option`
     run_holding(app, _amounts(held), **options)

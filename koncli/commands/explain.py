@@ -31,6 +31,8 @@ if TYPE_CHECKING:
 
 CAUSES_SHOWN = 5
 """How many causes are printed without `-o wide`."""
+REMEDIES_SHOWN = 2
+"""How many remedies `Cause.rows` puts on a card without `-o wide`."""
 
 
 class Subject(Checked):
@@ -66,7 +68,8 @@ def explain(app: App, subject: str | None) -> None:
     try:
         diagnosis = _explain(app, subject)
     except Unavailable:
-        if (from_events := _without_secret(app, subject)) is None:
+        from_events = _without_secret(app, subject)
+        if from_events is None:
             raise
         diagnosis = from_events
     _show(app, diagnosis)
@@ -80,7 +83,9 @@ def _explain(app: App, subject: str | None) -> Explanation | Overview:
     from konductor_core.flows.reading.namespace_snapshots import read_with_hosts
 
     client = app.client()
-    snapshot = PodReader(app.cluster).add_pods(client.driver.run(read_with_hosts(client.namespace, subject or "")))
+    # Read the namespace, and the hosts: the other namespaces whose locks it uses. Then add the awaited pods.
+    snapshot = client.driver.run(read_with_hosts(client.namespace, subject or ""))
+    snapshot = PodReader(app.cluster).add_pods(snapshot)
     if subject is None:
         return overview.overview(snapshot)
     try:
@@ -105,9 +110,13 @@ def _without_secret(app: App, subject: str | None) -> Explanation | Overview | N
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 
     namespace = app.settings.namespace
-    if not (app.cluster and app.cluster.lacks_secret and (refused := refused_by_webhook(app.cluster, namespace))):
+    if not (app.cluster and app.cluster.lacks_secret):
         return None
-    snapshot = NamespaceSnapshot(namespace, (), WaitNotes(int(time.time() * 1000), obstacles=refused))  # noqa: TID251 - shown only
+    refusals = refused_by_webhook(app.cluster, namespace)
+    if not refusals:
+        return None
+    now_ms = int(time.time() * 1000)  # noqa: TID251 - the local clock is enough for times that are only shown
+    snapshot = NamespaceSnapshot(namespace, (), WaitNotes(now_ms, obstacles=refusals))
     with suppress(NotFound):
         return overview.overview(snapshot) if subject is None else explanation.explain(snapshot, subject)
     return None
@@ -188,7 +197,7 @@ def _left_out(diagnosis: Explanation | Overview, shown: tuple[Cause, ...], *, is
     hidden = len(diagnosis.causes) + diagnosis.omitted_causes - len(shown)
     if hidden:
         return f"{hidden} more {'cause is' if hidden == 1 else 'causes are'} not shown; {how}"
-    has_more_remedies = not is_whole and any(cause.remedies[2:] for cause in shown)
+    has_more_remedies = not is_whole and any(len(cause.remedies) > REMEDIES_SHOWN for cause in shown)
     return how if has_more_remedies else ""
 
 

@@ -13,7 +13,8 @@ from koncli.arguments.usage import Command
 def help_(ctx: click.Context, words: tuple[str, ...]) -> None:
     """Show the help of a command, as -h and --help do."""
     # Walk down the command tree, one word at a time, as click would for `koncli mutex lock --help`.
-    context, remaining_words = ctx.find_root(), list(words)
+    context = ctx.find_root()
+    remaining_words = list(words)
     while remaining_words and isinstance(context.command, click.Group):
         name, command, remaining_words = context.command.resolve_command(context, remaining_words)
         if command is not None:

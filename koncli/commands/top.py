@@ -30,7 +30,8 @@ def top(app: App, *, once: bool) -> None:
     try:
         from koncli.screen.live import run
     except ModuleNotFoundError as error:
-        if (error.name or "").partition(".")[0] != "rich":
+        missing_package, _, _ = (error.name or "").partition(".")
+        if missing_package != "rich":
             raise
         raise InvalidInput(
             "the live screen needs rich, which is not installed",
@@ -55,10 +56,11 @@ def _print_once(app: App) -> None:
 
     board = Board(app.client(whole=True), app.flags, app.cluster)
     board.follower.read_all()
-    frame, now = board.frame(), time.monotonic()
+    frame = board.frame()
+    now = time.monotonic()
     app.out.show(
         lambda: _document(frame),
-        lambda: plain(page(head(frame, now), sections(frame, now), PLAIN_WIDTH, None)),
+        lambda: plain(page(head(frame, now), sections(frame, now), PLAIN_WIDTH, height=None)),
         [seen.status.ref.id for seen in frame.objects],
     )
 
