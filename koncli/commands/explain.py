@@ -31,8 +31,6 @@ if TYPE_CHECKING:
 
 CAUSES_SHOWN = 5
 """How many causes are printed without `-o wide`."""
-REMEDIES_SHOWN = 2
-"""How many remedies `Cause.rows` puts on a card without `-o wide`."""
 
 
 class Subject(Checked):
@@ -188,6 +186,8 @@ def _left_out(diagnosis: Explanation | Overview, shown: tuple[Cause, ...], *, is
 
     `is_whole` is `-o wide`. Even that lacks the `omitted_causes`, which exceed the limit of a diagnosis.
     """
+    from konductor_core.explain.live.causes import COMMANDS_SHOWN
+
     if is_whole:
         how = "name a workload or a resource to see its causes"
     elif diagnosis.omitted_causes:
@@ -197,7 +197,7 @@ def _left_out(diagnosis: Explanation | Overview, shown: tuple[Cause, ...], *, is
     hidden = len(diagnosis.causes) + diagnosis.omitted_causes - len(shown)
     if hidden:
         return f"{hidden} more {'cause is' if hidden == 1 else 'causes are'} not shown; {how}"
-    has_more_remedies = not is_whole and any(len(cause.remedies) > REMEDIES_SHOWN for cause in shown)
+    has_more_remedies = not is_whole and any(len(cause.remedies) > COMMANDS_SHOWN for cause in shown)
     return how if has_more_remedies else ""
 
 
