@@ -1,1 +1,1 @@
-"""One module for each kind: its command group."""
+"""The command groups `koncli barrier`, `koncli mutex` and so on: one module for each kind of object."""

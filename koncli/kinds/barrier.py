@@ -1,4 +1,8 @@
-"""`koncli barrier`: create, arrive, wait, and the verbs of all kinds."""
+"""`koncli barrier`: create, arrive, wait, fail, reopen, and the verbs of all kinds.
+
+A barrier opens when enough participants have *arrived*, that is, have reported to it. Arrivals with the same *arrival
+ID* count once. A cyclic barrier starts a new *cycle* each time it opens.
+"""
 
 from __future__ import annotations
 
@@ -91,30 +95,30 @@ def arrive(
     wait_for_update: bool,  # noqa: ARG001 - nothing is left to wait for
 ) -> None:
     """Arrive at a barrier. An arrival with an ID that has arrived before succeeds, and does not count again."""
-    who = _arrival_id(app, holder_argument, arrival_id, holder)
+    resolved_id = _arrival_id(app, holder_argument, arrival_id, holder)
     ref = app.target(Kind.BARRIER, name)
     handle = app.client().barrier(**app.named(ref))
     if must_exist:
         handle.status()
     if wait:
         with Waiting(ref.id) as progress:
-            opened = handle.arrive_and_wait(holder=who, timeout=app.limit(timeout), on_progress=progress)
-        fields = {"arrivalId": who, "phase": "Open", "arrived": opened.arrived, "needed": opened.needed}
+            opened = handle.arrive_and_wait(holder=resolved_id, timeout=app.limit(timeout), on_progress=progress)
+        fields = {"arrivalId": resolved_id, "phase": "Open", "arrived": opened.arrived, "needed": opened.needed}
         app.report(ref, f"{ref.id} is {opened.summary}", _with_cycle(fields, opened.cycle))
         return
     with Waiting(ref.id) as progress:
-        arrived = handle.arrive(holder=who, exist_timeout=timeout or "60s", on_progress=progress)
-    phase, name = str(arrived.phase).lower(), arrival_name(app.env, who)
-    text = f"{name or who} arrived at {ref.id}: {arrived.arrived}/{arrived.expected}, {phase}{arrived.remark}"
+        arrival = handle.arrive(holder=resolved_id, exist_timeout=timeout or "60s", on_progress=progress)
+    phase, name = str(arrival.phase).lower(), arrival_name(app.env, resolved_id)
+    text = f"{name or resolved_id} arrived at {ref.id}: {arrival.arrived}/{arrival.expected}, {phase}{arrival.remark}"
     fields = {
-        "arrivalId": who,
+        "arrivalId": resolved_id,
         **({"arrivalName": name} if name else {}),
-        "counted": arrived.counted,
-        "phase": str(arrived.phase),
-        "arrived": arrived.arrived,
-        "expected": arrived.expected,
+        "counted": arrival.counted,
+        "phase": str(arrival.phase),
+        "arrived": arrival.arrived,
+        "expected": arrival.expected,
     }
-    app.report(ref, text, _with_cycle(fields, arrived.cycle))
+    app.report(ref, text, _with_cycle(fields, arrival.cycle))
 
 
 @barrier.command("wait", example="koncli barrier wait extract-complete --timeout=2h")
@@ -163,6 +167,7 @@ def _arrival_id(app: App, argument: str | None, arrival_id: str | None, holder: 
 
 
 def _with_cycle(fields: dict[str, object], cycle: int | None) -> dict[str, object]:
+    """Return the fields of a JSON result, with `cycle` added unless it is None."""
     return fields if cycle is None else {**fields, "cycle": cycle}
 
 

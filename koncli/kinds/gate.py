@@ -1,4 +1,8 @@
-"""`koncli gate`: create, open, close, auto, wait, and the verbs of all kinds."""
+"""`koncli gate`: create, open, close, auto, wait, and the verbs of all kinds.
+
+A gate opens when its conditions are met. `open` and `close` *override* the conditions, and `auto` ends the override. A
+keyed gate has an independent copy for each *key*, such as `v42` in `release/v42`.
+"""
 
 from __future__ import annotations
 
@@ -79,14 +83,17 @@ def create(
 def open_(app: App, *, name: str) -> None:
     """Open a gate manually. Its conditions have no effect until `auto`, `close` or `reset`."""
     ref = app.target(Kind.GATE, name)
-    warning = _mistyped_key_warning(app, ref) if ref.key else ""  # before the opening, which ends the waits
+    warning = _mistyped_key_warning(app, ref) if ref.key else ""  # read first: the opening ends the waits
     _override(app, name, "open", "opened manually")
     if warning:
         message(f"warning: {warning}")
 
 
 def _mistyped_key_warning(app: App, ref: ObjectRef) -> str:
-    """Return a warning if only other keys of a gate have waiters. Any key can be opened, for an approval in advance."""
+    """Return a warning if other keys of the gate have waiters but `ref` has none. Otherwise return "".
+
+    Opening `release/v24` in place of `release/v42` is no error: any key can be opened, for an approval in advance.
+    """
     from konductor_core.explain.live.sentences import named
     from konductor_core.flows.reading import gated_pods
     from konductor_core.flows.reading.namespace_snapshots import read_object
@@ -98,11 +105,14 @@ def _mistyped_key_warning(app: App, ref: ObjectRef) -> str:
     awaited = {status.ref for status in statuses if isinstance(status, GateStatus) and status.waiting}
     for pod in run(gated_pods.read(ref.namespace)):
         awaited.update(unmet.check.ref for unmet in pod.unmet)
-    keys = sorted(other.id for other in awaited if other.key and other.parent == ref.parent)
-    if not keys or ref in awaited:
+    awaited_ids = sorted(other.id for other in awaited if other.key and other.parent == ref.parent)
+    if not awaited_ids or ref in awaited:
         return ""
-    undo = command_line("koncli", "gate", "auto", ref.target, "-n", ref.namespace)
-    return f"nothing waits for {ref.id}, but there are waiters for {named(keys)}; to withdraw this approval: {undo}"
+    undo_command = command_line("koncli", "gate", "auto", ref.target, "-n", ref.namespace)
+    return (
+        f"nothing waits for {ref.id}, but there are waiters for {named(awaited_ids)}; "
+        f"to withdraw this approval: {undo_command}"
+    )
 
 
 @gate.command("close", example="koncli gate close ready-to-load")
@@ -121,11 +131,12 @@ def auto(app: App, *, name: str) -> None:
     _override(app, name, "auto", "left to its conditions")
 
 
-def _override(app: App, name: str, act: str, done: str) -> None:
+def _override(app: App, name: str, method: str, wording: str) -> None:
+    """Call the gate's `method` (`open`, `close` or `auto`), and print the result with `wording`."""
     ref = app.target(Kind.GATE, name)
-    overridden = getattr(app.client().gate(**app.named(ref)), act)()
-    now = f": {overridden.phase.lower()}" if act == "auto" else ""
-    text = f"{ref.id} {'' if overridden.changed else 'was '}{done}{now}"
+    overridden = getattr(app.client().gate(**app.named(ref)), method)()
+    phase_suffix = f": {overridden.phase.lower()}" if method == "auto" else ""
+    text = f"{ref.id} {'' if overridden.changed else 'was '}{wording}{phase_suffix}"
     app.report(ref, text, {"phase": overridden.phase, "changed": overridden.changed})
 
 

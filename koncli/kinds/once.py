@@ -1,4 +1,8 @@
-"""`koncli once`: create, run, begin, renew, complete, fail, check, wait, and the verbs of all kinds."""
+"""`koncli once`: create, run, begin, renew, complete, fail, check, wait, and the verbs of all kinds.
+
+A Once stands for work that must succeed only once, such as a migration. The process that does the work is its
+*executor*, and holds a lease meanwhile. `asking` and `acting` choose the *holder*, the name under which it does so.
+"""
 
 from __future__ import annotations
 
@@ -84,8 +88,12 @@ def begin(app: App, /, name: str, *, wait: bool, timeout: str | None, holder: st
     End the run with complete or fail, as the same holder, before the lease ends. `run` does all of that.
     """
     ref = app.target(Kind.ONCE, name)
-    with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as asker:
-        lease = app.client().once(**app.named(ref)).begin(timeout=app.limit(timeout, wait=wait), **asker, **options)
+    with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
+        lease = (
+            app.client()
+            .once(**app.named(ref))
+            .begin(timeout=app.limit(timeout, wait=wait), **holder_arguments, **options)
+        )
     app.report(ref, *grant_shown(ref, lease, "began"))
 
 
@@ -101,11 +109,11 @@ add_renew(once, Kind.ONCE, example="koncli once renew schema-migration --ttl 30m
 def complete(app: App, name: str, result: str, holder: str | None, token: int | None) -> None:
     """Mark it as done: exit 4 if another process has done it or runs it, 6 if the lease to run it has ended."""
     ref = app.target(Kind.ONCE, name)
-    with acting(app, ref, holder) as who:
-        done: Completed = app.client().once(**app.named(ref)).complete(who, token, result=result)
-    again = "" if done.counted else " (recorded before)"
-    fields: dict[str, object] = {"phase": "Done", "executor": done.executor, "counted": done.counted}
-    app.report(ref, f"{ref.id} is done by {done.executor}{again}", fields)
+    with acting(app, ref, holder) as holder_name:
+        completion: Completed = app.client().once(**app.named(ref)).complete(holder_name, token, result=result)
+    repeat_remark = "" if completion.counted else " (recorded before)"
+    fields: dict[str, object] = {"phase": "Done", "executor": completion.executor, "counted": completion.counted}
+    app.report(ref, f"{ref.id} is done by {completion.executor}{repeat_remark}", fields)
 
 
 @once.command("fail", example="koncli once fail schema-migration --reason 'no connection'")
@@ -117,9 +125,9 @@ def complete(app: App, name: str, result: str, holder: str | None, token: int | 
 def fail(app: App, name: str, reason: str, holder: str | None, token: int | None) -> None:
     """Mark the run as failed, so that the next waiter runs it."""
     ref = app.target(Kind.ONCE, name)
-    with acting(app, ref, holder) as who:
-        app.client().once(**app.named(ref)).fail(who, token, reason=reason)
-    app.report(ref, f"{who} failed to do {ref.id}", {"phase": "Pending", "failedBy": who})
+    with acting(app, ref, holder) as holder_name:
+        app.client().once(**app.named(ref)).fail(holder_name, token, reason=reason)
+    app.report(ref, f"{holder_name} failed to do {ref.id}", {"phase": "Pending", "failedBy": holder_name})
 
 
 @once.command("check", example="koncli once check schema-migration")
@@ -128,8 +136,8 @@ def fail(app: App, name: str, reason: str, holder: str | None, token: int | None
 def check(app: App, name: str) -> None:
     """Check whether it is done: exit 0 if it has been executed, 4 if it has not."""
     status = app.client().once(**app.named(app.ref(Kind.ONCE, name))).status()
-    runner = {"executor": status.executor} if status.executor else {}
-    app.report(status.ref, _checked(status), {"phase": status.phase, **runner})
+    executor_field = {"executor": status.executor} if status.executor else {}
+    app.report(status.ref, _describe_execution(status), {"phase": status.phase, **executor_field})
     if status.phase != "Done":
         sys.exit(Denied.exit_code)
 
@@ -151,21 +159,21 @@ def wait(app: App, *, name: str, timeout: str | None, must_exist: bool) -> None:
     app.report(ref, f"{ref.id} is {done.summary}", {"phase": "Done", "executor": done.executor})
 
 
-def _checked(status: OnceStatus) -> str:
+def _describe_execution(status: OnceStatus) -> str:
     if status.phase == "Done":
-        return f"{status.ref.id} has been executed by {status.executor}{_result(status)}"
+        return f"{status.ref.id} has been executed by {status.executor}{_result_suffix(status)}"
     return f"{status.ref.id} has not been executed" + (f": {status.executor} runs it" if status.executor else "")
 
 
 def _report_done(app: App, name: str, error: AlreadyDone) -> None:
-    """Print that it is done already, with its result."""
+    """Print who has done the Once, and its result. Raises `error` if the status cannot be read."""
     try:
         status = app.client().once(**app.named(app.ref(Kind.ONCE, name))).status()
     except KonductorError:
         raise error from None
-    text = f"{status.ref.id} is done by {status.executor}{_result(status)}"
+    text = f"{status.ref.id} is done by {status.executor}{_result_suffix(status)}"
     app.report(status.ref, text, {"phase": "Done", "executor": status.executor, "ran": False})
 
 
-def _result(status: OnceStatus) -> str:
+def _result_suffix(status: OnceStatus) -> str:
     return f": {status.result}" if status.result else ""

@@ -1,4 +1,8 @@
-"""`koncli semaphore`: create, acquire, renew, release, holders, and the verbs of all kinds."""
+"""`koncli semaphore`: create, acquire, renew, release, holders, and the verbs of all kinds.
+
+A *slot* is a permit with a name, such as that of a test database. A keyed semaphore has an independent copy for each
+*key*, such as a customer, and an *override* gives one key another number of permits.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +40,7 @@ if TYPE_CHECKING:
 semaphore = kind_group(Kind.SEMAPHORE, "Semaphores share a number of permits among holders, each for a limited time.")
 
 
-def _overrides(texts: tuple[str, ...]) -> dict[str, int]:
+def _parse_overrides(texts: tuple[str, ...]) -> dict[str, int]:
     """Return the permits of each key, from the values of --override."""
     overrides = {}
     for text in texts:
@@ -97,7 +101,7 @@ def create(
         raise click.UsageError("Missing option '--permits' or '--slots'.", click.get_current_context())
     options |= {
         "slots": [slot.strip() for names in slots for slot in names.split(",")],
-        "overrides": _overrides(override),
+        "overrides": _parse_overrides(override),
     }
     define(app, Kind.SEMAPHORE, name, labels=dict(labels), **options)
     for warning in slot_warnings(options["slots"], "--"):

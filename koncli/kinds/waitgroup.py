@@ -1,4 +1,8 @@
-"""`koncli waitgroup`: create, add, done, wait, and the verbs of all kinds."""
+"""`koncli waitgroup`: create, add, done, wait, fail, reopen, and the verbs of all kinds.
+
+A wait group counts *members*, the tasks that were added and are not done yet. A member with a name counts once, even if
+it is added again. Members without a name are only a number.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +75,7 @@ def add(app: App, /, **options: Any) -> None:  # noqa: ANN401 - those of _member
 
     A name counts once, even if it is added again. Use names where the command may run again, as in a container.
     """
-    _count(app, "add", "added to", **options)
+    _count_members(app, "add", "added to", **options)
 
 
 @waitgroup.command("done", example="koncli waitgroup done workers loader-1\nkoncli waitgroup done workers --count 4")
@@ -82,12 +86,12 @@ def done(app: App, /, **options: Any) -> None:  # noqa: ANN401 - those of _membe
 
     A name counts once. A name that was never added counts for a member without a name.
     """
-    _count(app, "done", "done in", **options)
+    _count_members(app, "done", "done in", **options)
 
 
-def _count(
+def _count_members(
     app: App,
-    what: str,
+    method: str,
     wording: str,
     *,
     name: str,
@@ -97,22 +101,23 @@ def _count(
     timeout: str | None,
     must_exist: bool,
 ) -> None:
+    """Call the wait group's `method` (`add` or `done`), and print the result with `wording`."""
     if member is not None and member_argument is not None:
         raise InvalidInput("the member was given more than once", hint="give one of MEMBER, --member")
-    who = member_argument if member is None else member
-    if who is not None and count is not None:
-        raise InvalidInput(f"--count does not go with member {who!r}", hint="leave out --count, or the name")
+    member_name = member_argument if member is None else member
+    if member_name is not None and count is not None:
+        raise InvalidInput(f"--count does not go with member {member_name!r}", hint="leave out --count, or the name")
     ref = app.target(Kind.WAITGROUP, name)
     handle = app.client().waitgroup(**app.named(ref))
     if must_exist:
         handle.status()
     with Waiting(ref.id) as progress:
-        counted: Counted = getattr(handle, what)(
-            who, count=count or 1, exist_timeout=timeout or "60s", on_progress=progress
+        counted: Counted = getattr(handle, method)(
+            member_name, count=count or 1, exist_timeout=timeout or "60s", on_progress=progress
         )
-    shown = who or f"{count or 1} member{'s' if (count or 1) > 1 else ''}"
-    text = f"{shown} {wording} {ref.id}: {counted.counter} left, {counted.phase.lower()}{counted.remark}"
-    fields: dict[str, object] = {"member": who} if who else {"count": count or 1}
+    subject = member_name or f"{count or 1} member{'s' if (count or 1) > 1 else ''}"
+    text = f"{subject} {wording} {ref.id}: {counted.counter} left, {counted.phase.lower()}{counted.remark}"
+    fields: dict[str, object] = {"member": member_name} if member_name else {"count": count or 1}
     fields |= {"counted": counted.counted, "counter": counted.counter, "phase": counted.phase, "round": counted.round}
     app.report(ref, text, fields)
 
