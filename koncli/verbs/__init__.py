@@ -1,1 +1,1 @@
-"""Verbs that several kinds and commands share."""
+"""The *verbs* that several kinds and commands share: subcommands such as `status` in `koncli mutex status`."""

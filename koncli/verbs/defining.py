@@ -1,4 +1,4 @@
-"""The work of `create` for all kinds: define an object, and say what that has changed."""
+"""Implements `create` for all kinds: creates or updates an object, and prints which settings have changed."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ def define(app: App, kind: Kind, name: str, **arguments: Any) -> None:  # noqa: 
     """Create or update an object. An option that is left out returns to its default, so print each change."""
     ref = app.ref(kind, name)
     handle: Any = app.handle(ref, whole=True)
-    before = _settings(handle)
+    before = _read_settings(handle)
     action = handle.define(**arguments).action
-    after = _settings(handle) if before and action == "updated" else {}
+    after = _read_settings(handle) if before and action == "updated" else {}
     changes = {
         field: {"from": before.get(field), "to": after.get(field)}
         for field in after and before | after
@@ -28,13 +28,13 @@ def define(app: App, kind: Kind, name: str, **arguments: Any) -> None:  # noqa: 
     }
     app.report(ref, f"{ref.id} {action}", {"action": action, **({"changes": changes} if changes else {})})
     for field, change in changes.items() if app.out.mode in {"text", "wide"} else ():
-        message(f"  {field}: {_shown(change['from'])} -> {_shown(change['to'])}")
+        message(f"  {field}: {_format_setting(change['from'])} -> {_format_setting(change['to'])}")
     if changes.get("permits", {}).get("to") == 0:
         message(f"koncli semaphore pause {name} stops grants for a while, and changes no setting")
 
 
-def _settings(handle: Any) -> dict[str, Any]:  # noqa: ANN401 - each kind has its own class
-    """Return the spec and the labels of an object; nothing if it has none."""
+def _read_settings(handle: Any) -> dict[str, Any]:  # noqa: ANN401 - each kind has its own class
+    """Return the spec and the labels of an object as one dict, which is empty if the object is absent or unreadable."""
     with suppress(NotFound, Unreadable):
         status = handle.status()
         permits = {"permits": status.spec.permits} if hasattr(status.spec, "slots") else {}
@@ -42,7 +42,7 @@ def _settings(handle: Any) -> dict[str, Any]:  # noqa: ANN401 - each kind has it
     return {}
 
 
-def _shown(value: object) -> str:
+def _format_setting(value: object) -> str:
     return (
         "not set"
         if value is None

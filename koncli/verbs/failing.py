@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from koncli.arguments.usage import Group
 
 
-def _policy(value: str, what: str) -> str:
+def _check_policy(value: str, what: str) -> str:
     if value.capitalize() not in {"Wait", "Fail"}:
         raise InvalidInput(f"{what} {quoted(value)} is unknown: use Wait or Fail")
     return value.capitalize()
@@ -23,7 +23,7 @@ def _policy(value: str, what: str) -> str:
 
 on_failure_option = click.option(
     "--on-failure",
-    type=Checked("policy", _policy),
+    type=Checked("policy", _check_policy),
     default="Wait",
     metavar="Wait|Fail",
     help="When failed Jobs keep it from opening: Wait for a repair (the default), or Fail and end all waits.",
@@ -31,8 +31,8 @@ on_failure_option = click.option(
 
 
 def add_failing_verbs(group: Group, kind: Kind, example: str) -> None:
-    """Add `fail` and `reopen`. `example` is the name of an object, for their help."""
-    text = "Fail again if it is not open this long from now; by default its own timeout."
+    """Add `fail` and `reopen` to a kind's group. `example` is the object name that their help shows."""
+    timeout_help = "Fail again if it is not open this long from now; by default its own timeout."
 
     @group.command("fail", example=f"koncli {kind.key} fail {example} --reason 'the export is empty'")
     @name_argument(kind)
@@ -47,7 +47,7 @@ def add_failing_verbs(group: Group, kind: Kind, example: str) -> None:
 
     @group.command("reopen", example=f"koncli {kind.key} reopen {example}")
     @name_argument(kind)
-    @combined(*([timeout_option(text)] if kind is Kind.BARRIER else []))
+    @combined(*([timeout_option(timeout_help)] if kind is Kind.BARRIER else []))
     @click.pass_obj
     def reopen(app: App, /, name: str, **options: str | None) -> None:
         """Let it wait again after a failure. Unlike a reset, this keeps all finished work."""

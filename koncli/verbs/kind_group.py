@@ -1,6 +1,8 @@
-"""The command group of a kind, with the verbs of all kinds: get, list, status, delete, reset and watch.
+"""Builds the command group of a kind, with the verbs of all kinds: get, list, status, delete, reset and watch.
 
-A kind's module creates its group with `kind_group`, and adds `create` and the verbs of its own.
+A kind's module creates its group with `kind_group`, and adds `create` and the verbs of its own. In the references that
+the commands pass on, an empty name means all objects of the kind. A keyed object has an independent copy for each
+*key*, written `NAME/KEY`.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ def kind_group(kind: Kind, text: str) -> Group:
     group = Group(kind.key, text)
     for add in (_add_get, _add_list, _add_status, _add_delete, _add_reset, _add_watch):
         add(group, kind)
-    group.last = frozenset(group.commands)
+    group.last = frozenset(group.commands)  # the help lists these after the kind's own verbs
     return group
 
 
@@ -90,9 +92,9 @@ def _add_reset(group: Group, kind: Kind) -> None:
     def reset(app: App, name: str) -> None:
         """Start a new epoch of the object: only its spec and labels are kept."""
         ref = app.target(kind, name)
-        keys = 0 if ref.key else app.handle(ref, whole=True).keys(1).total
+        key_count = 0 if ref.key else app.handle(ref, whole=True).keys(1).total
         app.handle(ref).reset()
-        app.report(ref, f"{ref.id} reset" + (", with all of its keys" if keys else ""), {"action": "reset"})
+        app.report(ref, f"{ref.id} reset" + (", with all of its keys" if key_count else ""), {"action": "reset"})
 
 
 def _add_watch(group: Group, kind: Kind) -> None:

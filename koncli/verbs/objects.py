@@ -1,4 +1,9 @@
-"""Show and delete objects of any kind: the work of `get`, `list`, `status` and `delete`."""
+"""Shows and deletes objects of any kind, for the commands `get`, `list`, `status` and `delete`.
+
+A *target* is the reference of one object or, with an empty name, of all objects of a kind. A keyed object has an
+independent copy for each *key*, written `NAME/KEY`, and each key has a status of its own. With `whole=True`, a handle
+means the object itself, even if `--run` names a default key.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +24,10 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 
-KEYS_ON_PAGE: Final = 20
-"""Keys that the status page of an object shows."""
-KEYS_SHOWN: Final = 500
-"""Keys of one object that `--keys` shows."""
+MAX_KEYS_ON_PAGE: Final = 20
+"""The most keys that the status page of an object shows."""
+MAX_KEYS_LISTED: Final = 500
+"""The most keys of one object that `--keys` shows."""
 
 
 def show(
@@ -38,7 +43,7 @@ def show(
     With `keys`, print the keys of keyed objects instead.
     """
     matches = parse_selector(selector)
-    found: list[Status] = []
+    statuses: list[Status] = []
 
     def read(target: ObjectRef) -> None:
         for ref in app.find(target):
@@ -49,39 +54,44 @@ def show(
                     raise
                 continue  # deleted since it was listed
             if matches(status.labels):
-                found.append(status)
+                statuses.append(status)
 
-    failed = for_each(app.out, [partial(read, target) for target in targets])
-    single = len(targets) == 1 and targets[0].name
+    exit_code = for_each(app.out, [partial(read, target) for target in targets])
+    names_one_object = len(targets) == 1 and targets[0].name
     if keys:
-        _show_keys(app, found, all_namespaces=all_namespaces)
-    elif found or not failed:
+        _show_keys(app, statuses, all_namespaces=all_namespaces)
+    elif statuses or not exit_code:
         app.out.show(
-            lambda: _manifest(found[0]) if single and found else _list(found),
-            lambda: _tables(app, [_newest(app, status) for status in found], all_namespaces=all_namespaces),
-            [status.ref.id for status in found],
+            lambda: _manifest(statuses[0]) if names_one_object and statuses else _manifest_list(statuses),
+            lambda: _tables(
+                app, [_status_of_newest_key(app, status) for status in statuses], all_namespaces=all_namespaces
+            ),
+            [status.ref.id for status in statuses],
             empty="no objects in " + ("any namespace" if all_namespaces else f"namespace {app.settings.namespace}"),
         )
-    if failed:
-        sys.exit(failed)
+    if exit_code:
+        sys.exit(exit_code)
 
 
-def _newest(app: App, status: Status) -> Status:
+def _status_of_newest_key(app: App, status: Status) -> Status:
     """Return the state of a keyed object's newest key, or the status itself if there is none."""
     if status.key or not status.spec.keyed:
         return status
     return next(iter(app.handle(status.ref, whole=True).keys(1).statuses), status)
 
 
-def _show_keys(app: App, found: Sequence[Status], *, all_namespaces: bool) -> None:
+def _show_keys(app: App, objects: Sequence[Status], *, all_namespaces: bool) -> None:
     """Print the keys of keyed objects, with a last line for those that are not listed."""
-    listed = [app.handle(status.ref, whole=True).keys(KEYS_SHOWN) for status in found if status.spec.keyed]
-    statuses = sorted((status for each in listed for status in each.statuses), key=lambda each: -each.created_ms)
-    rest = sum(each.total for each in listed) - len(statuses)
+    listings = [app.handle(status.ref, whole=True).keys(MAX_KEYS_LISTED) for status in objects if status.spec.keyed]
+    statuses = sorted(
+        (status for listing in listings for status in listing.statuses), key=lambda listing: -listing.created_ms
+    )
+    unlisted_count = sum(listing.total for listing in listings) - len(statuses)
     app.out.show(
         lambda: [status.to_dict() for status in statuses],
         lambda: (
-            _tables(app, statuses, all_namespaces=all_namespaces) + (f"\n… and {rest} more keys" if rest > 0 else "")
+            _tables(app, statuses, all_namespaces=all_namespaces)
+            + (f"\n… and {unlisted_count} more keys" if unlisted_count > 0 else "")
         ),
         [status.ref.id for status in statuses],
         empty="no keys",
@@ -93,24 +103,24 @@ def _manifest(status: Status) -> dict[str, object]:
     from konductor_core.models.manifests import Manifest
 
     spec = status.spec
-    flat = status.to_dict()
+    status_fields = status.to_dict()
     for field in ("kind", "name", "namespace", "labels", *spec.to_dict()):
-        flat.pop(field, None)
+        status_fields.pop(field, None)
     manifest = Manifest(status.kind, status.name, status.namespace, status.labels, spec)
-    return manifest.to_dict(flat)
+    return manifest.to_dict(status_fields)
 
 
-def _list(found: Sequence[Status]) -> dict[str, object]:
+def _manifest_list(statuses: Sequence[Status]) -> dict[str, object]:
     """Return objects as a Kubernetes List of manifests."""
-    return {"apiVersion": "v1", "kind": "List", "items": [_manifest(status) for status in found]}
+    return {"apiVersion": "v1", "kind": "List", "items": [_manifest(status) for status in statuses]}
 
 
-def _tables(app: App, found: Sequence[Status], *, all_namespaces: bool = False) -> str:
-    """Return a table for each kind; names have their kind in front if there are several."""
-    kinds = list(dict.fromkeys(status.kind for status in found))
+def _tables(app: App, statuses: Sequence[Status], *, all_namespaces: bool = False) -> str:
+    """Return a table for each kind. If there are several kinds, names are written `KIND/NAME`."""
+    kinds = list(dict.fromkeys(status.kind for status in statuses))
     return "\n\n".join(
         view_of(kind).table(
-            [status for status in found if status.kind is kind],
+            [status for status in statuses if status.kind is kind],
             app.out,
             prefix=f"{kind.key}/" if len(kinds) > 1 else "",
             with_namespace=all_namespaces,
@@ -131,25 +141,25 @@ def show_status(app: App, ref: ObjectRef, *, wait_for_update: bool, timeout: str
 
 
 def _page(app: App, status: Status) -> str:
-    """Return everything about one object, and the keys of a keyed one."""
+    """Return the text of `status` for one object. For a keyed object, add its keys and their urgent failures."""
     page = view_of(status.kind).page(status.kind, status, app.out)
     if status.key or not status.spec.keyed:
         return page
     from konductor_core.explain.live.statuses import failures
 
-    keys = app.handle(status.ref, whole=True).keys(KEYS_ON_PAGE)
-    counted = f"{keys.total} key{'' if keys.total == 1 else 's'}, {keys.busy} in use"
-    failed = []
+    keys = app.handle(status.ref, whole=True).keys(MAX_KEYS_ON_PAGE)
+    key_counts = f"{keys.total} key{'' if keys.total == 1 else 's'}, {keys.busy} in use"
+    failure_lines = []
     for key in keys.statuses:
         urgent = [failure for failure in failures(key) if failure.needs_action]
         if urgent:
-            failed.append(f"{key.ref.id}: {one_line(urgent[0].sentence(key.namespace))}")
-    return "\n\n".join([page, counted, *([_tables(app, keys.statuses)] if keys.statuses else []), *failed])
+            failure_lines.append(f"{key.ref.id}: {one_line(urgent[0].sentence(key.namespace))}")
+    return "\n\n".join([page, key_counts, *([_tables(app, keys.statuses)] if keys.statuses else []), *failure_lines])
 
 
 def delete_objects(app: App, refs: Sequence[ObjectRef], *, ignore_not_found: bool) -> None:
     """Delete objects one after the other; a refused one does not stop the others."""
-    done: list[tuple[ObjectRef, str]] = []
+    actions: list[tuple[ObjectRef, str]] = []
 
     def delete(ref: ObjectRef) -> None:
         deleted = app.handle(ref, whole=True).delete()
@@ -158,14 +168,14 @@ def delete_objects(app: App, refs: Sequence[ObjectRef], *, ignore_not_found: boo
                 f"{ref.id} does not exist in namespace {ref.namespace}",
                 hint="use --ignore-not-found to accept that",
             )
-        done.append((ref, "deleted" if deleted else "absent"))
+        actions.append((ref, "deleted" if deleted else "absent"))
 
     try:
-        failed = for_each(app.out, [partial(delete, ref) for ref in refs])
+        exit_code = for_each(app.out, [partial(delete, ref) for ref in refs])
     finally:
-        show_actions(app, done)
-    if failed:
-        sys.exit(failed)
+        show_actions(app, actions)
+    if exit_code:
+        sys.exit(exit_code)
 
 
 def show_actions(app: App, done: Sequence[tuple[ObjectRef, str]]) -> None:

@@ -1,4 +1,8 @@
-"""The verbs `pause` and `resume` of semaphores, leases and locks."""
+"""The verbs `pause` and `resume` of semaphores, leases and locks. A paused object grants nothing new.
+
+A pause applies to a whole object, to one *key* (an independent copy of a keyed object, written `NAME/KEY`), or to some
+*slots* (named permits of a semaphore). Each ends separately, so `resume` says what stays paused.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +22,8 @@ if TYPE_CHECKING:
     from konductor_core.models import SemaphoreStatus
     from konductor_core.values.identity import ObjectRef
 
-KEYS_READ = 200
-"""Keys among which a resume looks for those that stay paused."""
+MAX_KEYS_READ = 200
+"""The most keys that `resume` reads to find those that stay paused."""
 
 
 def add_pauses(group: Group, kind: Kind, name: str) -> None:
@@ -54,7 +58,7 @@ def add_pauses(group: Group, kind: Kind, name: str) -> None:
         if resumed.pause:
             text += f", but all of {ref.parent.id} is {resumed.pause.describe(resumed.now_ms)}"
         app.report(ref, text, resumed.to_dict())
-        keys = () if ref.key else app.handle(ref).keys(KEYS_READ).statuses
+        keys = () if ref.key else app.handle(ref).keys(MAX_KEYS_READ).statuses
         if paused := [status.ref.target for status in keys if getattr(status, "pause", None)]:
             message(f"keys with a pause of their own stay paused: {', '.join(paused)}")
         if kind is Kind.SEMAPHORE and not ref.key:
@@ -68,6 +72,7 @@ def add_pauses(group: Group, kind: Kind, name: str) -> None:
 
 
 def _subject(ref: ObjectRef, slots: str | None) -> str:
+    """Return what is paused or resumed, as the subject of a sentence: the object, or its slots."""
     names = named_slots(slots)
     if len(names) > 1:
         return f"each of the slots {', '.join(names)} of {ref.id}"

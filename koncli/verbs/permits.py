@@ -1,6 +1,7 @@
 """Verbs of kinds that grant permits: create, lock, renew, release, force-release and holders.
 
-Each `add_…` function adds one verb to the group of a kind, under the kind's name for it.
+Each `add_…` function adds one verb to the group of a kind, under the kind's name for it. A *lease* is a granted lock or
+permit, and its *holder* is the name under which it is held. `asking` and `acting` choose that name.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ def add_create(group: Group, kind: Kind, *, example: str, own: Sequence[click.Op
         """Create the object, or update it to exactly these values."""
         define(app, kind, name, labels=dict(labels), **options)
 
-    create.params[1:1] = own
+    create.params[1:1] = own  # right after NAME, so that the help lists them first
     if kind is not Kind.ONCE:
         max_hold_option(create)
 
@@ -72,10 +73,10 @@ def acquire(
     holder: str | None,
     **options: Any,  # noqa: ANN401 - the other arguments of the library
 ) -> None:
-    """Acquire permits and print the grant as `word`. Without `timeout` and `wait`, try once."""
+    """Acquire permits, and report that with `word`, such as `locked`. Without `timeout` and `wait`, try once."""
     handle, limit = app.permits(ref, as_pod=True), app.limit(timeout, wait=wait)
-    with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as asker:
-        lease = handle.take(permits, timeout=limit, **asker, **options)
+    with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
+        lease = handle.take(permits, timeout=limit, **holder_arguments, **options)
     app.report(ref, *grant_shown(ref, lease, word))
 
 
@@ -109,8 +110,8 @@ def add_renew(group: Group, kind: Kind, *, example: str) -> None:
     def renew(app: App, name: str, ttl: str | None, holder: str | None, token: int | None) -> None:
         """Renew a lease: it ends one TTL from now. Exit 6 if it is lost."""
         ref = app.target(kind, name)
-        with acting(app, ref, holder) as who:
-            lease = app.permits(ref).renew(holder=who, token=token, ttl=ttl)
+        with acting(app, ref, holder) as holder_name:
+            lease = app.permits(ref).renew(holder=holder_name, token=token, ttl=ttl)
         app.report(ref, *grant_shown(ref, lease, "renewed"))
 
 
@@ -125,16 +126,19 @@ def add_release(group: Group, kind: Kind, name: str, *, word: str, example: str,
     @click.pass_obj
     def release_(app: App, name: str, holder: str | None, token: int | None, *, ignore_not_held: bool) -> None:
         ref = app.target(kind, name)
-        with acting(app, ref, holder) as who:
-            outcome = release(app, ref, who, token, ignore_not_held=ignore_not_held)
-            shown = release_shown(ref, holder=who, outcome=outcome, word=word, ignore_not_held=ignore_not_held)
+        with acting(app, ref, holder) as holder_name:
+            outcome = release(app, ref, holder_name, token, ignore_not_held=ignore_not_held)
+            shown = release_shown(ref, holder=holder_name, outcome=outcome, word=word, ignore_not_held=ignore_not_held)
         app.report(ref, *shown)
 
     release_.help = f"{text}\n\nUse --ignore-not-held in a cleanup that may run twice."
 
 
 def release(app: App, ref: ObjectRef, holder: str, token: int | None = None, *, ignore_not_held: bool = False) -> str:
-    """Release a lease and return the outcome. `ignore_not_held` also accepts that the object does not exist."""
+    """Release a lease, and return how that went, such as `not-held`.
+
+    With `ignore_not_held`, an object that does not exist gives `not-held` in place of `NotFound`.
+    """
     try:
         return str(app.permits(ref).release(holder=holder, token=token))
     except NotFound:
@@ -153,23 +157,23 @@ def add_force_release(group: Group, kind: Kind, *, example: str) -> None:
     @click.pass_obj
     def force_release(app: App, name: str, holder_argument: str | None, holder: str | None) -> None:
         """End the lease of another holder. Its process continues: protect what it writes to by the fencing token."""
-        who, usage = holder_argument or holder, f"see koncli {kind.key} force-release --help"
-        if who is None:
+        holder_name, usage = holder_argument or holder, f"see koncli {kind.key} force-release --help"
+        if holder_name is None:
             raise InvalidInput("no holder given: name the holder of the lease as second argument", hint=usage)
-        if holder not in {None, who}:
-            raise InvalidInput(f"two holders given, {quoted(who)} and {quoted(holder)}: name one", hint=usage)
+        if holder not in {None, holder_name}:
+            raise InvalidInput(f"two holders given, {quoted(holder_name)} and {quoted(holder)}: name one", hint=usage)
         ref = app.target(kind, name)
         handle = app.permits(ref)
-        lease = next((each for each in handle.status().holders if each.holder == who), None)
-        outcome = str(handle.force_release(who))
-        app.report(ref, *release_shown(ref, holder=who, outcome=outcome))
+        lease = next((lease for lease in handle.status().holders if lease.holder == holder_name), None)
+        outcome = str(handle.force_release(holder_name))
+        app.report(ref, *release_shown(ref, holder=holder_name, outcome=outcome))
         if lease is None or not lease.pod:
             return
         from konductor_core.flows.reading import origins  # slow to import
         from konductor_core.values.origins import Origins
 
-        known = Origins(app.client(ref.namespace).driver.run(origins.read(ref.namespace)))
-        origin = known.of(holder_in(ref.namespace, lease.namespace, lease.pod))
+        pod_origins = Origins(app.client(ref.namespace).driver.run(origins.read(ref.namespace)))
+        origin = pod_origins.of(holder_in(ref.namespace, lease.namespace, lease.pod))
         if origin.kind == "Deployment":
             from konductor_core.explain.live.sentences import of_guest
 
@@ -198,7 +202,7 @@ def add_holders(group: Group, kind: Kind, counts: Callable[[Any], dict[str, int]
             "holders": [holder.to_dict() for holder in status.holders],
             "waiting": status.waiting,
             "waiters": [waiter.to_dict() for waiter in status.waiters],
-            **({"namespaces": [each.to_dict() for each in status.namespaces]} if status.namespaces else {}),
+            **({"namespaces": [usage.to_dict() for usage in status.namespaces]} if status.namespaces else {}),
         }
         app.out.show(
             lambda: document,

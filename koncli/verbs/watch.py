@@ -1,4 +1,8 @@
-"""Print the changes of objects, or wait for the next one."""
+"""Prints the changes of objects for `watch`, and waits for the next change for `status --wait-for-update`.
+
+A *target* is the reference of one object or, with an empty name, of all objects of a kind. The attribute `ref.target`
+is something else: the text `NAME` or `NAME/KEY`.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +27,9 @@ if TYPE_CHECKING:
     Change = tuple[ObjectRef, Status | None]
     """An object and its new status, None if it does not exist any more."""
 
-UNREAD: dict[str, object] = {}
-"""The facts of an object before it is read."""
-MOVING = frozenset({"observedAt", "counters", "evaluatedAt", "askedAt"})
+NOT_READ_YET: dict[str, object] = {}
+"""Stands for the fields of an object before its first read. It differs from None, which means an absent object."""
+VOLATILE_FIELDS = frozenset({"observedAt", "counters", "evaluatedAt", "askedAt"})
 """Fields that change while the object stays the same."""
 
 
@@ -40,41 +44,47 @@ def changes(app: App, target: ObjectRef, timeout: str | None) -> Iterator[Change
     Ends after `timeout`; None means never.
     """
     deadline = None if timeout is None else time.monotonic() + to_ms(timeout) / 1000
-    known: dict[str, dict[str, object] | None] = {}
-    changed: list[Change] = []
+    last_fields: dict[str, dict[str, object] | None] = {}
+    pending: list[Change] = []
 
-    def read(key: tuple[Kind, str]) -> int:
-        ref = target if target.name else app.ref(*key)
+    def read(kind_and_name: tuple[Kind, str]) -> int:
+        """Note the changes of one object. Return the ms until time alone changes it, as by an expiry, or -1."""
+        ref = target if target.name else app.ref(*kind_and_name)
         try:
-            found: list[Change] = [(status.ref, status) for status in app.states(ref)]
+            current: list[Change] = [(status.ref, status) for status in app.states(ref)]
         except NotFound:
-            found = [(ref, None)]
-        for each, status in found:
-            facts = None if status is None else {k: v for k, v in status.to_dict().items() if k not in MOVING}
-            if known.get(each.target, UNREAD) != facts:
-                known[each.target] = facts
-                changed.append((each, status))
-        return min((status.next_change_ms for _, status in found if status and status.next_change_ms >= 0), default=-1)
+            current = [(ref, None)]
+        for status_ref, status in current:
+            fields = None if status is None else {k: v for k, v in status.to_dict().items() if k not in VOLATILE_FIELDS}
+            if last_fields.get(status_ref.target, NOT_READ_YET) != fields:
+                last_fields[status_ref.target] = fields
+                pending.append((status_ref, status))
+        return min(
+            (status.next_change_ms for _, status in current if status and status.next_change_ms >= 0), default=-1
+        )
 
     follower = Follower(
         app.client(),
         find=lambda: [(Kind(ref.kind), ref.name) for ref in app.find(target)],
         read=read,
-        wants=lambda key: key[0] is target.kind and target.name in {"", key[1]},
+        wants=lambda kind_and_name: kind_and_name[0] is target.kind and target.name in {"", kind_and_name[1]},
     )
     for _ in follower.follow(tell_outage):
-        yield from changed
-        changed.clear()
+        yield from pending
+        pending.clear()
         if deadline is not None and time.monotonic() >= deadline:
             return
 
 
 def next_status(app: App, ref: ObjectRef, timeout: str | None) -> Status:
-    """Wait for the object's next change. Raises `NotFound` if it does not exist, or is deleted."""
+    """Wait for the object's next change, and return its new status.
+
+    Raises `NotFound` if the object does not exist or is deleted, and `WaitTimeout` after `timeout`.
+    """
     for position, (_, status) in enumerate(changes(app, ref, timeout)):
         if status is None:
             raise NotFound(f"{ref.id} does not exist in namespace {ref.namespace}")
-        if position:
+        if position:  # the first status is the present one, and no change
             return status
     raise WaitTimeout(f"{ref.id} did not change within {timeout}")
 
@@ -98,17 +108,17 @@ def watch(app: App, target: ObjectRef, timeout: str | None) -> None:
     columns = view_of(Kind(target.kind)).shown(wide=app.out.wide)
     rows = Rows([column.header for column in columns])
     as_table = app.out.mode in ("text", "wide")
-    shown: dict[str, list[str]] = {}
+    printed_cells: dict[str, list[str]] = {}
     for ref, status in changes(app, target, timeout):
         if status is None:
             cells = [ref.target, *("absent" if column.header == "PHASE" else "-" for column in columns[1:])]
         else:
             cells = [column.text(status) for column in columns]
-        if as_table and shown.get(ref.target) == cells[:-1]:
+        if as_table and printed_cells.get(ref.target) == cells[:-1]:
             continue  # no column shows the change, for example a renewed lease
         line = rows.line(cells)
-        if not shown:
+        if not printed_cells:
             line = rows.line(rows.headers) + "\n" + line
-        shown[ref.target] = cells[:-1]
+        printed_cells[ref.target] = cells[:-1]
         absent = {**ref.to_dict(), "phase": "absent"}
         app.out.stream(absent if status is None else status.to_dict(), line, ref.id)
