@@ -1,1 +1,1 @@
-"""Command lines: the classes of commands, shared parameters, and the objects that they name."""
+"""Parses command lines: the classes of commands, their shared parameters, and the names of objects."""

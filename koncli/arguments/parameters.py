@@ -1,7 +1,10 @@
 """Types and decorators of the parameters that several commands share.
 
-Values are checked here, before Redis is asked: the error names the parameter, the value and the remedy. The keeper of
-each pod imports this module, so what only koncli needs is imported where it is used.
+Values are checked here, before Redis is asked: the error names the parameter, the value and the remedy. In each check,
+`what` is the parameter's name for that error, such as `--ttl`.
+
+The *keeper*, the sidecar that renews a pod's locks, imports this module too. So what only koncli needs is imported
+where it is used.
 """
 
 from __future__ import annotations
@@ -33,22 +36,22 @@ _WHOLE_NUMBER = re.compile(r"[+-]?[0-9]{1,18}", re.ASCII)
 
 
 class Checked(ParamType):
-    """The type of a parameter whose text is checked by a function `(value, what) -> value` of the library."""
+    """A click type that checks and converts a parameter's text with a function `check(value, what)`."""
 
     def __init__(self, name: str, check: Callable[[str, str], Any]) -> None:
         self.name = name
         self._check = check
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:  # noqa: ANN401, ARG002
-        """Check the text; a default that is not text is valid."""
-        return self._check(value, _shown(param) if param else self.name) if isinstance(value, str) else value
+        """Return the checked value. A value that is not text, such as the default 0, passes unchecked."""
+        return self._check(value, _display_name(param) if param else self.name) if isinstance(value, str) else value
 
     def complete(self, app: App, incomplete: str) -> Iterable[str]:  # noqa: ARG002 - for those that can
         """Return the values that the user may mean. Raises `KonductorError`."""
         return ()
 
     def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:  # noqa: ARG002
-        """Complete the value; not at all if Redis does not answer."""
+        """Return the shell's completions for the value, or none if Redis does not answer."""
         from click.shell_completion import CompletionItem
 
         from koncli.app import App
@@ -63,35 +66,35 @@ class Checked(ParamType):
         return [CompletionItem(name) for name in names if name.startswith(incomplete)]
 
 
-def _shown(param: click.Parameter) -> str:
+def _display_name(param: click.Parameter) -> str:
     """Return a parameter as users write it: `--ttl`, `NAME`."""
     if isinstance(param, click.Option):
         return max(param.opts, key=len)
     return (param.metavar or param.name or "").partition("[/")[0].strip("[].").upper()
 
 
-def _duration(value: str, what: str) -> str:
+def _check_duration(value: str, what: str) -> str:
     to_ms(value, what=what)
     return value
 
 
-def _limit(value: str, what: str) -> str:
+def _check_duration_or_forever(value: str, what: str) -> str:
     limit_ms(value, what=what)
     return value
 
 
 def whole_number(value: str, what: str) -> int:
-    """Return the text as an int; InvalidInput if it is anything else or longer than 18 digits."""
+    """Return the text as an int. Raises `InvalidInput` if it is anything else, or has more than 18 digits."""
     if not _WHOLE_NUMBER.fullmatch(value):
         raise InvalidInput(f"{what} {quoted(value)} is not a whole number of at most 18 digits")
     return int(value)
 
 
-def _count(minimum: int) -> Callable[[str, str], int]:
+def _count_parser(minimum: int) -> Callable[[str, str], int]:
     return lambda value, what: check_count(whole_number(value, what), what, minimum)
 
 
-def _label(value: str, what: str) -> tuple[str, str]:
+def _parse_label(value: str, what: str) -> tuple[str, str]:
     key, equals, text = value.partition("=")
     if not equals or not key:
         raise InvalidInput(f"{what} {quoted(value)} is not a label", hint="write it like stage=extract")
@@ -101,17 +104,20 @@ def _label(value: str, what: str) -> tuple[str, str]:
     return key, text
 
 
-DURATION = Checked("duration", _duration)
+DURATION = Checked("duration", _check_duration)
 HOLDER = Checked("holder", check_holder)
-COUNT = Checked("count", _count(1))
-COUNT_FROM_ZERO = Checked("count", _count(0))
+COUNT = Checked("count", _count_parser(1))
+COUNT_FROM_ZERO = Checked("count", _count_parser(0))
 INTEGER = Checked("number", whole_number)
 PRIORITY = Checked("priority", lambda value, what: check_priority(whole_number(value, what)))
-LABEL = Checked("label", _label)
+LABEL = Checked("label", _parse_label)
 
 
 class ObjectName(Checked):
-    """The name of an object, or `name/key`; completes from the objects that exist. A `new` object has no key."""
+    """The click type of `NAME` or `NAME/KEY`, where the key selects one independent copy of a keyed object.
+
+    The shell completes it from the objects that exist. `new` is for `create`, and refuses a key.
+    """
 
     def __init__(self, kind: Kind, *, new: bool = False) -> None:
         super().__init__("name", self._parse)
@@ -137,7 +143,7 @@ class ObjectName(Checked):
 
 
 def name_argument(kind: Kind, *, many: bool = False, new: bool = False) -> Callable[[F], F]:
-    """Return the argument `NAME[/KEY]`, the same for several objects, or `NAME` of a `new` object."""
+    """Return the argument `NAME[/KEY]`. With `many` it may be repeated, and with `new` it takes no key."""
     if many:
         return click.argument("names", type=ObjectName(kind), nargs=-1, required=True, metavar="NAME[/KEY]...")
     return click.argument("name", type=ObjectName(kind, new=new), metavar="NAME" if new else "NAME[/KEY]")
@@ -199,7 +205,7 @@ object_ttl_option = click.option(
 )
 max_bypass_option = click.option(
     "--max-bypass",
-    type=Checked("duration", _limit),
+    type=Checked("duration", _check_duration_or_forever),
     metavar="DURATION",
     help="No request passes a waiter that is older than this (1m); forever is no limit.",
 )

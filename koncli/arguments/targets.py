@@ -1,6 +1,7 @@
-"""Objects named on a command line: `KIND`, `KIND/NAME[/KEY]`, `KIND NAME[/KEY]...`, and label selectors.
+"""Parses the objects that a command line names: `KIND`, `KIND/NAME[/KEY]`, `KIND NAME[/KEY]...`, and label selectors.
 
-A target is an `ObjectRef`. With an empty name it stands for all objects of its kind.
+A *target* is an `ObjectRef`. With an empty name it stands for all objects of its kind. A *key* selects one independent
+copy of a keyed object, such as `orders` in `mutex/table/orders`. Only in selectors does `key` mean a label's key.
 """
 
 from __future__ import annotations
@@ -24,9 +25,9 @@ def parse_targets(words: Sequence[str], namespace: str) -> list[ObjectRef]:
 
     Raises `InvalidInput`.
     """
-    if any("/" in word and word.partition("/")[0].lower().partition(".")[0] in _KINDS for word in words):
-        return [_slashed(word, namespace) for word in words]
-    kinds = [_kind(part) for part in words[0].split(",")] if words else Kind
+    if any("/" in word and word.partition("/")[0].lower().partition(".")[0] in _KINDS_BY_WORD for word in words):
+        return [_parse_kind_and_name(word, namespace) for word in words]
+    kinds = [_parse_kind(part) for part in words[0].split(",")] if words else Kind
     return [target for kind in kinds for target in targets_of(kind, words[1:], namespace)]
 
 
@@ -36,18 +37,21 @@ def targets_of(kind: Kind, names: Sequence[str], namespace: str) -> list[ObjectR
 
 
 def read_target(kind: Kind, text: str, what: str = "name") -> tuple[str, str]:
-    """Return name and key of `x/key`, and warn of a key that may be a slip. Raises `InvalidInput`."""
-    found = split_key(text, what)
+    """Return the name and key of `NAME[/KEY]`, and warn if the key may be mistyped. Raises `InvalidInput`."""
+    name_and_key = split_key(text, what)
     _warn(target_doubt(kind, text))
-    return found
+    return name_and_key
 
 
 def read_amount(text: str, _what: str = "") -> tuple[str, int]:
-    """Return the same as `parse_amount`, and warn of a key that may be a slip. Raises `InvalidInput`."""
-    found = parse_amount(text)
+    """Return the object and the permits of `semaphore/a=2`, and warn if its key may be mistyped.
+
+    Raises `InvalidInput`.
+    """
+    object_and_permits = parse_amount(text)
     kind, _, entry = text.partition("/")
     _warn(amount_doubt(Kind.parse(kind), entry))
-    return found
+    return object_and_permits
 
 
 def _warn(text: str) -> None:
@@ -63,24 +67,24 @@ def parse_one(words: Sequence[str], namespace: str) -> ObjectRef:
     return targets[0]
 
 
-_KINDS = {word: kind for kind in Kind for word in (kind.key, kind.plural, kind.short)}
+_KINDS_BY_WORD = {word: kind for kind in Kind for word in (kind.key, kind.plural, kind.short)}
 
 
-def _kind(text: str) -> Kind:
+def _parse_kind(text: str) -> Kind:
     """Return the kind that a command, plural or short name means, also with the suffix of `kubectl get -o name`."""
-    if kind := _KINDS.get(text.lower().removesuffix(".konductor.io")):
+    if kind := _KINDS_BY_WORD.get(text.lower().removesuffix(".konductor.io")):
         return kind
     raise InvalidInput(f"kind {quoted(text)} is unknown: {instead(text, [kind.key for kind in Kind])}")
 
 
-def _slashed(word: str, namespace: str) -> ObjectRef:
+def _parse_kind_and_name(word: str, namespace: str) -> ObjectRef:
     kind, slash, name = word.partition("/")
     if not slash:
         raise InvalidInput(f"{quoted(word)} has no kind", hint="write every object like barrier/extract-complete")
-    return ObjectRef(_kind(kind), namespace, *read_target(_kind(kind), name))
+    return ObjectRef(_parse_kind(kind), namespace, *read_target(_parse_kind(kind), name))
 
 
-_TERM = re.compile(
+_SELECTOR_TERM = re.compile(
     r"""\s*(?:
         (?P<set_key>[^\s,=!()]+)\s+(?P<verb>in|notin)\s*\((?P<values>[^()]*)\)
       | (?P<key>[^\s,=!()]+)\s*(?P<op>==|=|!=)\s*(?P<value>[^\s,=!()]*)
@@ -100,18 +104,19 @@ def parse_selector(text: str | None) -> Matcher:
     terms: list[Matcher] = []
     position = 0
     while position < len(text):
-        match = _TERM.match(text, position)
+        match = _SELECTOR_TERM.match(text, position)
         if match is None:
             raise InvalidInput(
                 f"selector {quoted(text)} is not valid at {quoted(text[position:])}",
                 hint="write it like 'pipeline=etl-demo,stage!=load' or 'stage in (extract,load)'",
             )
-        terms.append(_term(match))
+        terms.append(_term_matcher(match))
         position = match.end()
     return lambda labels: all(term(labels) for term in terms)
 
 
-def _term(match: re.Match[str]) -> Matcher:
+def _term_matcher(match: re.Match[str]) -> Matcher:
+    """Return the predicate of one comma-separated term of a selector."""
     if match["set_key"]:
         key, values = match["set_key"], {value.strip() for value in match["values"].split(",")}
         if match["verb"] == "in":

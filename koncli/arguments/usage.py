@@ -1,7 +1,7 @@
 """The classes of koncli's commands and groups: root options at any position, examples, and suggestions.
 
-Every command accepts the root options next to its own, and stores them in the `Flags` of the run.
-`koncli -o json barrier status x` and `koncli barrier status x -o json` are the same.
+The *root options* are those of `koncli` itself, such as `-o` and `-n`. Every command accepts them next to its own, and
+stores them in `App.flags`. So `koncli -o json barrier status x` and `koncli barrier status x -o json` are the same.
 """
 
 from __future__ import annotations
@@ -24,21 +24,24 @@ SYNONYMS: Final = {
 }
 """A word of other tools or kinds → the commands that may be meant instead."""
 
-_POINTER: Final = (
+_ROOT_OPTIONS_HINT: Final = (
     "Root options also work here: -o, -n, --run, --redis-url, --context, --kubeconfig, -v, --log-level, --no-color "
     "(see koncli --help)."
 )
 
 
-def _note(ctx: click.Context, param: click.Parameter, value: object) -> None:
-    """Store the value of a root option, if it was given here."""
+def _store_root_option(ctx: click.Context, param: click.Parameter, value: object) -> None:
+    """Store a root option in `App.flags`, if it was given at this position.
+
+    click also calls this with the default, which must not overwrite a value from an earlier position.
+    """
     app = ctx.find_root().obj
     if app is not None and param.name is not None and value not in (None, False, 0):
         setattr(app.flags, param.name, value)
 
 
 def _root_option(*names: str, **attributes: Any) -> click.Option:  # noqa: ANN401 - click's
-    return click.Option(names, expose_value=False, is_eager=True, callback=_note, **attributes)
+    return click.Option(names, expose_value=False, is_eager=True, callback=_store_root_option, **attributes)
 
 
 ROOT_OPTIONS: Final = (
@@ -76,7 +79,7 @@ class _WithHelp(click.Command):
     """The help option of commands and groups."""
 
     def get_help_option_names(self, ctx: click.Context) -> list[str]:
-        """Return the names that kubectl has, unless the context has switched the help off."""
+        """Return `-h` and `--help`, as in kubectl, unless the context has switched the help off."""
         return ["-h", "--help"] if ctx.help_option_names else []
 
     def get_help(self, ctx: click.Context) -> str:
@@ -101,7 +104,7 @@ class Command(_WithHelp):
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: click.Context) -> object:
-        """Tell the run which command it is, and call that."""
+        """Record the command's name in the `App`, and run the command."""
         ctx.obj.verb = self.name
         return super().invoke(ctx)
 
@@ -120,17 +123,18 @@ class Command(_WithHelp):
                 for line in self.example.splitlines():
                     formatter.write(f"{'':>{formatter.current_indent}}{line}\n")
         formatter.write_paragraph()
-        formatter.write_text(_POINTER)
+        formatter.write_text(_ROOT_OPTIONS_HINT)
 
 
 class Group(_WithHelp, click.Group):
-    """A group of commands. Without one it prints its help and exits 64. The help lists those of `last` at its end."""
+    """A group of commands. If the user names no command, it prints its help and exits 64."""
 
     command_class = Command
 
     def __init__(self, name: str, text: str) -> None:
-        super().__init__(name, help=text, callback=_want_command, invoke_without_command=True, no_args_is_help=False)
+        super().__init__(name, help=text, callback=_require_command, invoke_without_command=True, no_args_is_help=False)
         self.last: frozenset[str] = frozenset()
+        """The names of the commands that the help lists at its end."""
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
         """Return the group's own parameters, then the root options."""
@@ -157,15 +161,17 @@ class Group(_WithHelp, click.Group):
         return super().resolve_command(ctx, args)
 
     def advise(self, ctx: click.Context, args: list[str]) -> str:
-        """Return what to type in place of words that begin with an unknown command."""
+        """Return advice for the unknown command `args[0]`: a synonym or a similar name, else all commands."""
         from difflib import get_close_matches
 
-        name, known = args[0], self.list_commands(ctx)
-        close = [word for word in SYNONYMS.get(name, ()) if word in known] or get_close_matches(name, known, n=1)
-        return f"did you mean {close[0]!r}?" if close else f"choose one of {', '.join(known)}"
+        name, commands = args[0], self.list_commands(ctx)
+        suggestions = [word for word in SYNONYMS.get(name, ()) if word in commands] or get_close_matches(
+            name, commands, n=1
+        )
+        return f"did you mean {suggestions[0]!r}?" if suggestions else f"choose one of {', '.join(commands)}"
 
 
-def _want_command() -> None:
+def _require_command() -> None:
     """Print the help and exit 64 if the user named no command."""
     ctx = click.get_current_context()
     if ctx.invoked_subcommand is None:
