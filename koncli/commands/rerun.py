@@ -1,4 +1,12 @@
-"""`koncli rerun`: repair a failed run."""
+"""`koncli rerun`: repairs a failed *run*, one execution of a pipeline, such as tonight's.
+
+The command reads the cluster, plans, tries the plan with dry runs, prints it, and then carries it out. The package
+`koncli.rerun` implements these steps. The *chosen* Jobs are those that the command line names, directly or by their
+run.
+
+A *hold* is a lock that belongs to a whole Job or run, and is named after the barrier that ends it. A Job's *dependents*
+are the other Kubernetes objects that it owns. The Jobs that an interrupted rerun has *saved* in files still count.
+"""
 
 from __future__ import annotations
 
@@ -88,10 +96,10 @@ def rerun(
     from koncli.rerun.saved import SavedJobs
     from koncli.rerun.state import ClusterState
 
-    named = _subject(app, subject, scheduled)
+    named = _parse_subject(app, subject, scheduled)
     if timeout_ms(timeout) == 0:
         raise InvalidInput("--timeout 0 is too short: leave it out for the barriers' own")
-    place = _context(app), app.settings.namespace, app.env
+    place = _find_context(app), app.settings.namespace, app.env
     api, saved, client = KubernetesApi(*place), SavedJobs(*place), app.client(whole=True)
     state = ClusterState(api, saved.read(), client, "" if subject else app.settings.run or "")
     chosen = named.jobs(state, force=force, from_start=from_start)
@@ -106,7 +114,7 @@ def rerun(
     steps = preflight.check(plan.start, list(plan.left))
     restart_holds(state, plan, state.holds_of(plan.going_on), force=force)  # the kept indexes are settled now
     plan.settle_refusal(chosen)
-    _show(app, plan, steps, [*plan.warnings, *preflight.warnings], dry_run=dry_run)
+    _show_plan(app, plan, steps, [*plan.warnings, *preflight.warnings], dry_run=dry_run)
     has_work = plan.start or plan.reopen or plan.reset or plan.restart or any(step.dependents for step in steps)
     if has_work and not dry_run:
         replace.delete_jobs(api, saved, steps, [job.name for job in chosen], state.now_ms, from_start=plan.from_start)
@@ -125,25 +133,32 @@ def rerun(
 
 
 def _check_repaired(plan: Plan, missing: Sequence[str], *, dry_run: bool) -> None:
-    """Raise an error with the way forward, unless the plan does all that the caller has asked for."""
+    """Raise an error that says how to proceed, unless the plan does all that the user has asked for.
+
+    `missing` names the Jobs that should have been started, but cannot be.
+    """
     if plan.refusal:
         raise plan.refusal
     if dry_run:
         return
     if missing:
-        raise NotFound(_unrepaired(plan, list(dict.fromkeys(missing))))
+        raise NotFound(_unrepaired_message(plan, list(dict.fromkeys(missing))))
     if plan.postponed:
-        raise Denied(_unrepaired(plan, plan.postponed), hint="or add --force to run them at once")
+        raise Denied(_unrepaired_message(plan, plan.postponed), hint="or add --force to run them at once")
 
 
 class _Subject(NamedTuple):
-    """The name of a Job, that of a CronJob with a time, or the barrier of a hold. A run has none of them."""
+    """What the command line names: a Job, a CronJob with a time, or a hold. For a whole run, all fields are empty."""
 
     name: str = ""
+    """The name of the Job or CronJob."""
     moment: datetime | None = None
+    """For a CronJob, the time of `--scheduled`."""
     barrier: ObjectRef | None = None
+    """The barrier that ends the hold."""
 
     def jobs(self, state: ClusterState, *, force: bool, from_start: bool) -> list[PipelineJob]:
+        """Return the chosen Jobs."""
         if self.barrier:
             return state.of_hold(self.barrier)
         if self.moment:
@@ -154,26 +169,28 @@ class _Subject(NamedTuple):
 
 
 def _summary(plan: Plan) -> str:
+    """Return the last message of a rerun that has changed something."""
     reopened = {status.ref for status in plan.reopen} | {reset.status.ref for reset in plan.reset}
     text = f"done: {len(reopened)} reopened, {len(plan.start)} started"
-    if holders := sorted({hold.barrier.id for hold, _ in plan.restart if hold.has_tasks}):
-        text += f"; the tasks of {' and '.join(holders)} that have no Job can now be started again"
+    if hold_names := sorted({hold.barrier.id for hold, _ in plan.restart if hold.has_tasks}):
+        text += f"; the tasks of {' and '.join(hold_names)} that have no Job can now be started again"
         text += ", from the first" if plan.from_start else ""
     return text
 
 
-def _unrepaired(plan: Plan, jobs: Sequence[str]) -> str:
+def _unrepaired_message(plan: Plan, jobs: Sequence[str]) -> str:
     return "the run is not repaired yet: " + "; ".join(f"job/{job} {plan.left[job]}" for job in jobs)
 
 
-def _subject(app: App, subject: str | None, scheduled: str | None) -> _Subject:
+def _parse_subject(app: App, subject: str | None, scheduled: str | None) -> _Subject:
+    """Return what the command's argument and `--scheduled` name. Raises `InvalidInput`."""
     kind, _, name = (subject or "").rpartition("/")
     kind = kind.lower().removesuffix(".batch").removesuffix("s")
     if app.flags.run if subject else not app.settings.run:
         raise InvalidInput("name either a run or a Job", hint="koncli rerun --run RUN, or koncli rerun job/NAME")
-    end = HoldEnd.of(subject or "", app.settings.namespace)
-    if end and not end.uid and end.ref.namespace == app.settings.namespace and scheduled is None:
-        return _Subject(barrier=end.ref)
+    hold_end = HoldEnd.of(subject or "", app.settings.namespace)
+    if hold_end and not hold_end.uid and hold_end.ref.namespace == app.settings.namespace and scheduled is None:
+        return _Subject(barrier=hold_end.ref)
     if kind not in {"", "job", "cronjob", "cj"}:
         raise InvalidInput(f"{quoted(subject)} is no Job: write job/NAME, cronjob/NAME or barrier/NAME/RUN")
     if (kind in {"cronjob", "cj"}) != (scheduled is not None):
@@ -187,8 +204,8 @@ def _subject(app: App, subject: str | None, scheduled: str | None) -> _Subject:
     return _Subject(check_name(name) if subject else "", moment)
 
 
-def _context(app: App) -> str:
-    """Return the context of kubeconfig that has the Jobs; nothing in a pod."""
+def _find_context(app: App) -> str:
+    """Return the kubeconfig context of the cluster that has the Jobs, or "" for the pod's own cluster."""
     from koncli.cluster.connection import find_cluster
 
     app.cluster = cluster = find_cluster(app.flags, app.settings, app.env)
@@ -196,27 +213,30 @@ def _context(app: App) -> str:
         hint = "choose one with --context; without a cluster, use koncli barrier reopen and start the work yourself"
         raise InvalidInput("a rerun needs a cluster, and kubeconfig has no current context", hint=hint)
     app.client(whole=True)
-    if cluster and not cluster.has_redis:  # else the client has said so
+    if cluster and not cluster.has_redis:  # otherwise `app.client` has printed which cluster it uses
         message(f"Jobs of context {cluster.context}, namespace {app.settings.namespace}")
     return cluster.context if cluster else ""
 
 
-def _show(app: App, plan: Plan, steps: Sequence[Replacement], warnings: Sequence[str], *, dry_run: bool) -> None:
+def _show_plan(app: App, plan: Plan, steps: Sequence[Replacement], warnings: Sequence[str], *, dry_run: bool) -> None:
+    """Print the plan, with one row of action, object and reason for each step, and then the warnings."""
     rows = [("reset", reset.status.ref.id, reset.reason) for reset in plan.reset]
     failed = [status for status in plan.reopen if all(status.ref != reset.status.ref for reset in plan.reset)]
     rows += [("reset" if status.kind is Kind.GATE else "reopen", status.ref.id, "has failed") for status in failed]
     rows += [("restart", restart.hold.barrier.id, restart.reason) for restart in plan.restart]
     rows += [("start", f"job/{start.job.name}", start.reason) for start in plan.start]
-    changed = list(dict.fromkeys(what for _, what, _ in rows))
+    changed_objects = list(dict.fromkeys(object_id for _, object_id, _ in rows))
     for job in plan.starting.values():
         rows += [
             ("order", f"job/{job.name}", f"gets wait-for: job/{name}, which it followed") for name in job.added_waits
         ]
     for step in steps:
         rows += [("keep", dependent.id, f"passes to the new job/{step.job.name}") for dependent in step.dependents]
-    rows += [("leave", f"job/{job}", why) for job, why in plan.left.items()]
-    actions = [{"action": action, "object": what, "reason": why} for action, what, why in rows]
+    rows += [("leave", f"job/{job}", reason) for job, reason in plan.left.items()]
+    actions = [{"action": action, "object": object_id, "reason": reason} for action, object_id, reason in rows]
     document = {"namespace": app.settings.namespace, "dryRun": dry_run, "plan": actions, "warnings": list(warnings)}
-    app.out.show(lambda: document, lambda: app.out.table(["ACTION", "OBJECT", "REASON"], rows) if rows else "", changed)
+    app.out.show(
+        lambda: document, lambda: app.out.table(["ACTION", "OBJECT", "REASON"], rows) if rows else "", changed_objects
+    )
     for warning in warnings:
         message(f"warning: {warning}")
