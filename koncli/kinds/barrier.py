@@ -99,7 +99,7 @@ def arrive(
     ref = app.target(Kind.BARRIER, name)
     handle = app.client().barrier(**app.named(ref))
     if must_exist:
-        handle.status()
+        handle.status()  # raises NotFound
     if wait:
         with Waiting(ref.id) as progress:
             opened = handle.arrive_and_wait(holder=resolved_id, timeout=app.limit(timeout), on_progress=progress)
@@ -108,11 +108,13 @@ def arrive(
         return
     with Waiting(ref.id) as progress:
         arrival = handle.arrive(holder=resolved_id, exist_timeout=timeout or "60s", on_progress=progress)
-    phase, name = str(arrival.phase).lower(), arrival_name(app.env, resolved_id)
-    text = f"{name or resolved_id} arrived at {ref.id}: {arrival.arrived}/{arrival.expected}, {phase}{arrival.remark}"
+    phase = str(arrival.phase).lower()
+    job_or_pod = arrival_name(app.env, resolved_id)  # empty unless the ID is this pod's own
+    participant = job_or_pod or resolved_id
+    text = f"{participant} arrived at {ref.id}: {arrival.arrived}/{arrival.expected}, {phase}{arrival.remark}"
     fields = {
         "arrivalId": resolved_id,
-        **({"arrivalName": name} if name else {}),
+        **({"arrivalName": job_or_pod} if job_or_pod else {}),
         "counted": arrival.counted,
         "phase": str(arrival.phase),
         "arrived": arrival.arrived,

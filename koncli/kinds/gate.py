@@ -100,10 +100,11 @@ def _mistyped_key_warning(app: App, ref: ObjectRef) -> str:
     from konductor_core.models import GateStatus
     from konductor_core.models.failures import command_line
 
-    run = app.client().driver.run
-    statuses, _ = run(read_object(ref.parent, ref.key))
+    # Collect what is awaited: by processes that wait in Redis, and by pods behind a scheduling gate.
+    driver = app.client().driver
+    statuses, _ = driver.run(read_object(ref.parent, ref.key))
     awaited = {status.ref for status in statuses if isinstance(status, GateStatus) and status.waiting}
-    for pod in run(gated_pods.read(ref.namespace)):
+    for pod in driver.run(gated_pods.read(ref.namespace)):
         awaited.update(unmet.check.ref for unmet in pod.unmet)
     awaited_ids = sorted(other.id for other in awaited if other.key and other.parent == ref.parent)
     if not awaited_ids or ref in awaited:
@@ -136,7 +137,8 @@ def _override(app: App, name: str, method: str, wording: str) -> None:
     ref = app.target(Kind.GATE, name)
     overridden = getattr(app.client().gate(**app.named(ref)), method)()
     phase_suffix = f": {overridden.phase.lower()}" if method == "auto" else ""
-    text = f"{ref.id} {'' if overridden.changed else 'was '}{wording}{phase_suffix}"
+    action = wording if overridden.changed else f"was {wording}"
+    text = f"{ref.id} {action}{phase_suffix}"
     app.report(ref, text, {"phase": overridden.phase, "changed": overridden.changed})
 
 

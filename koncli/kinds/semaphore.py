@@ -39,15 +39,19 @@ if TYPE_CHECKING:
 
 semaphore = kind_group(Kind.SEMAPHORE, "Semaphores share a number of permits among holders, each for a limited time.")
 
+MAX_OVERRIDE_DIGITS = 19
+"""The most digits that PERMITS may have in `--override KEY=PERMITS`."""
+
 
 def _parse_overrides(texts: tuple[str, ...]) -> dict[str, int]:
     """Return the permits of each key, from the values of --override."""
     overrides = {}
     for text in texts:
         key, _, permits = text.rpartition("=")
-        if not (key and permits.isascii() and permits.isdecimal() and len(permits) < 20):
+        is_number = permits.isascii() and permits.isdecimal() and len(permits) <= MAX_OVERRIDE_DIGITS
+        if not key or not is_number:
             raise InvalidInput(f"--override {quoted(text)} is not KEY=PERMITS: write it like acme=10")
-        if re.search(r"=[0-9]+,", key):
+        if re.search(r"=[0-9]+,", key):  # `a=1,b=2` would otherwise be read as the one key `a=1,b`
             raise InvalidInput(f"--override {quoted(text)} is a list: repeat --override, or write %2C in a key")
         key = unescaped(key, "--override")
         if key in overrides:

@@ -110,14 +110,16 @@ def _count_members(
     ref = app.target(Kind.WAITGROUP, name)
     handle = app.client().waitgroup(**app.named(ref))
     if must_exist:
-        handle.status()
+        handle.status()  # raises NotFound
+    count = count or 1
     with Waiting(ref.id) as progress:
         counted: Counted = getattr(handle, method)(
-            member_name, count=count or 1, exist_timeout=timeout or "60s", on_progress=progress
+            member_name, count=count, exist_timeout=timeout or "60s", on_progress=progress
         )
-    subject = member_name or f"{count or 1} member{'s' if (count or 1) > 1 else ''}"
+    noun = "members" if count > 1 else "member"
+    subject = member_name or f"{count} {noun}"
     text = f"{subject} {wording} {ref.id}: {counted.counter} left, {counted.phase.lower()}{counted.remark}"
-    fields: dict[str, object] = {"member": member_name} if member_name else {"count": count or 1}
+    fields: dict[str, object] = {"member": member_name} if member_name else {"count": count}
     fields |= {"counted": counted.counted, "counter": counted.counter, "phase": counted.phase, "round": counted.round}
     app.report(ref, text, fields)
 
