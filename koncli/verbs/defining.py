@@ -21,14 +21,15 @@ def define(app: App, kind: Kind, name: str, **arguments: Any) -> None:  # noqa: 
     before = _read_settings(handle)
     action = handle.define(**arguments).action
     after = _read_settings(handle) if before and action == "updated" else {}
-    changes = {
-        field: {"from": before.get(field), "to": after.get(field)}
-        for field in after and before | after
-        if before.get(field) != after.get(field)
-    }
-    app.report(ref, f"{ref.id} {action}", {"action": action, **({"changes": changes} if changes else {})})
-    for field, change in changes.items() if app.out.mode in {"text", "wide"} else ():
-        message(f"  {field}: {_format_setting(change['from'])} -> {_format_setting(change['to'])}")
+    changes = _differences(before, after) if after else {}
+
+    result: dict[str, object] = {"action": action}
+    if changes:
+        result["changes"] = changes
+    app.report(ref, f"{ref.id} {action}", result)
+    if app.out.mode in {"text", "wide"}:
+        for field, change in changes.items():
+            message(f"  {field}: {_format_setting(change['from'])} -> {_format_setting(change['to'])}")
     if changes.get("permits", {}).get("to") == 0:
         message(f"koncli semaphore pause {name} stops grants for a while, and changes no setting")
 
@@ -37,14 +38,23 @@ def _read_settings(handle: Any) -> dict[str, Any]:  # noqa: ANN401 - each kind h
     """Return the spec and the labels of an object as one dict, which is empty if the object is absent or unreadable."""
     with suppress(NotFound, Unreadable):
         status = handle.status()
-        permits = {"permits": status.spec.permits} if hasattr(status.spec, "slots") else {}
+        is_semaphore = hasattr(status.spec, "slots")
+        permits = {"permits": status.spec.permits} if is_semaphore else {}
         return {**permits, **status.spec.to_dict(), "labels": dict(status.labels) or None}
     return {}
 
 
+def _differences(before: dict[str, Any], after: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the old and the new value of each setting that differs. None means that it is not set."""
+    return {
+        field: {"from": before.get(field), "to": after.get(field)}
+        for field in before | after
+        if before.get(field) != after.get(field)
+    }
+
+
 def _format_setting(value: object) -> str:
-    return (
-        "not set"
-        if value is None
-        else one_line(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
-    )
+    if value is None:
+        return "not set"
+    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    return one_line(text)

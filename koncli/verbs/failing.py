@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -11,6 +11,8 @@ from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from koncli.app import App
     from koncli.arguments.usage import Group
 
@@ -33,6 +35,7 @@ on_failure_option = click.option(
 def add_failing_verbs(group: Group, kind: Kind, example: str) -> None:
     """Add `fail` and `reopen` to a kind's group. `example` is the object name that their help shows."""
     timeout_help = "Fail again if it is not open this long from now; by default its own timeout."
+    reopen_options: list[Callable[[Any], Any]] = [timeout_option(timeout_help)] if kind is Kind.BARRIER else []
 
     @group.command("fail", example=f"koncli {kind.key} fail {example} --reason 'the export is empty'")
     @name_argument(kind)
@@ -47,7 +50,7 @@ def add_failing_verbs(group: Group, kind: Kind, example: str) -> None:
 
     @group.command("reopen", example=f"koncli {kind.key} reopen {example}")
     @name_argument(kind)
-    @combined(*([timeout_option(timeout_help)] if kind is Kind.BARRIER else []))
+    @combined(*reopen_options)
     @click.pass_obj
     def reopen(app: App, /, name: str, **options: str | None) -> None:
         """Let it wait again after a failure. Unlike a reset, this keeps all finished work."""

@@ -46,8 +46,10 @@ def asking(app: App, refs: Sequence[ObjectRef], holder: str | None, progress: Wa
 
     def tell(step: Step) -> None:
         nonlocal printed
-        if not printed and (printed := _describe_present_holders(app, refs)):
-            message(f"{printed}: {program} holds for one command, --holder names one holder for several processes")
+        if not printed:
+            printed = _describe_present_holders(app, refs)
+            if printed:
+                message(f"{printed}: {program} holds for one command, --holder names one holder for several processes")
         progress(step)
 
     try:
@@ -55,9 +57,11 @@ def asking(app: App, refs: Sequence[ObjectRef], holder: str | None, progress: Wa
     except (WouldBlock, WaitTimeout) as error:
         remedies = []
         if isinstance(error, WouldBlock):
-            error.hint = ", or ".join(filter(None, (error.retry_hint, "wait with --wait or --timeout")))
+            wait_hint = "wait with --wait or --timeout"
+            error.hint = f"{error.retry_hint}, or {wait_hint}" if error.retry_hint else wait_hint
             remedies.append(error.hint)
-        if holder_is_process and (present_holders := _describe_present_holders(app, refs)):
+        present_holders = _describe_present_holders(app, refs) if holder_is_process else ""
+        if present_holders:
             remedies += [f"hold for one command with {program}", "or name one holder with --holder"]
             error.hint = f"{present_holders}: {', '.join(remedies)}"
         raise
@@ -76,19 +80,26 @@ def acting(app: App, ref: ObjectRef, holder: str | None) -> Iterator[str]:
         yield app.permits(ref).holder_name(holder or app.holder)
         return
     leases = _read_holders(app, ref)
-    holders = [each.holder for each in leases]
-    callers = [
-        each for process in (this(), _process_of(app.holder)) for each in holders if _process_of(each) == process
-    ]
-    # A script within koncli exec may have acquired the object with --holder "$KONDUCTOR_HOLDER".
-    exec_holders = [name for name in ExecHolders.read(app.env).names if name in holders]
-    chosen = [*callers, *exec_holders, *filter(_has_ended, holders), app.holder][0]
+    holders = [lease.holder for lease in leases]
+    chosen = _choose_holder(app, holders)
     try:
         yield chosen
     except (NotHolder, LeaseLost) as error:
         if holders and chosen not in holders:
             error.hint = f"{_describe_holders(ref, leases)}: --holder {holders[0]} acts for it"
         raise
+
+
+def _choose_holder(app: App, holders: Sequence[str]) -> str:
+    """Return the one of an object's present `holders` for which this process acts, else the default holder."""
+    # The candidates, best first. A shell that has replaced itself by koncli is now this very process.
+    candidates: list[str] = []
+    for process in (this(), _process_of(app.holder)):
+        candidates += [name for name in holders if _process_of(name) == process]
+    # A script within koncli exec may have acquired the object with --holder "$KONDUCTOR_HOLDER".
+    candidates += [name for name in ExecHolders.read(app.env).names if name in holders]
+    candidates += [name for name in holders if _has_ended(name)]
+    return candidates[0] if candidates else app.holder
 
 
 def _holder_of_exec(app: App, refs: Sequence[ObjectRef]) -> str | None:
@@ -106,24 +117,29 @@ def _read_holders(app: App, ref: ObjectRef) -> Sequence[Holder]:
         status = app.permits(ref).status()
     except NotFound:
         return ()
-    return (
-        sorted(status.holders, key=lambda lease: lease.since_ms) if len(status.holders) == status.holders_total else ()
-    )
+    if len(status.holders) != status.holders_total:
+        return ()
+    return sorted(status.holders, key=lambda lease: lease.since_ms)
 
 
 def _describe_present_holders(app: App, refs: Sequence[ObjectRef]) -> str:
     """Read the holders of each object, and return them as text. Return "" if there are none, or Redis is away."""
     with suppress(Unavailable):
-        return "; ".join(_describe_holders(ref, leases) for ref in refs if (leases := _read_holders(app, ref)))
+        descriptions = []
+        for ref in refs:
+            leases = _read_holders(app, ref)
+            if leases:
+                descriptions.append(_describe_holders(ref, leases))
+        return "; ".join(descriptions)
     return ""
 
 
 def _describe_holders(ref: ObjectRef, leases: Sequence[Holder]) -> str:
     """Return the holders of an object as text, with the time since which each has its lease."""
-    names = [
-        f"{lease.holder}{' (ended)' if _has_ended(lease.holder) else ''} since {rfc3339(lease.since_ms)}"
-        for lease in leases[:MAX_HOLDERS_SHOWN]
-    ]
+    names = []
+    for lease in leases[:MAX_HOLDERS_SHOWN]:
+        ended_remark = " (ended)" if _has_ended(lease.holder) else ""
+        names.append(f"{lease.holder}{ended_remark} since {rfc3339(lease.since_ms)}")
     more = f" and {len(leases) - MAX_HOLDERS_SHOWN} more" if len(leases) > MAX_HOLDERS_SHOWN else ""
     return f"{ref.id} is held by {', '.join(names)}{more}"
 

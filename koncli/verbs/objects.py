@@ -83,16 +83,13 @@ def _status_of_newest_key(app: App, status: Status) -> Status:
 def _show_keys(app: App, objects: Sequence[Status], *, all_namespaces: bool) -> None:
     """Print the keys of keyed objects, with a last line for those that are not listed."""
     listings = [app.handle(status.ref, whole=True).keys(MAX_KEYS_LISTED) for status in objects if status.spec.keyed]
-    statuses = sorted(
-        (status for listing in listings for status in listing.statuses), key=lambda listing: -listing.created_ms
-    )
+    statuses = [status for listing in listings for status in listing.statuses]
+    statuses.sort(key=lambda status: -status.created_ms)
     unlisted_count = sum(listing.total for listing in listings) - len(statuses)
+    last_line = f"\n… and {unlisted_count} more keys" if unlisted_count > 0 else ""
     app.out.show(
         lambda: [status.to_dict() for status in statuses],
-        lambda: (
-            _tables(app, statuses, all_namespaces=all_namespaces)
-            + (f"\n… and {unlisted_count} more keys" if unlisted_count > 0 else "")
-        ),
+        lambda: _tables(app, statuses, all_namespaces=all_namespaces) + last_line,
         [status.ref.id for status in statuses],
         empty="no keys",
     )
@@ -148,13 +145,17 @@ def _page(app: App, status: Status) -> str:
     from konductor_core.explain.live.statuses import failures
 
     keys = app.handle(status.ref, whole=True).keys(MAX_KEYS_ON_PAGE)
-    key_counts = f"{keys.total} key{'' if keys.total == 1 else 's'}, {keys.busy} in use"
+    noun = "key" if keys.total == 1 else "keys"
+    key_counts = f"{keys.total} {noun}, {keys.busy} in use"
     failure_lines = []
     for key in keys.statuses:
         urgent = [failure for failure in failures(key) if failure.needs_action]
         if urgent:
             failure_lines.append(f"{key.ref.id}: {one_line(urgent[0].sentence(key.namespace))}")
-    return "\n\n".join([page, key_counts, *([_tables(app, keys.statuses)] if keys.statuses else []), *failure_lines])
+    sections = [page, key_counts]
+    if keys.statuses:
+        sections.append(_tables(app, keys.statuses))
+    return "\n\n".join(sections + failure_lines)
 
 
 def delete_objects(app: App, refs: Sequence[ObjectRef], *, ignore_not_found: bool) -> None:

@@ -39,11 +39,14 @@ def add_pauses(group: Group, kind: Kind, name: str) -> None:
 
         Without a key, all keys of a keyed object are paused. Of two pauses, the one that ends later counts.
         """
-        ref, slots = app.ref(kind, name), " ".join(slot) if slot else None
+        ref = app.ref(kind, name)
+        slots = " ".join(slot) if slot else None
         paused = cast("Pausable", app.handle(ref)).pause(duration, reason, slot=slots)
         state = paused.pause.describe(paused.now_ms) if paused.pause else "no longer paused"
         app.report(ref, f"{_subject(ref, slots)} is {state}", paused.to_dict())
-        if paused.pause and paused.pause.key == ref.key and paused.pause.since_ms != paused.now_ms:
+        in_force = paused.pause
+        is_earlier_pause = in_force and in_force.key == ref.key and in_force.since_ms != paused.now_ms
+        if is_earlier_pause:
             message("that is an earlier pause, which ends later: to shorten it, resume it first")
 
     @group.command("resume", example=f"koncli {kind.key} resume {name}")
@@ -51,24 +54,33 @@ def add_pauses(group: Group, kind: Kind, name: str) -> None:
     @click.pass_obj
     def resume(app: App, name: str, slot: tuple[str, ...] = ()) -> None:
         """End a pause. The pauses of an object, of its keys and of its slots end separately."""
-        ref, slots = app.ref(kind, name), " ".join(slot) if slot else None
+        ref = app.ref(kind, name)
+        slots = " ".join(slot) if slot else None
         resumed = cast("Pausable", app.handle(ref)).resume(slot=slots)
         subject = _subject(ref, slots)
         text = f"{subject} resumed" if resumed.action == "resumed" else f"{subject} has no pause of its own"
         if resumed.pause:
             text += f", but all of {ref.parent.id} is {resumed.pause.describe(resumed.now_ms)}"
         app.report(ref, text, resumed.to_dict())
-        keys = () if ref.key else app.handle(ref).keys(MAX_KEYS_READ).statuses
-        if paused := [status.ref.target for status in keys if getattr(status, "pause", None)]:
-            message(f"keys with a pause of their own stay paused: {', '.join(paused)}")
-        if kind is Kind.SEMAPHORE and not ref.key:
-            status = cast("SemaphoreStatus", app.handle(ref).status())
-            if names := ", ".join(pause.slot for pause in status.paused_slots):
-                message(f"slots stay paused until a resume with --slot: {names}")
+        if not ref.key:
+            _print_remaining_pauses(app, kind, ref)
 
     if kind is Kind.SEMAPHORE:
         for command in (pause, resume):
             click.option("--slot", multiple=True, metavar="NAME,...", help="Only these slots.")(command)
+
+
+def _print_remaining_pauses(app: App, kind: Kind, ref: ObjectRef) -> None:
+    """Print the keys and slots of an object that have pauses of their own."""
+    key_statuses = app.handle(ref).keys(MAX_KEYS_READ).statuses
+    paused_keys = [status.ref.target for status in key_statuses if getattr(status, "pause", None)]
+    if paused_keys:
+        message(f"keys with a pause of their own stay paused: {', '.join(paused_keys)}")
+    if kind is Kind.SEMAPHORE:
+        status = cast("SemaphoreStatus", app.handle(ref).status())
+        paused_slots = ", ".join(pause.slot for pause in status.paused_slots)
+        if paused_slots:
+            message(f"slots stay paused until a resume with --slot: {paused_slots}")
 
 
 def _subject(ref: ObjectRef, slots: str | None) -> str:

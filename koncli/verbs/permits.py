@@ -40,6 +40,7 @@ if TYPE_CHECKING:
 
     from koncli.app import App
     from koncli.arguments.usage import Group
+    from konductor_core.models import Holder
     from konductor_core.values.identity import ObjectRef
 
 
@@ -74,7 +75,8 @@ def acquire(
     **options: Any,  # noqa: ANN401 - the other arguments of the library
 ) -> None:
     """Acquire permits, and report that with `word`, such as `locked`. Without `timeout` and `wait`, try once."""
-    handle, limit = app.permits(ref, as_pod=True), app.limit(timeout, wait=wait)
+    handle = app.permits(ref, as_pod=True)  # so that a later koncli process can release the lease
+    limit = app.limit(timeout, wait=wait)
     with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
         lease = handle.take(permits, timeout=limit, **holder_arguments, **options)
     app.report(ref, *grant_shown(ref, lease, word))
@@ -157,7 +159,8 @@ def add_force_release(group: Group, kind: Kind, *, example: str) -> None:
     @click.pass_obj
     def force_release(app: App, name: str, holder_argument: str | None, holder: str | None) -> None:
         """End the lease of another holder. Its process continues: protect what it writes to by the fencing token."""
-        holder_name, usage = holder_argument or holder, f"see koncli {kind.key} force-release --help"
+        holder_name = holder_argument or holder
+        usage = f"see koncli {kind.key} force-release --help"
         if holder_name is None:
             raise InvalidInput("no holder given: name the holder of the lease as second argument", hint=usage)
         if holder not in {None, holder_name}:
@@ -167,20 +170,26 @@ def add_force_release(group: Group, kind: Kind, *, example: str) -> None:
         lease = next((lease for lease in handle.status().holders if lease.holder == holder_name), None)
         outcome = str(handle.force_release(holder_name))
         app.report(ref, *release_shown(ref, holder=holder_name, outcome=outcome))
-        if lease is None or not lease.pod:
-            return
-        from konductor_core.flows.reading import origins  # slow to import
-        from konductor_core.values.origins import Origins
+        if lease is not None and lease.pod:
+            _warn_if_deployment_holds(app, ref, lease)
 
-        pod_origins = Origins(app.client(ref.namespace).driver.run(origins.read(ref.namespace)))
-        origin = pod_origins.of(holder_in(ref.namespace, lease.namespace, lease.pod))
-        if origin.kind == "Deployment":
-            from konductor_core.explain.live.sentences import of_guest
 
-            message(
-                f"deployment/{split_guest(origin.name)[1]}{of_guest(lease)} holds {ref.id} as long as it runs: "
-                "its next pod acquires it again, unless you scale it down"
-            )
+def _warn_if_deployment_holds(app: App, ref: ObjectRef, lease: Holder) -> None:
+    """Print a warning if the lease's pod belongs to a Deployment, whose next pod will acquire the object again."""
+    from konductor_core.flows.reading import origins  # slow to import
+    from konductor_core.values.origins import Origins
+
+    # A pod's *origin* is its workload. The names of a *guest*, another namespace, are written `@NAMESPACE/NAME`.
+    pod_origins = Origins(app.client(ref.namespace).driver.run(origins.read(ref.namespace)))
+    origin = pod_origins.of(holder_in(ref.namespace, lease.namespace, lease.pod))
+    if origin.kind == "Deployment":
+        from konductor_core.explain.live.sentences import of_guest
+
+        _, deployment = split_guest(origin.name)
+        message(
+            f"deployment/{deployment}{of_guest(lease)} holds {ref.id} as long as it runs: "
+            "its next pod acquires it again, unless you scale it down"
+        )
 
 
 def add_holders(group: Group, kind: Kind, counts: Callable[[Any], dict[str, int]], *, example: str) -> None:

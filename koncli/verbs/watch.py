@@ -31,6 +31,8 @@ NOT_READ_YET: dict[str, object] = {}
 """Stands for the fields of an object before its first read. It differs from None, which means an absent object."""
 VOLATILE_FIELDS = frozenset({"observedAt", "counters", "evaluatedAt", "askedAt"})
 """Fields that change while the object stays the same."""
+MIN_COLUMN_WIDTH = 8
+MIN_NAME_COLUMN_WIDTH = 20
 
 
 def tell_outage(error: Unavailable) -> None:
@@ -55,25 +57,32 @@ def changes(app: App, target: ObjectRef, timeout: str | None) -> Iterator[Change
         except NotFound:
             current = [(ref, None)]
         for status_ref, status in current:
-            fields = None if status is None else {k: v for k, v in status.to_dict().items() if k not in VOLATILE_FIELDS}
+            fields = None if status is None else _stable_fields(status)
             if last_fields.get(status_ref.target, NOT_READ_YET) != fields:
                 last_fields[status_ref.target] = fields
                 pending.append((status_ref, status))
-        return min(
-            (status.next_change_ms for _, status in current if status and status.next_change_ms >= 0), default=-1
-        )
+        delays_ms = [status.next_change_ms for _, status in current if status and status.next_change_ms >= 0]
+        return min(delays_ms, default=-1)
+
+    def is_watched(kind_and_name: tuple[Kind, str]) -> bool:
+        kind, name = kind_and_name
+        return kind is target.kind and target.name in {"", name}
 
     follower = Follower(
         app.client(),
         find=lambda: [(Kind(ref.kind), ref.name) for ref in app.find(target)],
         read=read,
-        wants=lambda kind_and_name: kind_and_name[0] is target.kind and target.name in {"", kind_and_name[1]},
+        wants=is_watched,
     )
     for _ in follower.follow(tell_outage):
         yield from pending
         pending.clear()
         if deadline is not None and time.monotonic() >= deadline:
             return
+
+
+def _stable_fields(status: Status) -> dict[str, object]:
+    return {name: value for name, value in status.to_dict().items() if name not in VOLATILE_FIELDS}
 
 
 def next_status(app: App, ref: ObjectRef, timeout: str | None) -> Status:
@@ -94,8 +103,8 @@ class Rows:
 
     def __init__(self, headers: list[str]) -> None:
         self.headers = headers
-        self._widths = [max(width(header), 8) for header in headers]
-        self._widths[0] = max(self._widths[0], 20)
+        self._widths = [max(width(header), MIN_COLUMN_WIDTH) for header in headers]
+        self._widths[0] = max(self._widths[0], MIN_NAME_COLUMN_WIDTH)
 
     def line(self, cells: list[str]) -> str:
         """Return the cells as one line."""
@@ -114,11 +123,12 @@ def watch(app: App, target: ObjectRef, timeout: str | None) -> None:
             cells = [ref.target, *("absent" if column.header == "PHASE" else "-" for column in columns[1:])]
         else:
             cells = [column.text(status) for column in columns]
-        if as_table and printed_cells.get(ref.target) == cells[:-1]:
+        cells_without_age = cells[:-1]
+        if as_table and printed_cells.get(ref.target) == cells_without_age:
             continue  # no column shows the change, for example a renewed lease
         line = rows.line(cells)
         if not printed_cells:
             line = rows.line(rows.headers) + "\n" + line
-        printed_cells[ref.target] = cells[:-1]
+        printed_cells[ref.target] = cells_without_age
         absent = {**ref.to_dict(), "phase": "absent"}
         app.out.stream(absent if status is None else status.to_dict(), line, ref.id)
