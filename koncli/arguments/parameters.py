@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
-from functools import reduce
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
@@ -70,7 +69,9 @@ def _display_name(param: click.Parameter) -> str:
     """Return a parameter as users write it: `--ttl`, `NAME`."""
     if isinstance(param, click.Option):
         return max(param.opts, key=len)
-    return (param.metavar or param.name or "").partition("[/")[0].strip("[].").upper()
+    usage = param.metavar or param.name or ""  # such as `NAME[/KEY]...` or `[HOLDER]`
+    without_key, _, _ = usage.partition("[/")
+    return without_key.strip("[].").upper()
 
 
 def _check_duration(value: str, what: str) -> str:
@@ -151,7 +152,13 @@ def name_argument(kind: Kind, *, many: bool = False, new: bool = False) -> Calla
 
 def combined(*parameters: Callable[[F], F]) -> Callable[[F], F]:
     """Return several parameters as one decorator; help shows them in this order."""
-    return lambda function: reduce(lambda decorated, add: add(decorated), reversed(parameters), function)
+
+    def decorate(function: F) -> F:
+        for add_parameter in reversed(parameters):  # stacked decorators apply from the bottom up
+            function = add_parameter(function)
+        return function
+
+    return decorate
 
 
 def timeout_option(text: str) -> Callable[[F], F]:

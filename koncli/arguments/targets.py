@@ -25,15 +25,24 @@ def parse_targets(words: Sequence[str], namespace: str) -> list[ObjectRef]:
 
     Raises `InvalidInput`.
     """
-    if any("/" in word and word.partition("/")[0].lower().partition(".")[0] in _KINDS_BY_WORD for word in words):
+    if any(_begins_with_kind(word) for word in words):
         return [_parse_kind_and_name(word, namespace) for word in words]
     kinds = [_parse_kind(part) for part in words[0].split(",")] if words else Kind
     return [target for kind in kinds for target in targets_of(kind, words[1:], namespace)]
 
 
+def _begins_with_kind(word: str) -> bool:
+    """Return whether a word is like `barrier/x` or `barrier.konductor.io/x`, as opposed to `NAME` or `NAME/KEY`."""
+    prefix, slash, _ = word.partition("/")
+    kind, _, _ = prefix.lower().partition(".")
+    return bool(slash) and kind in _KINDS_BY_WORD
+
+
 def targets_of(kind: Kind, names: Sequence[str], namespace: str) -> list[ObjectRef]:
     """Return the named objects of a kind, or without names the target for all of them. Raises `InvalidInput`."""
-    return [ObjectRef(kind, namespace, *read_target(kind, name)) for name in names] or [ObjectRef(kind, namespace, "")]
+    if not names:
+        return [ObjectRef(kind, namespace, "")]
+    return [ObjectRef(kind, namespace, *read_target(kind, name)) for name in names]
 
 
 def read_target(kind: Kind, text: str, what: str = "name") -> tuple[str, str]:

@@ -24,6 +24,9 @@ SYNONYMS: Final = {
 }
 """A word of other tools or kinds → the commands that may be meant instead."""
 
+_MAX_ECHOED_CHARACTERS: Final = 60
+"""The most characters of an unknown command's name that the error repeats."""
+
 _ROOT_OPTIONS_HINT: Final = (
     "Root options also work here: -o, -n, --run, --redis-url, --context, --kubeconfig, -v, --log-level, --no-color "
     "(see koncli --help)."
@@ -99,7 +102,8 @@ class Command(_WithHelp):
         if "-h" in args and not ctx.resilient_parsing:
             values, _, given = self.make_parser(ctx).parse_args(list(args))
             command = values.get("command")
-            if isinstance(command, tuple) and command and any("-h" in param.opts for param in given):
+            has_command = isinstance(command, tuple) and bool(command)
+            if has_command and any("-h" in param.opts for param in given):
                 ctx.fail("-h is koncli's option for help: put -- before the command to pass it on")
         return super().parse_args(ctx, args)
 
@@ -156,7 +160,7 @@ class Group(_WithHelp, click.Group):
         """Find the command, or fail with the closest names."""
         name = args[0]
         if self.get_command(ctx, name) is None and not ctx.resilient_parsing and not name.startswith("-"):
-            shown = name if len(name) <= 60 else name[:59] + "…"
+            shown = name if len(name) <= _MAX_ECHOED_CHARACTERS else name[: _MAX_ECHOED_CHARACTERS - 1] + "…"
             ctx.fail(f"{ctx.command_path} has no command {shown!r}; {self.advise(ctx, args)}")
         return super().resolve_command(ctx, args)
 
@@ -164,10 +168,10 @@ class Group(_WithHelp, click.Group):
         """Return advice for the unknown command `args[0]`: a synonym or a similar name, else all commands."""
         from difflib import get_close_matches
 
-        name, commands = args[0], self.list_commands(ctx)
-        suggestions = [word for word in SYNONYMS.get(name, ()) if word in commands] or get_close_matches(
-            name, commands, n=1
-        )
+        name = args[0]
+        commands = self.list_commands(ctx)
+        synonyms = [word for word in SYNONYMS.get(name, ()) if word in commands]
+        suggestions = synonyms or get_close_matches(name, commands, n=1)
         return f"did you mean {suggestions[0]!r}?" if suggestions else f"choose one of {', '.join(commands)}"
 
 
