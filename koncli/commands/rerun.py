@@ -89,8 +89,6 @@ def rerun(
     """
     from koncli.rerun import replace
     from koncli.rerun.api import KubernetesApi
-    from koncli.rerun.from_start import plan_from_start
-    from koncli.rerun.plan import make_plan
     from koncli.rerun.preflight import Preflight
     from koncli.rerun.restarts import restart_holds
     from koncli.rerun.saved import SavedJobs
@@ -99,37 +97,88 @@ def rerun(
     named = _parse_subject(app, subject, scheduled)
     if timeout_ms(timeout) == 0:
         raise InvalidInput("--timeout 0 is too short: leave it out for the barriers' own")
-    place = _find_context(app), app.settings.namespace, app.env
-    api, saved, client = KubernetesApi(*place), SavedJobs(*place), app.client(whole=True)
-    state = ClusterState(api, saved.read(), client, "" if subject else app.settings.run or "")
+
+    # Read the Jobs and the objects.
+    context = _find_context(app)
+    api = KubernetesApi(context, app.settings.namespace, app.env)
+    saved = SavedJobs(context, app.settings.namespace, app.env)
+    client = app.client(whole=True)
+    run = None if subject else app.settings.run
+    state = ClusterState(api, saved.read(), client, run or "")
+
+    # Plan.
     chosen = named.jobs(state, force=force, from_start=from_start)
-    plan = make_plan(state, chosen, state.objects, all_indexes=all_indexes, force=force)
-    if from_start or any(state.saved[job.name].from_start for job in chosen if job.name in state.saved):
-        plan = plan_from_start(state, chosen, plan, force=force)
-    if named.name and not named.moment and named.name not in state.jobs:
-        plan.left.setdefault(named.name, "is gone" if chosen else "is gone, and its work has arrived")
-    not_rerunnable = {job: why for job, why in state.not_rerunnable.items() if job in plan.left}
-    plan.left |= not_rerunnable
+    plan = _plan_repair(state, chosen, all_indexes=all_indexes, from_start=from_start, force=force)
+    _explain_left_jobs(plan, state, named, chosen)
+    not_rerunnable = [job for job in state.not_rerunnable if job in plan.left]
+
+    # Try the plan on the API server, complete it, and print it.
     preflight = Preflight(api, state, dry_run=dry_run, try_pods=not skip_pod_check)
     steps = preflight.check(plan.start, list(plan.left))
-    restart_holds(state, plan, state.holds_of(plan.going_on), force=force)  # the kept indexes are settled now
+    # Only now, because the check settles which indexes of the Indexed Jobs are kept.
+    restart_holds(state, plan, state.holds_of(plan.going_on), force=force)
     plan.settle_refusal(chosen)
     _show_plan(app, plan, steps, [*plan.warnings, *preflight.warnings], dry_run=dry_run)
-    has_work = plan.start or plan.reopen or plan.reset or plan.restart or any(step.dependents for step in steps)
-    if has_work and not dry_run:
-        replace.delete_jobs(api, saved, steps, [job.name for job in chosen], state.now_ms, from_start=plan.from_start)
-        replace.reopen(client, plan, timeout)
+
+    # Carry it out. Objects reopen when no failed Job can fail them again, and before a new Job waits for them.
+    has_work = _has_work(plan, steps)
     if not dry_run:
+        if has_work:
+            chosen_names = [job.name for job in chosen]
+            replace.delete_jobs(api, saved, steps, chosen_names, state.now_ms, from_start=plan.from_start)
+            replace.reopen(client, plan, timeout)
         replace.create_jobs(api, saved, steps)
         for job in plan.done:
             saved.remove(job)
+
+    # Report the result.
     if has_work:
         message("dry run: nothing was changed" if dry_run else _summary(plan))
-    missing = [*plan.gone, *(() if named.name else not_rerunnable)]
-    missing = [job for job in missing if job in state.bodies or not ignore_deleted]
+    missing = _missing_jobs(plan, state, named, not_rerunnable, ignore_deleted=ignore_deleted)
     _check_repaired(plan, missing, dry_run=dry_run)
     if not has_work:
         message("nothing to do")
+
+
+def _plan_repair(
+    state: ClusterState, chosen: list[PipelineJob], *, all_indexes: bool, from_start: bool, force: bool
+) -> Plan:
+    """Return the plan for the chosen Jobs. A rerun that was interrupted with --from-start continues that way."""
+    from koncli.rerun.from_start import plan_from_start
+    from koncli.rerun.plan import make_plan
+
+    plan = make_plan(state, chosen, state.objects, all_indexes=all_indexes, force=force)
+    if from_start or any(state.saved[job.name].from_start for job in chosen if job.name in state.saved):
+        return plan_from_start(state, chosen, plan, force=force)
+    return plan
+
+
+def _explain_left_jobs(plan: Plan, state: ClusterState, named: _Subject, chosen: Sequence[PipelineJob]) -> None:
+    """Give the reasons in `plan.left` for a named Job that is gone, and for the Jobs that cannot be started."""
+    names_job = named.name and not named.moment
+    if names_job and named.name not in state.jobs:
+        plan.left.setdefault(named.name, "is gone" if chosen else "is gone, and its work has arrived")
+    plan.left |= {job: reason for job, reason in state.not_rerunnable.items() if job in plan.left}
+
+
+def _has_work(plan: Plan, steps: Sequence[Replacement]) -> bool:
+    """Return whether the rerun changes anything, if only by passing dependents to a new Job."""
+    if plan.start or plan.reopen or plan.reset or plan.restart:
+        return True
+    return any(step.dependents for step in steps)
+
+
+def _missing_jobs(
+    plan: Plan, state: ClusterState, named: _Subject, not_rerunnable: Sequence[str], *, ignore_deleted: bool
+) -> list[str]:
+    """Return the Jobs that the repair needs but cannot start. `not_rerunnable` counts for a whole run or hold only."""
+    missing = list(plan.gone)
+    if not named.name:
+        missing += not_rerunnable
+    if ignore_deleted:
+        existing_jobs = state.bodies
+        return [job for job in missing if job in existing_jobs]
+    return missing
 
 
 def _check_repaired(plan: Plan, missing: Sequence[str], *, dry_run: bool) -> None:
@@ -163,8 +212,11 @@ class _Subject(NamedTuple):
             return state.of_hold(self.barrier)
         if self.moment:
             return state.of_cron_job(self.name, self.moment, force=force)
-        if from_start and self.name and self.name not in state.jobs and (barrier := state.barrier_of_step(self.name)):
-            return state.of_hold(barrier)
+        is_gone = bool(self.name) and self.name not in state.jobs
+        if from_start and is_gone:
+            barrier = state.barrier_of_step(self.name)  # of the hold that the deleted Job had joined, if any
+            if barrier:
+                return state.of_hold(barrier)
         return state.of_job(self.name) if self.name else state.of_run()
 
 
@@ -186,22 +238,30 @@ def _parse_subject(app: App, subject: str | None, scheduled: str | None) -> _Sub
     """Return what the command's argument and `--scheduled` name. Raises `InvalidInput`."""
     kind, _, name = (subject or "").rpartition("/")
     kind = kind.lower().removesuffix(".batch").removesuffix("s")
-    if app.flags.run if subject else not app.settings.run:
+    # Only the flag --run conflicts with an argument. A run from the environment does not.
+    names_both = subject and app.flags.run
+    names_neither = not subject and not app.settings.run
+    if names_both or names_neither:
         raise InvalidInput("name either a run or a Job", hint="koncli rerun --run RUN, or koncli rerun job/NAME")
     hold_end = HoldEnd.of(subject or "", app.settings.namespace)
-    if hold_end and not hold_end.uid and hold_end.ref.namespace == app.settings.namespace and scheduled is None:
-        return _Subject(barrier=hold_end.ref)
+    barrier = hold_end.ref if hold_end and not hold_end.uid else None  # with a uid, a Job ends the hold
+    if barrier and barrier.namespace == app.settings.namespace and scheduled is None:
+        return _Subject(barrier=barrier)
     if kind not in {"", "job", "cronjob", "cj"}:
         raise InvalidInput(f"{quoted(subject)} is no Job: write job/NAME, cronjob/NAME or barrier/NAME/RUN")
     if (kind in {"cronjob", "cj"}) != (scheduled is not None):
         raise InvalidInput("cronjob/NAME and --scheduled go together", hint="give both, or name a Job or a run")
+    moment = None if scheduled is None else _parse_scheduled(scheduled)
+    return _Subject(check_name(name) if subject else "", moment)
+
+
+def _parse_scheduled(scheduled: str) -> datetime:
     try:
-        if scheduled is not None and ":" not in scheduled:
+        if ":" not in scheduled:
             raise ValueError  # noqa: TRY301 - a date alone would mean midnight
-        moment = None if scheduled is None else datetime.fromisoformat(scheduled)
+        return datetime.fromisoformat(scheduled)
     except ValueError:
         raise InvalidInput(f"--scheduled {quoted(scheduled)} is no time: write it like 2026-12-14T22:30:00Z") from None
-    return _Subject(check_name(name) if subject else "", moment)
 
 
 def _find_context(app: App) -> str:
