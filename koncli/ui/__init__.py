@@ -1,8 +1,9 @@
 """`koncli ui`: pages in the browser that show objects, holders and waiters, live.
 
-`server` answers requests on loopback, and `access` decides which. `feeds` keeps the state of namespaces up to date
-while pages show them. `pages` turns a path into HTML: a view makes the content, which a template shows. `source` is the
-Redis that everything is read from.
+- `server` answers requests on loopback, and `access` decides which requests are allowed.
+- `feeds` keeps the state of namespaces up to date while pages show them.
+- `pages` turns a path into HTML: a module of `views` computes the content, and a template shows it.
+- `source` connects to the Redis that everything is read from.
 """
 
 from __future__ import annotations
@@ -18,15 +19,15 @@ if TYPE_CHECKING:
 PORT: Final = 9633
 """The port is fixed, so that the address of a page works for colleagues, too."""
 
-_PACKAGES: Final = frozenset({"aiohttp", "jinja2", "markupsafe"})
+_UI_EXTRA_PACKAGES: Final = frozenset({"aiohttp", "jinja2", "markupsafe"})
 
 
 @contextmanager
 def packages() -> Iterator[None]:
-    """Surround the imports of this package's modules. Raises `InvalidInput` if the extra `ui` is not installed."""
+    """Wrap imports of this package's modules, and raise `InvalidInput` if the extra `ui` is not installed."""
     try:
         yield
     except ModuleNotFoundError as error:
-        if (error.name or "").partition(".")[0] not in _PACKAGES:
+        if (error.name or "").partition(".")[0] not in _UI_EXTRA_PACKAGES:
             raise
         raise InvalidInput("the page needs packages that are not installed", hint=install("ui")) from None

@@ -1,4 +1,4 @@
-"""The style, the script and the icon of all pages. A document contains them, so that a browser can show it at once."""
+"""The style, the script and the icon of all pages. They are inlined, so that a browser can show a page at once."""
 
 from __future__ import annotations
 
@@ -20,5 +20,5 @@ ICON: Final = f"data:image/svg+xml,{quote((_STATIC / 'icon.svg').read_text(encod
 
 
 def source_of(text: str) -> str:
-    """Return the source that allows this very text in a content security policy."""
+    """Return the hash by which a Content-Security-Policy allows exactly this inline script or style."""
     return f"'sha256-{b64encode(sha256(text.encode()).digest()).decode()}'"

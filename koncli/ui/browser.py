@@ -10,6 +10,9 @@ __all__ = ["open_browser"]
 
 
 def open_browser(address: str) -> bool:
-    """Open an address and return whether a browser was started. One that would take the terminal is not."""
+    """Open a URL, and return whether a browser was started.
+
+    Without a display or `$BROWSER`, none is started, because a text browser would take over the terminal.
+    """
     has_screen = sys.platform == "darwin" or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER")))
     return has_screen and webbrowser.open(address)

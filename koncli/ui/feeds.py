@@ -1,4 +1,8 @@
-"""Keeps the state of namespaces up to date, each in a thread, while pages show them."""
+"""Keeps the state of namespaces up to date while pages show them.
+
+A *feed* follows one namespace in Redis, in a thread of its own, and all pages about that namespace share it. A *key* is
+one of the independent copies of a keyed object, such as `orders` in `mutex/table/orders`.
+"""
 
 from __future__ import annotations
 
@@ -30,18 +34,19 @@ __all__ = ["Feed", "Feeds"]
 REST: Final = 5.0
 """Seconds between two reads where nothing changes: an open page must cost Redis next to nothing."""
 
-FIRST_READ: Final = 0.25
-"""Seconds from the start of a feed in which pages wait for all objects. Then they show those that were read."""
+FIRST_READ_WAIT_SECONDS: Final = 0.25
+"""How long after a feed's start pages wait for all objects. Later, they show the objects that were read so far."""
 
 OBJECTS: Final = 5_000
-"""Objects that are read at the start: a namespace's default quota. Others are read when they change or are named."""
+"""The most objects that are read at the start: a namespace's default quota. Others are read when they change, or when a
+page names them."""
 
-KEYS: Final = 50
-"""Keys of one object that its page lists."""
+MAX_KEYS_LISTED: Final = 50
+"""The most keys that the page of a keyed object lists."""
 
 
 class Feed:
-    """The objects of one namespace. `on_change` is called in the feed's thread after each change."""
+    """Follows the objects of one namespace. `on_change` is called in the feed's thread after each change."""
 
     def __init__(self, client: Konductor, on_change: Callable[[], None], cluster: Cluster | None = None) -> None:
         self.namespace = client.namespace
@@ -53,26 +58,27 @@ class Feed:
             rest=REST,
             add_pods=PodReader(cluster).add_pods,
         )
-        self._feeder = Feeder(self._live.follower, client, self._changed, self._lost)
+        self._feeder = Feeder(self._live.follower, client, self._handle_change, self._handle_outage)
         self._on_change = on_change
         self._lock = threading.Lock()
         self._outage = ""
-        self._outage_ms = 0
-        self._partial_from = 0.0
+        """Why Redis cannot be reached. Empty while it can."""
+        self._outage_start_ms = 0
+        self._first_read_deadline = 0.0
         self.histories = Histories(client, lambda: bool(self._outage))
 
     def start(self) -> None:
         """Begin to read."""
-        self._partial_from = time.monotonic() + FIRST_READ
+        self._first_read_deadline = time.monotonic() + FIRST_READ_WAIT_SECONDS
         self._feeder.start()
 
     def stop(self) -> None:
-        """End, and close the connections."""
+        """Stop reading, and close the connections."""
         self._feeder.stop()
 
     def wait(self) -> None:
-        """Wait until all objects were read, or `FIRST_READ` is over. Raises the error that ended the feed, if any."""
-        self._feeder.ready.wait(max(0.0, self._partial_from - time.monotonic()))
+        """Wait until all objects were read, or until the deadline for that. Raises the error that ended the feed."""
+        self._feeder.ready.wait(max(0.0, self._first_read_deadline - time.monotonic()))
         if self._feeder.error is not None:
             raise self._feeder.error
 
@@ -87,26 +93,30 @@ class Feed:
         return replace(state, histories=self.histories.recent(state.snapshot.statuses))
 
     def state(self, named: ObjectRef | None = None) -> State:
-        """Return the present state. It has the keys that are in use, and also a `named` one or a `named` object."""
+        """Return the present state of the namespace, with the keys that are in use.
+
+        `named` is an object or key that a page asks for. If the feed may have left it out, it is read now and added.
+        """
         partial = self.is_partial
         snapshot = self._live.latest or self._live.objects()
-        may_be_unread = named and (named.key or partial or snapshot.unread)
-        if named and may_be_unread and all(status.ref != named for status in snapshot.statuses):
+        may_be_missing = named and (named.key or partial or snapshot.unread)
+        if named and may_be_missing and all(status.ref != named for status in snapshot.statuses):
             snapshot = replace(snapshot, statuses=(*snapshot.statuses, *self._read_named(named)))
         with self._lock:
-            state = State.at(self._outage_ms if self._outage else self._live.now_ms(), snapshot)
+            state = State.at(self._outage_start_ms if self._outage else self._live.now_ms(), snapshot)
             return replace(state, outage=self._outage, partial=partial, unreadable=self._live.unreadable.copy())
 
     def keys(self, ref: ObjectRef) -> Sequence[Status]:
-        """Return the keys of a keyed object that are in use, and those used last; none while Redis is away."""
+        """Return a keyed object's keys that are in use or were used last. Empty during an outage of Redis."""
         is_keyed = any(status.spec.keyed and status.ref == ref for status in self._live.objects().statuses)
         if is_keyed and not ref.key and not self._outage:
             with suppress(NotFound, Unavailable):
-                found: KeysStatus = getattr(self._client, Kind(ref.kind).key)(ref.name).keys(KEYS)
-                return found.statuses
+                listing: KeysStatus = getattr(self._client, Kind(ref.kind).key)(ref.name).keys(MAX_KEYS_LISTED)
+                return listing.statuses
         return ()
 
     def _read_named(self, ref: ObjectRef) -> list[Status]:
+        """Return a list with the status of one object or key. It is empty if that is not found, or Redis is down."""
         if not self._outage:
             with suppress(NotFound, Unavailable):
                 return [getattr(self._client, Kind(ref.kind).key)(ref.name, key=ref.key or None).status()]
@@ -114,22 +124,23 @@ class Feed:
 
     # ------------------------------------------------------------- in the feed's thread
 
-    def _changed(self) -> None:
+    def _handle_change(self) -> None:
         with self._lock:
             self._outage = ""
         self._on_change()
 
-    def _lost(self, error: Unavailable) -> None:
+    def _handle_outage(self, error: Unavailable) -> None:
         with self._lock:
-            self._outage_ms = self._outage_ms if self._outage else self._live.now_ms()
+            self._outage_start_ms = self._outage_start_ms if self._outage else self._live.now_ms()
             self._outage = error.message
         self._on_change()
 
 
 class Feeds:
-    """One feed for each namespace that is shown. `connect` returns the client of a namespace, or raises.
+    """Keeps one feed for each namespace that is shown.
 
-    `on_change` is called with the namespace, in a thread, after each change.
+    `connect` returns the client of a namespace, or raises. `on_change` is called with the namespace, in the feed's
+    thread, after each change.
     """
 
     def __init__(
@@ -139,17 +150,17 @@ class Feeds:
         self._connect = connect
         self._on_change = on_change
         self._feeds: dict[str, Feed] = {}
-        self._used: dict[str, float] = {}
-        self._starting: dict[str, threading.Lock] = defaultdict(threading.Lock)
+        self._last_used: dict[str, float] = {}
+        self._start_locks: dict[str, threading.Lock] = defaultdict(threading.Lock)
 
     def get(self, namespace: str) -> Feed:
         """Return the feed of a namespace, started if it is new. Raises `KonductorError` if it cannot be read."""
-        self._used[namespace] = time.monotonic()
-        with self._starting[namespace]:
+        self._last_used[namespace] = time.monotonic()
+        with self._start_locks[namespace]:
             feed = self._feeds.get(namespace)
             if feed is None:
-                first = self._connect(namespace)
-                client = Konductor(settings=first.settings._replace(retries=0, run=None))
+                source_client = self._connect(namespace)
+                client = Konductor(settings=source_client.settings._replace(retries=0, run=None))
                 feed = self._feeds[namespace] = Feed(client, lambda: self._on_change(namespace), self._cluster)
                 feed.start()
         try:
@@ -161,9 +172,9 @@ class Feeds:
 
     def end_unused(self, seconds: float) -> None:
         """End the feeds that no page has used for this long."""
-        unused = time.monotonic() - seconds
-        for namespace, used in list(self._used.items()):
-            if used < unused:
+        cutoff = time.monotonic() - seconds
+        for namespace, last_used in list(self._last_used.items()):
+            if last_used < cutoff:
                 self._end(namespace)
 
     def close(self) -> None:
@@ -172,7 +183,7 @@ class Feeds:
             self._end(namespace)
 
     def _end(self, namespace: str) -> None:
-        self._used.pop(namespace, None)
+        self._last_used.pop(namespace, None)
         feed = self._feeds.pop(namespace, None)
         if feed is not None:
             feed.stop()

@@ -1,4 +1,11 @@
-"""Reads the histories of a namespace's objects. That costs a command for each, so only the pages that need them ask."""
+"""Reads and caches the *histories* of a namespace's objects: the events that Redis keeps about each.
+
+A history costs one command, so only the pages that need them ask. The feed, which follows the namespace, reports each
+change of an object. A history is read again only after such a change, or if more of its events are wanted.
+
+A *key* is one of the independent copies of a keyed object, such as `orders` in `mutex/table/orders`. A *lease* is any
+granted lock or permit.
+"""
 
 from __future__ import annotations
 
@@ -29,64 +36,72 @@ if TYPE_CHECKING:
 
 __all__ = ["Histories"]
 
-HISTORY: Final = 500
-"""Events of one object that Redis keeps."""
+EVENTS_KEPT: Final = 500
+"""The number of events that Redis keeps of one object."""
 
-OBJECTS_READ: Final = 200
-"""The limit of histories of a namespace."""
+MAX_HISTORIES: Final = 200
+"""The most histories that `recent` reads of a namespace."""
 
-EVENTS_READ: Final = 10_000
-"""The limit of events of a namespace. Many objects have an equal share each."""
+MAX_EVENTS: Final = 10_000
+"""The most events that `recent` reads of a namespace. Each object gets an equal share."""
 
-KEYS_READ: Final = 20
-"""The limit of keys of one object, those used last."""
+MAX_KEYS: Final = 20
+"""The most keys of one object whose histories are read. Those that were used last are chosen."""
 
 
-class _Known(NamedTuple):
-    """The events of an object, oldest first, how many were asked for, and how often the object had changed then."""
+class _CachedEvents(NamedTuple):
+    """The events that were read of one object."""
 
     events: Sequence[Event] = ()
+    """Oldest first."""
     limit: int = 0
+    """How many events were asked for."""
     changes: int = 0
+    """The object's count of changes before the read. The events are stale once the count has moved on."""
 
 
 class Histories:
-    """The histories of one namespace. Only new events are read, and none while Redis `is_away`."""
+    """The cached histories of one namespace. Nothing is read while `is_away` reports an outage of Redis."""
 
     def __init__(self, client: Konductor, is_away: Callable[[], bool]) -> None:
         self._client = client
         self._is_away = is_away
-        self._changes: Counter[tuple[str, str]] = Counter()
-        self._known: dict[ObjectRef, _Known] = {}
+        self._change_counts: Counter[tuple[str, str]] = Counter()
+        """How often each object has changed, by kind and name."""
+        self._events: dict[ObjectRef, _CachedEvents] = {}
         self._keys: dict[ObjectRef, tuple[list[Status], int]] = {}
-        self._leases: dict[ObjectRef, _Known] = {}
+        """The keys of each keyed object, and its count of changes before they were read."""
+        self._lease_events: dict[ObjectRef, _CachedEvents] = {}
 
     def changed(self, kind: str, name: str) -> None:
         """Note that an object may have new events."""
-        self._changes[kind, name] += 1
+        self._change_counts[kind, name] += 1
 
-    def of(self, refs: Sequence[ObjectRef], limit: int = HISTORY) -> dict[ObjectRef, Sequence[Event]]:
+    def of(self, refs: Sequence[ObjectRef], limit: int = EVENTS_KEPT) -> dict[ObjectRef, Sequence[Event]]:
         """Return the newest events of objects, oldest first."""
-        old = [] if self._is_away() else [ref for ref in refs if self._is_old(ref, limit)]
+        stale_refs = [] if self._is_away() else [ref for ref in refs if self._is_stale(ref, limit)]
         with suppress(Unavailable), ThreadPoolExecutor(PARALLEL_READS) as pool:  # the feed notices an outage, too
-            list(pool.map(self._read, old, repeat(limit)))
-        return {ref: self._known.get(ref, _Known()).events[-limit:] for ref in refs}
+            list(pool.map(self._read, stale_refs, repeat(limit)))
+        return {ref: self._events.get(ref, _CachedEvents()).events[-limit:] for ref in refs}
 
     def of_leases(self, status: Status | None, key: str = "") -> Sequence[Event]:
         """Return all events that Redis has about the leases of an object, or of one `key`, oldest first."""
         if not isinstance(status, PermitStatus):
             return ()
         ref = status.ref._replace(key=key)
-        known, changes = self._leases.get(ref, _Known(changes=-1)), self._changes[ref.kind, ref.name]
-        if known.changes != changes and not self._is_away():
-            keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, key)
+        cached, changes = (
+            self._lease_events.get(ref, _CachedEvents(changes=-1)),
+            self._change_counts[ref.kind, ref.name],
+        )
+        if cached.changes != changes and not self._is_away():
+            redis_keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, key)
             with suppress(Unavailable, Unreadable):
-                read = self._client.driver.run(lease_events(keys, is_keyed=status.spec.keyed))
-                known = self._leases[ref] = _Known(read, EVENTS_READ, changes)
-        return known.events
+                read_events = self._client.driver.run(lease_events(redis_keys, is_keyed=status.spec.keyed))
+                cached = self._lease_events[ref] = _CachedEvents(read_events, MAX_EVENTS, changes)
+        return cached.events
 
     def with_present_pods(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
-        """Return a snapshot with the latest times and results of its pods. No nudge tells the feed about those."""
+        """Return a snapshot with the latest times and results of its pods. Redis notifies the feed of neither."""
         if not self._is_away():
             with suppress(Unavailable):
                 pods = self._client.driver.run(origins.read(snapshot.namespace))
@@ -98,50 +113,54 @@ class Histories:
         refs: list[ObjectRef] = []
         with suppress(Unavailable):
             for status in statuses:
-                refs += self._used(status)
-        chosen = list(dict.fromkeys(refs))[:OBJECTS_READ]
-        return self.of(chosen, min(HISTORY, EVENTS_READ // max(1, len(chosen))))
+                refs += self._refs_with_history(status)
+        chosen_refs = list(dict.fromkeys(refs))[:MAX_HISTORIES]
+        return self.of(chosen_refs, min(EVENTS_KEPT, MAX_EVENTS // max(1, len(chosen_refs))))
 
     def keys(self, statuses: Iterable[Status]) -> list[Status]:
-        """Return the keys of these objects that `recent` has found."""
+        """Return the statuses of the keys that `recent` has found for these objects. Reads nothing."""
         return [key for each in statuses if each.spec.keyed for key in self._keys.get(each.ref, ([], 0))[0]]
 
-    def _is_old(self, ref: ObjectRef, limit: int) -> bool:
-        known = self._known.get(ref)
-        return known is None or known.limit < limit or known.changes != self._changes[ref.kind, ref.name]
+    def _is_stale(self, ref: ObjectRef, limit: int) -> bool:
+        cached = self._events.get(ref)
+        return cached is None or cached.limit < limit or cached.changes != self._change_counts[ref.kind, ref.name]
 
     def _read(self, ref: ObjectRef, limit: int) -> None:
         """Read the new events of an object. Raises `Unavailable`."""
-        known, changes = self._known.get(ref, _Known()), self._changes[ref.kind, ref.name]
-        keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
-        since = known.events[-1].id if known.events and known.limit >= limit else None
-        found: list[Event] = []
+        cached, changes = self._events.get(ref, _CachedEvents()), self._change_counts[ref.kind, ref.name]
+        redis_keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
+        after_id = cached.events[-1].id if cached.events and cached.limit >= limit else None
+        new_events: list[Event] = []
         with suppress(Unreadable):
-            found = self._client.driver.run(events(keys, limit, since))
-            if since and len(found) == limit:  # these are the first ones since then, and there may be more
-                found, since = self._client.driver.run(events(keys, limit, None)), None
-        self._known[ref] = _Known([*(known.events if since else ()), *found][-HISTORY:], limit, changes)
+            new_events = self._client.driver.run(events(redis_keys, limit, after_id))
+            if after_id and len(new_events) == limit:
+                # These are the oldest of the new events, and there may be more. Read the newest ones instead.
+                new_events, after_id = self._client.driver.run(events(redis_keys, limit, None)), None
+        self._events[ref] = _CachedEvents(
+            [*(cached.events if after_id else ()), *new_events][-EVENTS_KEPT:], limit, changes
+        )
 
-    def _used(self, status: Status) -> Iterator[ObjectRef]:
-        """Return the object, if it was ever used, or the keys of a keyed one. Raises `Unavailable`."""
+    def _refs_with_history(self, status: Status) -> Iterator[ObjectRef]:
+        """Yield the object if it was ever used, or the keys of a keyed one. Raises `Unavailable`."""
         ref = status.ref
         if ref.key or not status.spec.keyed:
             if _was_used(status):
                 yield ref
             return
         keys, changes = self._keys.get(ref, ([], -1))
-        if changes != self._changes[ref.kind, ref.name] and not self._is_away():
-            changes = self._changes[ref.kind, ref.name]
+        if changes != self._change_counts[ref.kind, ref.name] and not self._is_away():
+            changes = self._change_counts[ref.kind, ref.name]
             with suppress(NotFound, Unreadable):
-                found = self._client.driver.run(
-                    read_keys(ObjectKeys(ref.namespace, Kind(ref.kind), ref.name), 0, KEYS_READ)
+                listing = self._client.driver.run(
+                    read_keys(ObjectKeys(ref.namespace, Kind(ref.kind), ref.name), 0, MAX_KEYS)
                 )
-                keys = list(found.statuses)
+                keys = list(listing.statuses)
             self._keys[ref] = keys, changes
-        yield from (each.ref for each in keys)
+        yield from (key_status.ref for key_status in keys)
 
 
 def _was_used(status: Status) -> bool:
+    """Return whether an object may have events of use. Gates and Once objects always count as used."""
     match status:
         case PermitStatus():
             return bool(status.counters.get("grants") or status.waiting or isinstance(status, OnceStatus))

@@ -1,4 +1,7 @@
-"""Addresses of pages, links in sentences, and moments. All text from users is escaped here or by the templates."""
+"""Builds the URLs of pages, the links in sentences, and the HTML of times.
+
+All text from users is escaped, here or by the templates.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +24,13 @@ __all__ = ["Linker", "holder_url", "moment", "url"]
 
 
 def url(namespace: str, name: str = "") -> str:
-    """Return the address of an object like `mutex/table/orders`, of a pod or a holder, or of the namespace.
+    """Return the URL of an object like `mutex/table/orders`, of a pod or a holder, or else of the namespace.
 
-    Names go into the query, because browsers resolve a `..` in a path.
+    Keys and holder names go into the query, because browsers resolve a `..` in a path.
     """
     if not name:
         return f"/{namespace}"
-    if split_guest(name)[0]:
+    if split_guest(name)[0]:  # a holder from another namespace, such as `@team-a/load`
         return holder_url(namespace, name)
     try:
         ref = ObjectRef.parse(name, namespace)
@@ -39,12 +42,15 @@ def url(namespace: str, name: str = "") -> str:
 
 
 def holder_url(namespace: str, name: str) -> str:
-    """Return the address of a pod or a holder, also of one that is called like an object."""
+    """Return the URL of a pod or a holder, even if its name looks like an object's."""
     return f"/{namespace}/holder?{urlencode({'name': name})}"
 
 
 def moment(at_ms: int, mode: str = "since") -> Markup:
-    """Return a moment in UTC. The page's script shows the time `since` or `until` it, and keeps it current."""
+    """Return a `<time>` element that shows the time of day in UTC.
+
+    The page's script replaces the text by the duration `since` or `until` then, as `mode` says, and keeps it current.
+    """
     text = rfc3339(at_ms)
     return Markup('<time datetime="{0}" title="{0}" data-{1}="{2}">{3} UTC</time>').format(
         text, mode, at_ms, text[11:19]
@@ -52,7 +58,11 @@ def moment(at_ms: int, mode: str = "since") -> Markup:
 
 
 class Linker:
-    """Turns the names in sentences into links. `names` are those that have a page, and `objects` are among them."""
+    """Turns the names in sentences into links.
+
+    `names` are all names that have a page. Those that are also in `objects` lead to the page of an object, and the
+    others to the page of a holder.
+    """
 
     def __init__(self, namespace: str, names: Collection[str], objects: Collection[str]) -> None:
         self._namespace = namespace
@@ -60,7 +70,10 @@ class Linker:
         self._objects = objects
 
     def linked(self, text: str, *fields: str) -> Markup:
-        """Return a sentence as HTML, with one link for each name that it was made from. `fields` are in its order."""
+        """Return a sentence as HTML, with a link for each name in `fields` that has a page.
+
+        `fields` are the names from which the sentence was made, in the order in which it has them.
+        """
         html = Markup("")
         for name in fields:
             if name and name in self._names and (match := re.search(rf"(?<!\S){re.escape(name)}(?![-\w/])", text)):
@@ -70,5 +83,5 @@ class Linker:
 
     def link(self, name: str) -> Markup:
         """Return the link to an object, a pod or a holder."""
-        address = url if name in self._objects else holder_url  # a holder may be called like an object
-        return Markup('<a href="{}">{}</a>').format(address(self._namespace, name), name)
+        url_of = url if name in self._objects else holder_url  # a holder may be called like an object
+        return Markup('<a href="{}">{}</a>').format(url_of(self._namespace, name), name)

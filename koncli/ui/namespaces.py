@@ -1,4 +1,7 @@
-"""All namespaces that the user may see, each with its state."""
+"""Lists the namespaces that the user may see, each with its state, for the page about all namespaces.
+
+A namespace is *followed* if a feed, a thread that reads its changes from Redis, keeps its state up to date.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +21,12 @@ if TYPE_CHECKING:
 __all__ = ["Entry", "Namespaces"]
 
 FOLLOWED: Final = 30
-"""Namespaces that are followed at once, each over connections of its own. The others are links only."""
+"""The most namespaces that are followed, each over connections of its own. The others are only shown as links."""
 
-AT_ONCE: Final = 8
-"""Namespaces that are connected at the same time. Each takes a run of kubectl."""
+MAX_PARALLEL_CONNECTS: Final = 8
+"""The most namespaces that are being connected at the same time. Each takes a run of kubectl."""
 
-AGAIN: Final = 30.0
+RELIST_SECONDS: Final = 30.0
 """Seconds until the namespaces are listed again, and those that could not be read are tried again.
 
 That takes a run of kubectl for each, or a SCAN of the whole server.
@@ -39,13 +42,13 @@ class Entry(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The number of objects, and for how many of them requests wait; else the problem."""
+        """A summary such as `12 objects, 2 with waiters`, or the problem if there is no state."""
         if self.state is None:
             return self.problem
         statuses = self.state.snapshot.statuses
-        awaited = sum(bool(self.state.graph.waiting(status.ref)) for status in statuses)
+        awaited_count = sum(bool(self.state.graph.waiting(status.ref)) for status in statuses)
         so_far = " so far" if self.state.partial else ""
-        return f"{counted(len(statuses), 'object')}{so_far}, {awaited or 'none'} with waiters"
+        return f"{counted(len(statuses), 'object')}{so_far}, {awaited_count or 'none'} with waiters"
 
 
 class Namespaces:
@@ -57,30 +60,32 @@ class Namespaces:
         self._lock = threading.Lock()
         self._names: list[str] = []
         self._problems: dict[str, str] = {}
-        self._list_at = 0.0
+        """The lasting error of each namespace that could not be read. It is not tried again until the next listing."""
+        self._next_listing_at = 0.0
 
     def entries(self) -> list[Entry]:
         """Return the namespaces that are followed. Raises `Unavailable` if none is known yet."""
         with self._lock:
-            if time.monotonic() >= self._list_at:
-                self._list()
-        with ThreadPoolExecutor(AT_ONCE) as pool:
+            if time.monotonic() >= self._next_listing_at:
+                self._relist()
+        with ThreadPoolExecutor(MAX_PARALLEL_CONNECTS) as pool:
             return list(pool.map(self._entry, self._names[:FOLLOWED]))
 
     def more(self) -> list[str]:
-        """Return the names of the others."""
+        """Return the names of the namespaces that are not followed."""
         return self._names[FOLLOWED:]
 
-    def _list(self) -> None:
+    def _relist(self) -> None:
         try:
             self._names = sorted(self._source.namespaces(), key=lambda name: name != self._source.namespace)
         except Unavailable:  # the last known ones are shown
             if not self._names:
                 raise
         self._problems = {}
-        self._list_at = time.monotonic() + AGAIN
+        self._next_listing_at = time.monotonic() + RELIST_SECONDS
 
     def _entry(self, name: str) -> Entry:
+        """Return the entry of one namespace, and start its feed if necessary."""
         problems = self._problems  # another thread may begin a new list
         if problem := problems.get(name):
             return Entry(name, None, problem)

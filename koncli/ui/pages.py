@@ -1,4 +1,8 @@
-"""Turns a path into a page: finds the view, asks it for the content, and fills its template."""
+"""Turns the path of a URL into a page: finds the view, asks it for the content, and fills its template.
+
+A *view* is a function that computes a template's variables. It gets the state of a namespace from a *feed*, which
+follows that namespace in Redis.
+"""
 
 from __future__ import annotations
 
@@ -30,15 +34,15 @@ _TEMPLATES: Final = Path(__file__).parent / "templates"
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """The title, and the HTML of everything that changes. `status` is that of HTTP.
-
-    `is_complete` is false if Redis has not told everything yet.
-    """
+    """A rendered page, without the frame that all pages share."""
 
     title: str
     html: str
+    """The part of the document that changes."""
     status: int = 200
+    """The HTTP status."""
     is_complete: bool = True
+    """False if Redis could not be reached, or some objects have not been read yet."""
 
 
 class Pages:
@@ -65,52 +69,54 @@ class Pages:
         }
 
     def prepare(self) -> None:
-        """Compile the templates. That takes longer than to fill one."""
+        """Compile all templates ahead of their first use, because compiling takes longer than filling one."""
         for name in self._templates.list_templates():
             self._templates.get_template(name)
 
     def locked(self) -> str:
-        """Return the page for a browser that has not proved its right yet."""
+        """Return the document for a request that is not allowed, such as one without the secret."""
         return self.whole(Page("Konductor", self._templates.get_template("locked.html").render()))
 
     def whole(self, page: Page) -> str:
-        """Return a page as a document."""
+        """Return a page as a complete HTML document."""
         return self._templates.get_template("page.html").render(title=page.title, html=page.html)
 
     @staticmethod
     def namespace_of(path: str) -> str:
-        """Return the namespace that a path is about; nothing for the page about all of them."""
+        """Return the namespace that a path is about. It is empty for the page about all namespaces."""
         return path.strip("/").partition("/")[0]
 
     def render(self, path: str, query: Mapping[str, str]) -> Page:
         """Return the page of a path, which may be one that explains an error. Called in threads."""
-        namespace, _, rest = path.strip("/").partition("/")
+        namespace, _, subpath = path.strip("/").partition("/")
         try:
             if not namespace:
                 content = {"entries": self._namespaces.entries(), "more": self._namespaces.more()}
                 return self._fill("namespaces.html", "Namespaces", None, content)
-            return self._render(self._feeds.get(check_namespace(namespace)), rest, query)
+            return self._render_in_namespace(self._feeds.get(check_namespace(namespace)), subpath, query)
         except KonductorError as error:
             is_complete = not isinstance(error, Unavailable)
             content = {
                 "message": one_line(error.message),
                 "hint": one_line(error.hint or ""),
-                "namespace": rest and namespace,
+                "namespace": subpath and namespace,
             }
             page = self._fill("error.html", "Konductor", None, content)
             return replace(page, status=404 if is_complete else 503, is_complete=is_complete)
 
-    def _render(self, feed: Feed, rest: str, query: Mapping[str, str]) -> Page:
+    def _render_in_namespace(self, feed: Feed, subpath: str, query: Mapping[str, str]) -> Page:
+        """Return a page of the feed's namespace. While objects are still being read, `NotFound` is not final."""
         try:
-            return self._find(feed, rest, query)
+            return self._route(feed, subpath, query)
         except NotFound:
             if feed.is_partial:
                 raise Unavailable(f"not found yet: the objects of namespace {feed.namespace} are being read") from None
             raise
 
-    def _find(self, feed: Feed, rest: str, query: Mapping[str, str]) -> Page:
+    def _route(self, feed: Feed, subpath: str, query: Mapping[str, str]) -> Page:
+        """Return the page for `subpath`, the part of the path after the namespace. Raises `NotFound`."""
         namespace = feed.namespace
-        match rest.split("/"):
+        match subpath.split("/"):
             case [""]:
                 state = feed.state()
                 return self._fill("overview.html", namespace, state, overview.view(state, query))
@@ -128,21 +134,22 @@ class Pages:
             case [kind, name]:
                 key = query.get("key", "")
                 ref = ObjectRef(Kind.parse(kind), namespace, check_name(name), check_key(key) if key else "")
-                return self._object(feed, ref, query.get("since", ""))
+                return self._object_page(feed, ref, query.get("since", ""))
             case _:
-                raise NotFound(f"there is no page /{namespace}/{rest}", hint=f"/{namespace} has the overview")
+                raise NotFound(f"there is no page /{namespace}/{subpath}", hint=f"/{namespace} has the overview")
 
-    def _object(self, feed: Feed, ref: ObjectRef, since: str) -> Page:
+    def _object_page(self, feed: Feed, ref: ObjectRef, since: str) -> Page:
+        """Return the page of one object or key. `since` is the period of its timeline, such as `1h`, or empty."""
         state = feed.state(ref)
         if error := state.unreadable.get(ref.parent):
             raise error
         state = replace(state, histories=feed.histories.of([ref]))
         content = objects.view(state, ref, feed.keys(ref))
-        events = feed.histories.of_leases(state.graph.statuses.get(ref.parent), ref.key)
-        if events:
+        lease_events = feed.histories.of_leases(state.graph.statuses.get(ref.parent), ref.key)
+        if lease_events:
             state = replace(state, snapshot=feed.histories.with_present_pods(state.snapshot))
         span_ms = to_ms(since, what="since") if since else None
-        content |= {"since": since, "lanes": leases.draw(state, ref, events, span_ms)}
+        content |= {"since": since, "lanes": leases.draw(state, ref, lease_events, span_ms)}
         return self._fill("object.html", f"{ref.id} · {ref.namespace}", state, content)
 
     def _fill(self, template: str, title: str, state: State | None, content: Mapping[str, Any]) -> Page:

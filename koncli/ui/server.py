@@ -1,4 +1,7 @@
-"""The server on loopback: whole pages, and for each open page a stream of its changes."""
+"""The HTTP server of `koncli ui`, on loopback. It serves whole pages, and streams the changes of each open page.
+
+Pages are rendered from *feeds*: threads that each follow one namespace in Redis, and report its changes.
+"""
 
 from __future__ import annotations
 
@@ -28,30 +31,30 @@ if TYPE_CHECKING:
 
 __all__ = ["Server", "serve"]
 
-TICK: Final = 10.0
-"""Seconds between two renderings without a change, which move the durations in sentences on.
+REFRESH_SECONDS: Final = 10.0
+"""The time after which a page is rendered again without a change, so that the durations in sentences stay current.
 
 `SILENCE` of the page's script is longer.
 """
 
-FRAME: Final = 0.4
-"""Least seconds between two renderings of a page."""
+MIN_RENDER_GAP_SECONDS: Final = 0.4
+"""The least time between two renderings of a streamed page."""
 
-RETRY: Final = 1.0
-"""The same where Redis has not told everything yet."""
+INCOMPLETE_REFRESH_SECONDS: Final = 1.0
+"""The time after which a page is rendered again without a change, if it still lacks data from Redis."""
 
-LINGER: Final = 60.0
-"""Seconds for which a namespace is followed after its last page was closed."""
+UNUSED_FEED_SECONDS: Final = 60.0
+"""How long a namespace is still followed after its last page was closed."""
 
 
 async def serve(source: Source, path: str, port: int, say: Callable[[str], object], *, opens: bool) -> None:
-    """Serve until SIGINT or SIGTERM. `say` is told the address of `path`, which a browser `opens`.
+    """Serve until SIGINT or SIGTERM. Raises `InvalidInput` if the port is taken.
 
-    Raises `InvalidInput` if the port is taken.
+    `say` is called with a message that has the URL of `path`. With `opens`, that URL is also opened in a browser.
     """
     stop, loop = asyncio.Event(), asyncio.get_running_loop()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(number, stop.set)
+    for signal_number in (signal.SIGINT, signal.SIGTERM):
+        loop.add_signal_handler(signal_number, stop.set)
     server = Server(source)
     try:
         address = await server.start(port, path)
@@ -71,7 +74,8 @@ class Server:
         self._source = source
         self._feeds = Feeds(source.connect, self.changed, source.cluster)
         self._pages = Pages(source, self._feeds)
-        self._waiting: dict[str, asyncio.Event] = {}
+        self._change_events: dict[str, asyncio.Event] = {}
+        """The event that the next change of each namespace sets. The page about all namespaces has the name ""."""
         self._runner: web.AppRunner | None = None
         self._loop = asyncio.get_running_loop()
         self._upkeep: asyncio.Task[None] | None = None
@@ -83,10 +87,12 @@ class Server:
         """
         app = web.Application(middlewares=[self._guard])
         app.router.add_get("/{path:.*}", self._answer)
-        quiet = logging.getLogger(__name__)  # aiohttp would print a traceback for each request that is no HTTP
-        quiet.disabled = True
+        disabled_logger = logging.getLogger(
+            __name__
+        )  # aiohttp would print a traceback for each request that is no HTTP
+        disabled_logger.disabled = True
         self._runner = web.AppRunner(
-            app, access_log=None, logger=quiet, shutdown_timeout=0.1, handler_cancellation=True
+            app, access_log=None, logger=disabled_logger, shutdown_timeout=0.1, handler_cancellation=True
         )
         await self._runner.setup()
         try:
@@ -96,8 +102,8 @@ class Server:
             raise InvalidInput(f"port {port} cannot be used: {os.strerror(error.errno or 0)}", hint=hint) from None
         self._upkeep = asyncio.create_task(self._maintain())
         await asyncio.to_thread(self._feeds.get, self._source.namespace)  # it reads while the browser starts
-        mark = "&" if "?" in path else "?"
-        return f"http://127.0.0.1:{self._runner.addresses[0][1]}{path}{mark}secret={self.access.secret}"
+        separator = "&" if "?" in path else "?"
+        return f"http://127.0.0.1:{self._runner.addresses[0][1]}{path}{separator}secret={self.access.secret}"
 
     async def stop(self) -> None:
         """End all streams and feeds."""
@@ -113,6 +119,7 @@ class Server:
     async def _guard(
         self, request: web.Request, handler: Callable[[web.Request], Awaitable[web.StreamResponse]]
     ) -> web.StreamResponse:
+        """Refuse requests for other hosts, turn exceptions into responses, and add the security headers."""
         if not self.access.names_this_machine(request):
             return web.Response(status=421, text="this host's name is not localhost\n", headers=HEADERS)
         try:
@@ -129,6 +136,7 @@ class Server:
         return response
 
     async def _answer(self, request: web.Request) -> web.StreamResponse:
+        """Answer an allowed request with a whole page, or with a stream of its changes if it accepts one."""
         query = {name: value for name, value in request.query.items() if name != "secret"}
         is_stream = "text/event-stream" in request.headers.get("Accept", "")
         if not self.access.is_allowed(request):
@@ -143,21 +151,24 @@ class Server:
         """Send the page as server-sent events: at once, and whenever it differs from what was sent."""
         response = web.StreamResponse(headers={**HEADERS, "Content-Type": "text/event-stream"})
         await response.prepare(request)
-        sent: Page | None = None
+        sent_page: Page | None = None
         with suppress(ConnectionError):
             await response.write(b"retry: 500\n\n")
             while True:
-                changed = self._waiting.setdefault(self._pages.namespace_of(request.path), asyncio.Event())
+                # Take the event before rendering, so that a change during the rendering is not missed.
+                changed = self._change_events.setdefault(self._pages.namespace_of(request.path), asyncio.Event())
                 page = await asyncio.to_thread(self._pages.render, request.path, query)
-                if sent is None or page.html != sent.html:
+                if sent_page is None or page.html != sent_page.html:
                     data = json.dumps({"title": page.title, "html": page.html})
                     await response.write(f"data: {data}\n\n".encode())
-                    sent = page
+                    sent_page = page
                 else:
                     await response.write(b"event: same\ndata:\n\n")  # tells the page that it is current
-                await asyncio.sleep(FRAME)
+                await asyncio.sleep(MIN_RENDER_GAP_SECONDS)
                 with suppress(TimeoutError):
-                    await asyncio.wait_for(changed.wait(), TICK if page.is_complete else RETRY)
+                    await asyncio.wait_for(
+                        changed.wait(), REFRESH_SECONDS if page.is_complete else INCOMPLETE_REFRESH_SECONDS
+                    )
         return response
 
     # ---------------------------------------------------------------------- changes
@@ -169,11 +180,12 @@ class Server:
 
     def _wake(self, namespace: str) -> None:
         for name in (namespace, ""):
-            if event := self._waiting.pop(name, None):
+            if event := self._change_events.pop(name, None):
                 event.set()
 
     async def _maintain(self) -> None:
+        """Compile the templates, and then keep ending the feeds that no page uses."""
         await asyncio.to_thread(self._pages.prepare)  # while the browser starts
         while True:
-            await asyncio.sleep(LINGER / 4)
-            await asyncio.to_thread(self._feeds.end_unused, LINGER)
+            await asyncio.sleep(UNUSED_FEED_SECONDS / 4)
+            await asyncio.to_thread(self._feeds.end_unused, UNUSED_FEED_SECONDS)

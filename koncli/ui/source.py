@@ -1,4 +1,4 @@
-"""The Redis that pages read: that of a URL, or that of each namespace of a cluster, with the rights of the user."""
+"""Connects pages to Redis, with the user's rights: to the server of a URL, or to that of each cluster namespace."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ __all__ = ["AppSource", "Source"]
 
 
 class Source(Protocol):
-    """Connects to namespaces. Its methods are called in threads."""
+    """What the pages need from their surroundings. Its methods are called in threads."""
 
     @property
     def namespace(self) -> str:
@@ -27,7 +27,7 @@ class Source(Protocol):
 
     @property
     def where(self) -> str:
-        """The server or the cluster, for people."""
+        """The name of the server or the cluster, as pages show it."""
 
     @property
     def cluster(self) -> Cluster | None:
@@ -40,17 +40,17 @@ class Source(Protocol):
         """Return the namespaces that the user may see, sorted. Raises `Unavailable`."""
 
     def runnable(self, command: str) -> str:
-        """Return a command with the options that lead it to the same server."""
+        """Return a koncli command with the options that make it use this source's server."""
 
     def planned(self, namespace: str) -> Collection[Use]:
-        """Return what manifests announce that jobs will do, where they are known."""
+        """Return the uses of objects that manifests announce for jobs. Empty if the manifests are not known."""
 
     def phases(self, namespace: str) -> Mapping[str, str]:
         """Return the phases of Jobs that have ended, `Complete` or `Failed`, where they are known."""
 
 
 class AppSource:
-    """The server of a koncli command: its options, variables or kubeconfig name it."""
+    """The source of a koncli command, whose options, environment variables or kubeconfig name the server."""
 
     def __init__(self, app: App) -> None:
         self._app = app
@@ -68,7 +68,7 @@ class AppSource:
     def connect(self, namespace: str) -> Konductor:
         """Return the connection of a namespace. Raises `KonductorError`.
 
-        After the first one, the Secret of a cluster is read again: it may have a new password.
+        Each further call for a namespace reads the cluster's Secret again, because it may have a new password.
         """
         if namespace in self._connected:
             self._app.forget(namespace)
@@ -76,16 +76,16 @@ class AppSource:
         return self._app.client(namespace, whole=True)
 
     def namespaces(self) -> list[str]:
-        """Return the namespaces of the cluster or server that the user may list, and always the first one.
+        """Return the namespaces of the cluster or server that the user may list, and always the user's own.
 
         Raises `Unavailable` during an outage.
         """
         cluster, settings = self._app.cluster, self._settings._replace(retries=0)  # the page shows an outage
-        found = list_namespaces(cluster if cluster and cluster.has_redis else None, settings)
-        return sorted({self.namespace, *(found or ())})
+        listed_names = list_namespaces(cluster if cluster and cluster.has_redis else None, settings)
+        return sorted({self.namespace, *(listed_names or ())})
 
     def runnable(self, command: str) -> str:
-        """Return a command with the options of this one that name the server."""
+        """Return a koncli command with those options of the running command that name the server."""
         return runnable(command, self._app.flags)
 
     def planned(self, _namespace: str) -> Collection[Use]:

@@ -1,4 +1,4 @@
-"""The state of a namespace at one moment, from which all views are made."""
+"""The state of a namespace at one moment, from which the content of all pages is computed. Does no I/O."""
 
 from __future__ import annotations
 
@@ -29,25 +29,25 @@ __all__ = ["State"]
 
 @dataclass(frozen=True)
 class State:
-    """All objects of a namespace, as last read.
-
-    While Redis is away, `outage` says why, and `read_ms` is the server's time when that was noticed. `partial` is true
-    until every object was read once. `unreadable` has the objects whose content Konductor did not write.
-    `histories` has the events of the objects that a view needs, oldest first.
-    """
+    """All objects of a namespace, as last read, and what is derived from them."""
 
     snapshot: NamespaceSnapshot
     read_ms: int
+    """The time on Redis' clock up to which durations count. During an outage, the time when that was noticed."""
     outage: str = ""
+    """Why Redis cannot be reached. Empty while it can."""
     partial: bool = False
+    """True until every object was read once."""
     unreadable: Mapping[ObjectRef, Unreadable] = field(default_factory=dict)
+    """The error of each object whose content in Redis was not written by Konductor."""
     histories: Mapping[ObjectRef, Sequence[Event]] = field(default_factory=dict)
+    """The events of the objects that the page needs, oldest first."""
 
     @classmethod
     def at(cls, now_ms: int, snapshot: NamespaceSnapshot) -> State:
         """Return the state as it is at `now_ms` on the server's clock, so that durations count to that moment."""
-        moved = tuple(_moved(status, now_ms) for status in snapshot.statuses)
-        return cls(replace(snapshot, statuses=moved, notes=replace(snapshot.notes, now_ms=now_ms)), now_ms)
+        statuses = tuple(_advanced_to(status, now_ms) for status in snapshot.statuses)
+        return cls(replace(snapshot, statuses=statuses, notes=replace(snapshot.notes, now_ms=now_ms)), now_ms)
 
     @property
     def namespace(self) -> str:
@@ -56,36 +56,38 @@ class State:
 
     @cached_property
     def graph(self) -> WaitGraph:
-        """The wait graph."""
+        """The graph of who waits for which object, and who holds it."""
         return WaitGraph(self.snapshot)
 
     @cached_property
-    def _diagnosed(self) -> tuple[tuple[Cause, ...], int]:
+    def _causes_and_omitted(self) -> tuple[tuple[Cause, ...], int]:
         diagnosis = Diagnosis(self.graph)  # not kept: it changes as it answers, and threads share a state
         return diagnosis.causes(), diagnosis.omitted()
 
     @property
     def causes(self) -> tuple[Cause, ...]:
         """The causes of all waits and failures."""
-        causes, _ = self._diagnosed
+        causes, _ = self._causes_and_omitted
         return causes
 
     @property
     def omitted_causes(self) -> int:
         """The number of causes that were beyond the limit, and are not in `causes`."""
-        _, omitted = self._diagnosed
+        _, omitted = self._causes_and_omitted
         return omitted
 
     @cached_property
     def past(self) -> History:
-        """The activities of pods that the histories tell."""
+        """The waits, leases and arrivals of pods, as reconstructed from the histories."""
         return history(self.histories, self.graph)
 
     @cached_property
     def names(self) -> frozenset[str]:
         """All names that have a page: objects, holders, pods, members, and arrivals, also missing ones."""
-        past = self.past.names() if self.histories else ()
-        return frozenset({*self.objects, *self.graph.names(), *past, *(each.who.shown for each in self.graph.parts())})
+        past_names = self.past.names() if self.histories else ()
+        return frozenset(
+            {*self.objects, *self.graph.names(), *past_names, *(part.who.shown for part in self.graph.parts())}
+        )
 
     @cached_property
     def objects(self) -> frozenset[str]:
@@ -94,19 +96,26 @@ class State:
 
     @cached_property
     def keys(self) -> Counter[ObjectRef]:
-        """The number of keys in use of each keyed object."""
+        """For each keyed object, how many of its keys (independent copies) are in use."""
         return Counter(status.ref.parent for status in self.snapshot.statuses if status.key)
 
     @property
     def linked(self) -> Callable[..., Markup]:
-        """Turns sentences into HTML, in which names are links."""
+        """A function that turns a sentence into HTML, in which names are links."""
         return Linker(self.namespace, self.names, self.objects).linked
 
 
-def _moved(status: Status, now_ms: int) -> Status:
-    """Return a snapshot as of a later moment. Idle locks and semaphores, which are most, show no durations."""
-    passed, next_ms = now_ms - status.now_ms, status.next_change_ms
-    is_idle = isinstance(status, PermitStatus) and next_ms < 0 and not (status.waiting or status.kind.opens)
-    if passed <= 0 or is_idle:
+def _advanced_to(status: Status, now_ms: int) -> Status:
+    """Return a status as of a later moment.
+
+    Most objects are idle locks and semaphores. They show no durations, so they are not copied.
+    """
+    elapsed_ms, next_change_ms = now_ms - status.now_ms, status.next_change_ms
+    is_idle = isinstance(status, PermitStatus) and next_change_ms < 0 and not (status.waiting or status.kind.opens)
+    if elapsed_ms <= 0 or is_idle:
         return status
-    return replace(status, now_ms=now_ms, next_change_ms=next_ms if next_ms < 0 else max(0, next_ms - passed))
+    return replace(
+        status,
+        now_ms=now_ms,
+        next_change_ms=next_change_ms if next_change_ms < 0 else max(0, next_change_ms - elapsed_ms),
+    )

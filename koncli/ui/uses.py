@@ -10,12 +10,13 @@ How = Literal["arrives", "waits", "follows", "holds", "opens"]
 
 
 class Use(NamedTuple):
-    """A job's use of an object, or an object that another one `opens`. `now` is false for what is over or planned.
-
-    With `wait-for`, a job `follows` another job.
-    """
+    """One edge of a pipeline's graph, such as: the job `load` waits for `barrier/extracted`."""
 
     actor: str
+    """The job. With `opens`, the object that a condition of a gate names."""
     object: str
+    """The object that is used. With `follows`, another job."""
     how: How
+    """`follows` is a job's `wait-for` of another job. `opens` leads from a gate's condition to that gate."""
     now: bool = False
+    """True for a present wait or lease. False for what is over, or only planned."""

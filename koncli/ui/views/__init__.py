@@ -1,1 +1,1 @@
-"""The views: pure functions from the state of a namespace to the content of a template."""
+"""The views: functions that compute the variables of a template from the state of a namespace. They do no I/O."""

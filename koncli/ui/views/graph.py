@@ -1,4 +1,14 @@
-"""The graph of a pipeline: jobs and the objects between them, from left to right in the order of their waits."""
+"""Answers "where do the boxes and arrows of a pipeline's graph go?" Sizes are in SVG units. Does no I/O.
+
+The input is a set of *uses*, such as "the job `load` waits for `barrier/extracted`". Each job and object becomes a box,
+and each use an arrow to the box that depends on the other. The method has three steps:
+
+1. Merge many jobs that do the same into one box.
+2. Sort the boxes into *layers*, which are the columns of the picture, so that arrows point right and few of them cross.
+3. Pack the *components*, the parts of the graph that no arrow connects, beside and below each other.
+
+If `extract` arrives at `barrier/extracted` and `load` waits for it, the three boxes are in three layers, in that order.
+"""
 
 from __future__ import annotations
 
@@ -17,48 +27,60 @@ if TYPE_CHECKING:
 
 __all__ = ["Drawing", "draw"]
 
-WIDTH: Final = 162
+MIN_BOX_WIDTH: Final = 162
 """The least width of a box. The boxes of a layer are as wide as its longest name needs."""
-LETTER: Final = 7.2
+LETTER_WIDTH: Final = 7.2
 PADDING: Final = 16
-NAME_LENGTH: Final = 63
+MAX_NAME_LENGTH: Final = 63
 """The longest name of a Job. Only a longer text is cut."""
-HEIGHT: Final = 58
+BOX_HEIGHT: Final = 58
 GAP_X: Final = 28
 GAP_Y: Final = 12
-LAYERS: Final = 7
-"""Layers that fit next to each other on most screens. Parts of the graph without a connection share this width."""
-ALIKE: Final = 6
-"""Jobs that do the same and are in the same state are one box if there are more of them than this."""
+LAYERS_PER_SCREEN: Final = 7
+"""The number of layers that fit next to each other on most screens. Components share this width."""
+MAX_SEPARATE_JOBS: Final = 6
+"""If more jobs than this have the same uses and the same tone, they share one box."""
 
 
 @dataclass(frozen=True, slots=True)
 class Box:
-    """A job or an object: the center of its box, its name, the number of jobs that it stands for, and its state."""
+    """The box of a job or an object."""
 
     name: str
     count: int
+    """The number of jobs that it stands for. More than 1 if jobs were merged."""
     state: str
     tone: str
+    """The name of the style in which it is drawn, such as `failed`."""
     is_object: bool
     x: float
+    """With `y`, the center of the box."""
     y: float
-    width: float = WIDTH
+    width: float = MIN_BOX_WIDTH
 
     def lines(self, run: str = "") -> tuple[str, str, str]:
-        """Return the text in the box, as far as it fits: an object's kind, the name without the run, and the state."""
+        """Return the three lines of text, shortened to fit: an object's kind, the name, and the state.
+
+        `run` is the pipeline run that is shown. It is dropped from the end of a name such as `barrier/loaded/monday`.
+        """
         kind, _, name = self.name.partition("/") if self.is_object else ("", "", self.name)
         state = f"and {self.count - 1} more: {self.state}" if self.count > 1 else self.state
-        return kind, _fitting(name.removesuffix(f"/{run}"), NAME_LENGTH), _fitting(state, int(self.width / LETTER))
+        return (
+            kind,
+            _shortened(name.removesuffix(f"/{run}"), MAX_NAME_LENGTH),
+            _shortened(state, int(self.width / LETTER_WIDTH)),
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """An arrow from what is waited for to what waits. `now` marks a present wait or lease."""
+    """An arrow from what is waited for to what waits."""
 
     path: str
+    """An SVG path."""
     text: str
     now: bool
+    """True for a present wait or lease."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,37 +91,42 @@ class Drawing:
     lines: tuple[Line, ...]
     width: int
     height: int
-    box_height: int = HEIGHT
+    box_height: int = BOX_HEIGHT
 
 
 def draw(uses: Iterable[Use], states: dict[str, tuple[str, str]], run: str = "") -> Drawing:
     """Lay out a graph. `states` has the state of each job and object, and the tone in which it is drawn."""
     # An arrow to its own start aborts the process in the layout library. A holder may be called like its object.
-    known = {use for use in uses if use.actor != use.object}
-    merged = _merged(sorted(use for use in known if use.now or use._replace(now=True) not in known), states)
+    distinct_uses = {use for use in uses if use.actor != use.object}
+    merged = _merge_alike_jobs(
+        sorted(use for use in distinct_uses if use.now or use._replace(now=True) not in distinct_uses), states
+    )
     arrows = {(*_direction(use), use) for use in merged.uses}
     # A job stays on its side of a lock while it holds it.
-    order = sorted({_direction(use._replace(now=False)) for use in merged.uses})
-    unplaced = [
+    layout_arrows = sorted({_direction(use._replace(now=False)) for use in merged.uses})
+    unplaced_boxes = [
         Box(name, merged.counts.get(name, 1), *states.get(name, ("", "")), name in merged.objects, 0, 0)
-        for name in sorted({name for arrow in order for name in arrow})
+        for name in sorted({name for arrow in layout_arrows for name in arrow})
     ]
-    # States do not count, so that no box moves when a state changes.
-    layout = _Layout(order, {box.name: round(len(box.lines(run)[1]) * LETTER) + PADDING for box in unplaced})
+    # Only names decide the widths, so that no box moves when its state changes.
+    layout = _Layout(
+        layout_arrows, {box.name: round(len(box.lines(run)[1]) * LETTER_WIDTH) + PADDING for box in unplaced_boxes}
+    )
     places = layout.boxes
     boxes = tuple(
-        replace(box, x=places[box.name][0], y=places[box.name][1], width=layout.widths[box.name]) for box in unplaced
+        replace(box, x=places[box.name][0], y=places[box.name][1], width=layout.widths[box.name])
+        for box in unplaced_boxes
     )
     lines = tuple(
         Line(layout.curve(source, target), f"{use.actor} {_VERBS[use.how]} {use.object}", use.now)
         for source, target, use in sorted(arrows)
     )
     width = max((box.x + box.width / 2 for box in boxes), default=0.0) + 4
-    height = max((y for _, y in places.values()), default=0.0) + HEIGHT / 2 + 4
+    height = max((y for _, y in places.values()), default=0.0) + BOX_HEIGHT / 2 + 4
     return Drawing(boxes, lines, round(width), round(height))
 
 
-def _fitting(text: str, length: int) -> str:
+def _shortened(text: str, length: int) -> str:
     """Shorten a text in the middle, as its end says more."""
     return text if len(text) <= length else f"{text[: length // 2]}…{text[-((length - 1) // 2) :]}"
 
@@ -113,44 +140,53 @@ _VERBS: Final = {
 }
 
 
-class _Merged(NamedTuple):
+class _MergedUses(NamedTuple):
+    """The uses that are drawn after jobs were merged."""
+
     uses: list[Use]
     counts: dict[str, int]
+    """The number of jobs that each merged box stands for."""
     objects: set[str]
+    """The names that are objects, and not jobs."""
 
 
-def _merged(uses: list[Use], states: dict[str, tuple[str, str]]) -> _Merged:
-    """Replace many jobs that do the same by the first of them."""
-    followed = {use.object for use in uses if use.how == "follows"}
+def _merge_alike_jobs(uses: list[Use], states: dict[str, tuple[str, str]]) -> _MergedUses:
+    """Replace each large group of jobs with the same uses and tone by the first of them."""
+    followed_jobs = {use.object for use in uses if use.how == "follows"}
     objects = {use.object for use in uses if use.how != "follows"} | {use.actor for use in uses if use.how == "opens"}
-    doing: dict[str, list[Use]] = defaultdict(list)
+    uses_by_actor: dict[str, list[Use]] = defaultdict(list)
     for use in uses:
-        doing[use.actor].append(use)
-    alike: dict[object, list[str]] = defaultdict(list)
-    for actor, own in doing.items():
-        state = states.get(actor, ("", ""))[1]
-        is_unique = actor in objects or actor in followed
-        alike[(actor if is_unique else "", state, *(use._replace(actor="") for use in own))].append(actor)
-    kept: list[Use] = []
+        uses_by_actor[use.actor].append(use)
+    groups: dict[object, list[str]] = defaultdict(list)
+    for actor, actor_uses in uses_by_actor.items():
+        tone = states.get(actor, ("", ""))[1]
+        is_unique = actor in objects or actor in followed_jobs
+        groups[(actor if is_unique else "", tone, *(use._replace(actor="") for use in actor_uses))].append(actor)
+    kept_uses: list[Use] = []
     counts: dict[str, int] = {}
-    for actors in alike.values():
-        shown = actors[:1] if len(actors) > ALIKE else actors
-        counts |= {shown[0]: len(actors)} if len(actors) > ALIKE else {}
-        kept += [use for actor in shown for use in doing[actor]]
-    return _Merged(kept, counts, objects)
+    for actors in groups.values():
+        shown_actors = actors[:1] if len(actors) > MAX_SEPARATE_JOBS else actors
+        counts |= {shown_actors[0]: len(actors)} if len(actors) > MAX_SEPARATE_JOBS else {}
+        kept_uses += [use for actor in shown_actors for use in uses_by_actor[actor]]
+    return _MergedUses(kept_uses, counts, objects)
 
 
 def _direction(use: Use) -> tuple[str, str]:
-    """Return what comes first and what depends on it. A job depends on a lock, and those that wait on its holder."""
+    """Return the source and the target of a use's arrow. The target depends on the source.
+
+    A job depends on a lock that it needs. While it holds the lock, the arrow is reversed: the lock, and so its waiters,
+    depend on the holder.
+    """
     if use.how in {"waits", "follows"} or (use.how == "holds" and not use.now):
         return use.object, use.actor
     return use.actor, use.object
 
 
 class _Layout:
-    """The center of each box, and the points through which each arrow goes past the boxes between its ends.
+    """Computes the center and width of each box, and the *waypoints* by which long arrows pass the boxes in between.
 
-    The layout is that of Sugiyama, Tagawa and Toda (1981), from top to bottom; here it goes from left to right.
+    The method is that of Sugiyama, Tagawa and Toda (1981). The library lays out from top to bottom, and this class
+    turns the result so that it goes from left to right.
     """
 
     def __init__(self, arrows: list[tuple[str, str]], needed: dict[str, int]) -> None:
@@ -160,73 +196,78 @@ class _Layout:
         edges = [(number[source], number[target]) for source, target in arrows]
         found: list[Any] = []  # the library's types allow names for nodes
         if edges:
-            found = _layout_module().from_edges(edges, vertex_spacing=HEIGHT + GAP_Y)
-        turned = _turned([positions for positions, *_ in found])
+            found = _layout_module().from_edges(edges, vertex_spacing=BOX_HEIGHT + GAP_Y)
+        turned = _arrange_components([positions for positions, *_ in found])
         layer_of = {name: turned[number[name]][0] for name in names}
-        widths = [WIDTH] * (max((layer for layer, _ in turned.values()), default=0) + 1)
+        widths = [MIN_BOX_WIDTH] * (max((layer for layer, _ in turned.values()), default=0) + 1)
         for name, layer in layer_of.items():
             widths[layer] = max(widths[layer], needed[name])
         centers = [4 + sum(widths[:layer]) + layer * GAP_X + width / 2 for layer, width in enumerate(widths)]
         at = {node: (centers[layer], y) for node, (layer, y) in turned.items()}
         self.widths = {name: widths[layer] for name, layer in layer_of.items()}
         self.boxes = {name: at[number[name]] for name in names}
-        self._points = {
+        self._waypoints = {
             (names[source], names[target]): [at[point] for point in points]
             for *_, parts in found
-            for (source, target), points in _chains(parts or [], len(names)).items()
+            for (source, target), points in _waypoints_by_edge(parts or [], len(names)).items()
         }
 
     def curve(self, source: str, target: str) -> str:
         """Return the path of an arrow between the sides of two boxes that face each other."""
-        points = self._points.get((source, target)) or [*reversed(self._points.get((target, source), []))]
+        points = self._waypoints.get((source, target)) or [*reversed(self._waypoints.get((target, source), []))]
         (x, y), (end_x, end_y) = self.boxes[source], self.boxes[target]
-        forth = 1 if end_x > x else -1  # an arrow of a cycle goes back
-        x, bend = x + forth * self.widths[source] / 2, forth * GAP_X / 2
+        direction = 1 if end_x > x else -1  # an arrow of a cycle goes back
+        x, bend = x + direction * self.widths[source] / 2, direction * GAP_X / 2
         path = f"M{x:g},{y:g}"
-        for next_x, next_y in (*points, (end_x - forth * (self.widths[target] / 2 + 7), end_y)):
+        for next_x, next_y in (*points, (end_x - direction * (self.widths[target] / 2 + 7), end_y)):
             path += f" C{x + bend:g},{y:g} {next_x - bend:g},{next_y:g} {next_x:g},{next_y:g}"
             x, y = next_x, next_y
         return path
 
 
 def _layout_module() -> ModuleType:
+    """Return fast-sugiyama, or our plainer substitute where that is not installed."""
     try:
         return import_module("fast_sugiyama")
     except ImportError:
         return layers
 
 
-def _turned(components: list[list[tuple[int, tuple[float, float]]]]) -> dict[int, tuple[int, float]]:
-    """Return each node's layer and height. Components are below each other, or side by side with a layer between.
+def _arrange_components(components: list[list[tuple[int, tuple[float, float]]]]) -> dict[int, tuple[int, float]]:
+    """Return each node's layer and y, from the library's top-to-bottom positions in each component.
 
-    The largest ones come first.
+    The largest component is placed first. Each goes as high as there is room, and then as far left. One layer stays
+    empty between components that are side by side.
     """
-    turned = {}
-    free = [0.0] * LAYERS
+    places = {}
+    free_from = [0.0] * LAYERS_PER_SCREEN
     """The height at which each layer is free."""
-    for positions in sorted(components, key=lambda each: (-len(each), min(each))):
+    for positions in sorted(components, key=lambda component: (-len(component), min(component))):
         levels = sorted({y for _, (_, y) in positions}, reverse=True)
-        free += [0.0] * (len(levels) - len(free))
-        tops = [max(free[at : at + len(levels) + 1]) for at in range(len(free) - len(levels) + 1)]
+        free_from += [0.0] * (len(levels) - len(free_from))
+        tops = [max(free_from[start : start + len(levels) + 1]) for start in range(len(free_from) - len(levels) + 1)]
         top = min(tops)
-        first, left = tops.index(top), min(x for _, (x, _) in positions)
+        first_layer, left = tops.index(top), min(x for _, (x, _) in positions)
         for node, (x, y) in positions:
-            layer = first + levels.index(y)
-            turned[node] = layer, 4 + HEIGHT / 2 + top + x - left
-        end = top + max(x for _, (x, _) in positions) - left + HEIGHT + GAP_Y
-        taken = range(first, min(first + len(levels) + 1, len(free)))
-        free = [end if layer in taken else height for layer, height in enumerate(free)]
-    return turned
+            layer = first_layer + levels.index(y)
+            places[node] = layer, 4 + BOX_HEIGHT / 2 + top + x - left
+        bottom = top + max(x for _, (x, _) in positions) - left + BOX_HEIGHT + GAP_Y
+        taken_layers = range(first_layer, min(first_layer + len(levels) + 1, len(free_from)))
+        free_from = [bottom if layer in taken_layers else height for layer, height in enumerate(free_from)]
+    return places
 
 
-def _chains(parts: list[tuple[int, int]], count: int) -> dict[tuple[int, int], list[int]]:
-    """Return the points of each arrow that is longer than one layer. Numbers from `count` are points, not boxes."""
-    after = dict(part for part in parts if part[0] >= count)
-    chains = {}
-    for source, first in parts:
-        if source < count <= first:
+def _waypoints_by_edge(segments: list[tuple[int, int]], box_count: int) -> dict[tuple[int, int], list[int]]:
+    """Return the waypoints of each edge that spans several layers, by its source and target.
+
+    The library splits such an edge into `segments` of one layer each. Nodes from `box_count` up are waypoints.
+    """
+    successor = dict(segment for segment in segments if segment[0] >= box_count)
+    waypoints = {}
+    for source, first in segments:
+        if source < box_count <= first:
             points = [first]
-            while (target := after[points[-1]]) >= count:
+            while (target := successor[points[-1]]) >= box_count:
                 points.append(target)
-            chains[source, target] = points
-    return chains
+            waypoints[source, target] = points
+    return waypoints

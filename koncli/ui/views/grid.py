@@ -1,4 +1,11 @@
-"""The grid of runs by stages. A stage is a keyed object that opens, and a run is one of its keys."""
+"""Answers "how far has each run of a pipeline come?" with a grid of runs by stages. Does no I/O.
+
+A *stage* is a keyed barrier, wait group, gate or Once, and a *run* is one of its keys: `barrier/loaded/monday` is the
+cell of the stage `barrier/loaded` in the run `monday`.
+
+Stages are sorted by how many stages lead to them. If the Job `load` waits for `barrier/extracted` and arrives at
+`barrier/loaded`, then `extracted` comes first. Ties go to the stage that has tended to open earlier.
+"""
 
 from __future__ import annotations
 
@@ -22,13 +29,15 @@ RUNS_SHOWN: Final = 20
 
 
 class Cell(NamedTuple):
-    """One stage of one run. `failed` names the participants that have; its `tone` is `upstream` if in a wait."""
+    """One stage of one run."""
 
     object: str
     phase: str
     progress: str
     failed: str
+    """The names of the participants that have failed, as text."""
     tone: str
+    """The style: `upstream` if all failed participants were waiting for another object, else `failed` or empty."""
 
 
 class Grid(NamedTuple):
@@ -39,7 +48,7 @@ class Grid(NamedTuple):
 
 
 def grid(statuses: Iterable[Status], uses: Iterable[Use] = ()) -> Grid:
-    """Return the grid of these objects. Of two snapshots of one key, the later one counts.
+    """Return the grid of these objects. Of two statuses of one key, the one later in `statuses` counts.
 
     Stages that no `uses` connect are in the order in which they have opened.
     """
@@ -47,37 +56,40 @@ def grid(statuses: Iterable[Status], uses: Iterable[Use] = ()) -> Grid:
     for status in statuses:
         if status.key and status.kind.opens:
             runs[status.key][status.ref.parent.id] = status
-    newest = sorted(runs, key=lambda run: (min(each.created_ms for each in runs[run].values()), run), reverse=True)
-    shown = {run: runs[run] for run in newest[:RUNS_SHOWN]}
-    lead: Counter[str] = Counter()
-    for stages in shown.values():
-        for place, status in enumerate(sorted(stages.values(), key=_order, reverse=True), 1):
-            lead[status.ref.parent.id] += place
-    cells = {run: {stage: _cell(each) for stage, each in stages.items()} for run, stages in shown.items()}
-    return Grid(_in_order([stage for stage, _ in lead.most_common()], uses), cells)
+    newest_first = sorted(
+        runs, key=lambda run: (min(status.created_ms for status in runs[run].values()), run), reverse=True
+    )
+    shown_runs = {run: runs[run] for run in newest_first[:RUNS_SHOWN]}
+    earliness: Counter[str] = Counter()
+    for stages in shown_runs.values():
+        for points, status in enumerate(sorted(stages.values(), key=_opening_order, reverse=True), 1):
+            earliness[status.ref.parent.id] += points
+    cells = {run: {stage: _cell(status) for stage, status in stages.items()} for run, stages in shown_runs.items()}
+    return Grid(_in_dependency_order([stage for stage, _ in earliness.most_common()], uses), cells)
 
 
-def _in_order(stages: list[str], uses: Iterable[Use]) -> list[str]:
-    """Sort stages by the number of stages before them. One is before another if a Job leads from it to that."""
-    after: defaultdict[str, set[str]] = defaultdict(set)
+def _in_dependency_order(stages: list[str], uses: Iterable[Use]) -> list[str]:
+    """Sort stages by the number of stages from which a chain of uses leads to them. Ties keep their order."""
+    successors: defaultdict[str, set[str]] = defaultdict(set)
     for use in uses:
         stage = "/".join(use.object.split("/")[:2])
         if use.how == "waits":
-            after[stage].add(use.actor)
+            successors[stage].add(use.actor)
         elif use.how != "holds":
-            after["/".join(use.actor.split("/")[:2]) if use.how == "opens" else use.actor].add(stage)
-    before: Counter[str] = Counter()
+            successors["/".join(use.actor.split("/")[:2]) if use.how == "opens" else use.actor].add(stage)
+    upstream_counts: Counter[str] = Counter()
     for stage in stages:
         reached, todo = {stage}, [stage]
         while todo:
             name = todo.pop()
-            todo += after[name] - reached
-            reached |= after[name]
-        before.update(reached)
-    return sorted(stages, key=before.__getitem__)
+            todo += successors[name] - reached
+            reached |= successors[name]
+        upstream_counts.update(reached)
+    return sorted(stages, key=upstream_counts.__getitem__)
 
 
-def _order(status: Status) -> tuple[float, int]:
+def _opening_order(status: Status) -> tuple[float, int]:
+    """Return a sort key: when a stage opened, and then when it was created. Stages that have not opened come last."""
     return getattr(status, "opened_ms", None) or getattr(status, "done_ms", None) or float("inf"), status.created_ms
 
 

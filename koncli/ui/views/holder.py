@@ -1,4 +1,4 @@
-"""One pod or holder: what it holds, what it waits for and why, and what it did before."""
+"""The page of one pod or holder: what it holds, what it waits for and why, and what it did before."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 __all__ = ["view"]
 
-DEEDS_SHOWN: Final = 100
+ACTIVITIES_SHOWN: Final = 100
 
 
 def view(state: State, name: str) -> dict[str, Any]:
@@ -35,5 +35,5 @@ def view(state: State, name: str) -> dict[str, Any]:
         "held": [(each, amount(each.ref.kind, each.lease.permits, each.lease.mode)) for each in held.values()],
         "waits": [(each, reason(graph, each)) for each in waits.values()],
         "taking_part": [(part, taking_part(part)) for part in graph.parts_of(name)] if held or waits else (),
-        "past": [(each, activity_text(graph, each)) for each in reversed(past[-DEEDS_SHOWN:])],
+        "past": [(each, activity_text(graph, each)) for each in reversed(past[-ACTIVITIES_SHOWN:])],
     }

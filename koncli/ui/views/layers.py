@@ -1,4 +1,11 @@
-"""A plain layered layout, for platforms on which fast-sugiyama has no wheel. More of its arrows cross."""
+"""Answers "in which layer and column does each node of a graph go?" where fast-sugiyama has no wheel. Does no I/O.
+
+A node's *layer* is the length of the longest path to it. Within a layer, nodes are sorted by the mean column of their
+neighbours above. There is only one such pass, so more edges cross than with fast-sugiyama.
+
+The edges 0→1, 1→2 and 0→2 put the three nodes into the layers 0, 1 and 2. The edge 0→2 skips a layer, so it is split at
+a *waypoint*: the extra node 3 in layer 1.
+"""
 
 from __future__ import annotations
 
@@ -11,45 +18,46 @@ __all__ = ["from_edges"]
 
 Edge = tuple[int, int]
 Layout = tuple[list[tuple[int, tuple[float, float]]], list[Edge]]
+"""Each node with its x and y, and the edges after they were split at waypoints."""
 
 
 def from_edges(edges: list[Edge], vertex_spacing: int) -> list[Layout]:
-    """Return the places of nodes 0 to n from top to bottom, and the edges, as fast-sugiyama does.
+    """Return the layout of the nodes 0 to n in fast-sugiyama's format, with the whole graph as one component.
 
-    An edge that spans several layers is split at a further node in each of them.
+    The top layer has a y of 0, and lower layers have negative ones.
     """
     layer_of = _layers(edges)
-    numbers, parts = count(len(layer_of)), list[Edge]()
+    waypoint_numbers, segments = count(len(layer_of)), list[Edge]()
     for upper, lower in sorted({tuple(sorted(edge, key=layer_of.__getitem__)) for edge in edges}):
-        points = {next(numbers): layer for layer in range(layer_of[upper] + 1, layer_of[lower])}
-        layer_of |= points
-        parts += pairwise([upper, *points, lower])
+        waypoints = {next(waypoint_numbers): layer for layer in range(layer_of[upper] + 1, layer_of[lower])}
+        layer_of |= waypoints
+        segments += pairwise([upper, *waypoints, lower])
     above, rows = defaultdict[int, list[int]](list), defaultdict[int, list[int]](list)
-    for upper, lower in parts:
+    for upper, lower in segments:
         above[lower].append(upper)
     for node, layer in sorted(layer_of.items()):
         rows[layer].append(node)
     column: dict[int, int] = {}
     for _, row in sorted(rows.items()):
         row.sort(key=lambda node: fmean([column[upper] for upper in above[node]] or [0]))
-        column |= {node: at for at, node in enumerate(row)}
-    return [([(node, (at * vertex_spacing, -layer_of[node])) for node, at in column.items()], parts)]
+        column |= {node: index for index, node in enumerate(row)}
+    return [([(node, (index * vertex_spacing, -layer_of[node])) for node, index in column.items()], segments)]
 
 
 def _layers(edges: list[Edge]) -> dict[int, int]:
     """Return the length of the longest path to each node. One edge of each cycle is turned round."""
-    before: dict[int, set[int]] = {node: set() for edge in edges for node in edge}
+    predecessors: dict[int, set[int]] = {node: set() for edge in edges for node in edge}
     for source, target in edges:
-        before[target].add(source)
+        predecessors[target].add(source)
     order: list[int] = []
-    while len(order) < len(before):
+    while len(order) < len(predecessors):
         try:
-            order = [*TopologicalSorter(before).static_order()]
+            order = [*TopologicalSorter(predecessors).static_order()]
         except CycleError as error:
             source, target = max(pairwise(error.args[1]), key=lambda edge: edge[0] - edge[1])
-            before[target].remove(source)
-            before[source].add(target)  # from the lower number to the higher, so it is never turned again
+            predecessors[target].remove(source)
+            predecessors[source].add(target)  # from the lower number to the higher, so it is never turned again
     layer_of: dict[int, int] = {}
     for node in order:
-        layer_of[node] = max((layer_of[upper] + 1 for upper in before[node]), default=0)
+        layer_of[node] = max((layer_of[upper] + 1 for upper in predecessors[node]), default=0)
     return layer_of

@@ -1,4 +1,8 @@
-"""One object: the reasons of its waits, its holders and waiters, its keys, and its last events."""
+"""The page of one object: the reasons of its waits, its holders and waiters, its keys, and its last events.
+
+A *key* is one of the independent copies of a keyed object, such as `orders` in `mutex/table/orders`. A *participant* is
+a Job or pod that a barrier or wait group counts. It is *superseded* if it was cancelled in favour of another Job.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,7 @@ __all__ = ["view"]
 EVENTS_SHOWN: Final = 25
 ROWS_SHOWN: Final = 500
 
-_USUAL: Final = re.compile(r" ?\b(?:seq=\d+|priority=0|cycle=1)(?!\S)")
+_UNINFORMATIVE_FIELDS: Final = re.compile(r" ?\b(?:seq=\d+|priority=0|cycle=1)(?!\S)")
 
 _SHOWN_ELSEWHERE: Final = frozenset(
     {"Phase", "Waiting", "Holder", "Expires", "Permits", "Arrived", "Met", "Counter", "Added", "Writer", "Readers"}
@@ -46,11 +50,12 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]
     status, events = state.graph.statuses.get(ref), state.histories.get(ref, ())
     waiting = state.graph.waiting(ref)
     is_keyed = status is not None and status.spec.keyed and not ref.key
-    # The table of keys says all about a keyed object for which nothing waits. That of holders does for most locks.
-    is_plain = isinstance(status, PermitStatus) and all(link.depth < 2 for link in explanation.chain)
+    # Without causes, the explanation is left out where a table says as much: the table of keys for a keyed object, and
+    # the table of holders for a lock whose explanation has no deeply nested lines.
+    is_simple_lock = isinstance(status, PermitStatus) and all(link.depth < 2 for link in explanation.chain)
     return {
         "explanation": explanation,
-        "is_explained": bool(explanation.causes) or not (is_keyed or is_plain),
+        "is_explained": bool(explanation.causes) or not (is_keyed or is_simple_lock),
         "ref": ref,
         "status": status,
         "glance": status and glance(state, status),
@@ -60,12 +65,12 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]
         "holders": _holders(status),
         "waiters": [(wait, reason(state.graph, wait)) for wait in state.graph.waiting_for(ref)[:ROWS_SHOWN]],
         "waiting": waiting,
-        "parts_shown": () if is_keyed else _with_failures(status, _parts(status)),
+        "parts_shown": () if is_keyed else _with_failures(status, _participants(status)),
         "conditions": status.checks if isinstance(status, GateStatus) else (),
         "is_decided": isinstance(status, GateStatus) and status.verdict != "Waiting",
-        "keys": [(each, phase_of(each), share_of(each)) for each in keys],
+        "keys": [(key_status, phase_of(key_status), share_of(key_status)) for key_status in keys],
         "load": chart(status, events, state.graph) if isinstance(status, SemaphoreStatus) else None,
-        "events": [(event, _facts(ref, event)) for event in reversed(events[-EVENTS_SHOWN:])],
+        "events": [(event, _event_details(ref, event)) for event in reversed(events[-EVENTS_SHOWN:])],
     }
 
 
@@ -80,22 +85,25 @@ def _fields(status: Status) -> list[tuple[str, str]]:
     return [(name, text) for name, text in pairs if text and name not in _SHOWN_ELSEWHERE]
 
 
-def _facts(ref: ObjectRef, event: Event) -> str:
-    """Return what an event says beyond its type and holder, without what is the same for most."""
+def _event_details(ref: ObjectRef, event: Event) -> str:
+    """Return an event's details beyond its type and holder, without usual values such as `priority=0`."""
     text = " ".join(event_facts(ref, event))
-    return _USUAL.sub("", text) if event.type in {"queued", "arrived"} else text
+    return _UNINFORMATIVE_FIELDS.sub("", text) if event.type in {"queued", "arrived"} else text
 
 
 def _holders(status: Status | None) -> list[tuple[Any, str]]:
+    """Return each lease of a lock or semaphore, with what it holds in words."""
     if not isinstance(status, PermitStatus):
         return []
-    return [(each, amount(status.kind, each.permits, each.mode, each.slots)) for each in status.holders[:ROWS_SHOWN]]
+    return [
+        (lease, amount(status.kind, lease.permits, lease.mode, lease.slots)) for lease in status.holders[:ROWS_SHOWN]
+    ]
 
 
 def _with_failures(
     status: Status | None, parts: list[tuple[str, int | None, str]]
 ) -> list[tuple[str, int | None, str]]:
-    """Return the participants with those first that have failed."""
+    """Return the rows of the participants, with those that have failed or were superseded first."""
     failed = {
         each.shown: (each.shown, each.at_ms, "failed" if each.needs_action else "superseded")
         for each in failures(status)
@@ -103,14 +111,21 @@ def _with_failures(
     return [*failed.values(), *(each for each in parts if each[0] not in failed)]
 
 
-def _parts(status: Status | None) -> list[tuple[str, int | None, str]]:
+def _participants(status: Status | None) -> list[tuple[str, int | None, str]]:
     """Return the participants of a barrier or a wait group: name, moment and state; those that are missing first."""
     if isinstance(status, BarrierStatus):
-        rest = status.remaining - len(status.missing)
-        unknown = [(f"{rest} more", None, "missing")] if status.phase == "Waiting" and rest > 0 else []
-        come = [(each.shown, each.at_ms, "arrived") for each in status.arrivals[:ROWS_SHOWN]]
-        return [*((each.shown, None, "missing") for each in status.missing), *unknown, *come]
+        unnamed_count = status.remaining - len(status.missing)
+        unnamed_rows = (
+            [(f"{unnamed_count} more", None, "missing")] if status.phase == "Waiting" and unnamed_count > 0 else []
+        )
+        arrived_rows = [
+            (participant.shown, participant.at_ms, "arrived") for participant in status.arrivals[:ROWS_SHOWN]
+        ]
+        return [*((participant.shown, None, "missing") for participant in status.missing), *unnamed_rows, *arrived_rows]
     if isinstance(status, WaitGroupStatus):
-        missing = [(each.shown, None, "expected") for each in status.missing]
-        return [*missing, *((each.shown, each.at_ms, "not done") for each in status.members[:ROWS_SHOWN])]
+        missing = [(participant.shown, None, "expected") for participant in status.missing]
+        return [
+            *missing,
+            *((participant.shown, participant.at_ms, "not done") for participant in status.members[:ROWS_SHOWN]),
+        ]
     return []

@@ -23,18 +23,21 @@ if TYPE_CHECKING:
 __all__ = ["Row", "view"]
 
 ROWS_SHOWN: Final = 100
-"""Rows that are shown unless the query has `all`. Browsers need longer to lay out more than koncli to find them."""
+"""The most rows that are shown unless the query has `all`. With more, the browser's layout takes longer than koncli."""
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One object. `since_ms` is the start of the longest wait for it."""
+    """One object in the table."""
 
     ref: ObjectRef
     phase: str
     share: Share
+    """How full the object is, such as 2 of 5 permits in use."""
     waiting: int
+    """The number of requests that wait for it."""
     since_ms: int | None
+    """The start of the longest wait for it."""
     labels: tuple[str, ...]
 
 
@@ -42,7 +45,7 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
     """Return the content of overview.html. The query has `text`, `label` (a selector), `kind`, `waiting` or `all`."""
     wanted, problem = {name: query.get(name, "").strip() for name in ("text", "label", "kind", "waiting")}, ""
     try:
-        found = list(_chosen(state, **wanted))
+        found = list(_matching_statuses(state, **wanted))
     except InvalidInput as error:
         found, problem = [], error.message
     left = [ref.id for ref in state.graph.superseded]
@@ -60,8 +63,8 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
     }
 
 
-def _chosen(state: State, text: str, label: str, kind: str, waiting: str) -> Iterable[Status]:
-    """Return the objects that a filter lets through. Raises `InvalidInput` for a selector that is none."""
+def _matching_statuses(state: State, text: str, label: str, kind: str, waiting: str) -> Iterable[Status]:
+    """Yield the objects that pass all filters that are not empty. Raises `InvalidInput` for an invalid selector."""
     matches, text = parse_selector(label or None), text.lower()
     for status in state.snapshot.statuses:
         if waiting and not state.graph.waiting(status.ref):
@@ -73,7 +76,7 @@ def _chosen(state: State, text: str, label: str, kind: str, waiting: str) -> Ite
 def _mentions(status: Status, text: str) -> bool:
     """Return whether a text in lower case is in the name of an object, of one of its holders, or of a waiter."""
     users = (*getattr(status, "holders", ()), *getattr(status, "waiters", ()))
-    return any(text in name.lower() for name in (status.ref.id, *(each.holder for each in users)))
+    return any(text in name.lower() for name in (status.ref.id, *(user.holder for user in users)))
 
 
 def _row(state: State, status: Status) -> Row:

@@ -1,4 +1,16 @@
-"""The pipeline of a namespace: which jobs and objects depend on each other, and the state of each."""
+"""Answers "which jobs and objects of a namespace depend on each other, and in what state is each?" Does no I/O.
+
+The method is to collect *uses*, the arrows of the graph, from past events, present statuses, the conditions of gates,
+`wait-for` and manifests. Pods are shown as their jobs. If a pod of `extract` has arrived at `barrier/extracted`, and a
+pod of `load` waits for it, the graph is `extract` (arrived) → `barrier/extracted` → `load` (waits).
+
+The states of the boxes are merged from several sources, in which later ones override earlier ones: the past, the
+present, and the phases of ended Jobs. Each state has a *tone*, the name of the style in which its box is drawn.
+
+A *run* is one execution of a pipeline. An *activity* is a wait, a lease, an arrival or work, and its *actor* is the
+pod, Job or holder that did it. A pod's *origin* is the controller's record of it, which names its workload.
+*Superseded* work was skipped or cancelled because of a mutex's `onConflict`.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +47,7 @@ if TYPE_CHECKING:
 
 __all__ = ["view"]
 
-_DONE: Final[dict[str, How]] = {
+_HOW_BY_ACTIVITY: Final[dict[str, How]] = {
     "waited": "waits",
     "held": "holds",
     "started": "holds",
@@ -43,9 +55,10 @@ _DONE: Final[dict[str, How]] = {
     "failed": "arrives",
 }
 _SUPERSEDED: Final = ("superseded", "superseded")
-_STANDING: Final = frozenset({"failed", "superseded", "upstream"})
-"""The tones of a job that say more than that one of its pods runs."""
-_DOING: Final = {"waits": "waits", "holds": "works", "arrives": "arrived"}
+_TONES_ABOVE_RUNNING: Final = frozenset({"failed", "superseded", "upstream"})
+"""The tones that a job keeps even while one of its pods runs."""
+_STATE_BY_HOW: Final = {"waits": "waits", "holds": "works", "arrives": "arrived"}
+"""The state that a present use gives a job. Of several uses, the one that is first here decides."""
 
 
 def view(
@@ -55,28 +68,34 @@ def view(
 
     The query may have the name of a `run`. If that has ended, the graph shows only what took place in it.
     """
-    shown, origins = timeline.view(state, query), state.graph.origins
-    run, job_of = shown["run"], partial(_job_of, origins, {use.actor for use in planned})
-    ended = {job_of(job): phase for job, phase in (phases or {}).items()}
-    is_over = run is not None and _is_over(run, state, ended, job_of)
-    used = [each for each in run.activities if each.kind in _DONE] if run else []
-    done = {Use(job_of(each.actor), each.ref.id, _DONE[each.kind]) for each in used}
+    content, origins = timeline.view(state, query), state.graph.origins
+    run, job_of = content["run"], partial(_job_of, origins, {use.actor for use in planned})
+    ended_phases = {job_of(job): phase for job, phase in (phases or {}).items()}
+    is_over = run is not None and _is_over(run, state, ended_phases, job_of)
+    activities = [activity for activity in run.activities if activity.kind in _HOW_BY_ACTIVITY] if run else []
+    past_uses = {
+        Use(job_of(activity.actor), activity.ref.id, _HOW_BY_ACTIVITY[activity.kind]) for activity in activities
+    }
     if run and run.end_ms is not None and query.get("run"):
-        objects = {use.object for use in done}
-        uses = done | {use for use in _conditions(state) if use.object in objects}
+        objects = {use.object for use in past_uses}
+        uses = past_uses | {use for use in _gate_uses(state) if use.object in objects}
         uses.update(recorded_uses(state, job_of, run.name))
-        states = _past_shares(run.activities) | _past_states(run, origins, job_of, is_over=is_over)
+        states = _usage_counts(run.activities) | _past_states(run, origins, job_of, is_over=is_over)
     else:
-        present = set(_present(state, job_of))
-        uses = present | done | {*_conditions(state), *planned, *recorded_uses(state, job_of)}
-        states = _past_shares(state.past.activities)
+        present_uses = set(_present_uses(state, job_of))
+        uses = present_uses | past_uses | {*_gate_uses(state), *planned, *recorded_uses(state, job_of)}
+        states = _usage_counts(state.past.activities)
         states |= _past_states(run, origins, job_of, is_over=is_over) if run else {}
-        states |= unmet_states(state) | _states(state, present, job_of)
-        states |= {job: RUNNING for job in running_jobs(state, job_of) if states.get(job, RUNNING)[1] not in _STANDING}
-        states |= {job: (phase.lower(), phase) for job, phase in ended.items() if states.get(job) != _SUPERSEDED}
+        states |= unmet_states(state) | _present_states(state, present_uses, job_of)
+        states |= {
+            job: RUNNING
+            for job in running_jobs(state, job_of)
+            if states.get(job, RUNNING)[1] not in _TONES_ABOVE_RUNNING
+        }
+        states |= {job: (phase.lower(), phase) for job, phase in ended_phases.items() if states.get(job) != _SUPERSEDED}
     uses = set(map(between_jobs, uses))
-    shown |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
-    return {"drawing": draw(uses, states, run.name if run else ""), **shown}
+    content |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
+    return {"drawing": draw(uses, states, run.name if run else ""), **content}
 
 
 def _job_of(origins: Origins, planned: Collection[str], actor: str) -> str:
@@ -89,17 +108,23 @@ def _job_of(origins: Origins, planned: Collection[str], actor: str) -> str:
 
 
 def _is_over(run: Run, state: State, ended: Collection[str], job_of: JobOf) -> bool:
-    """Return whether a run has ended for sure. Between two waits its Jobs may work for some time."""
+    """Return whether a run has ended for sure: all its Jobs have `ended`, or its last activity was long ago.
+
+    That nothing waits is not enough, because a Job may work for some time between two waits.
+    """
     jobs = {job_of(actor) for actor in run.actors if state.graph.origins.of(actor).kind != "Deployment"}
     return run.end_ms is not None and (jobs.issubset(ended) or state.graph.now_ms - run.end_ms > PAUSE)
 
 
 def _past_states(run: Run, origins: Origins, job_of: JobOf, *, is_over: bool) -> States:
     """Return the states of jobs after what they did last."""
-    return {job_of(actor): _past_state(found[-1], origins, is_over=is_over) for actor, found in run.actors.items()}
+    return {
+        job_of(actor): _past_state(activities[-1], origins, is_over=is_over) for actor, activities in run.actors.items()
+    }
 
 
 def _past_state(last: Activity, origins: Origins, *, is_over: bool) -> tuple[str, str]:
+    """Return the state and tone of a job whose latest activity is `last`. `is_over` is about the whole run."""
     if last.outcome == "superseded":
         return _SUPERSEDED
     if word := timeline.FAILURES.get(last.outcome):
@@ -112,8 +137,8 @@ def _past_state(last: Activity, origins: Origins, *, is_over: bool) -> tuple[str
     return ("works", "works") if is_at_work else ("ended", "ended")
 
 
-def _past_shares(found: Iterable[Activity]) -> States:
-    """Return how often each object was used."""
+def _usage_counts(found: Iterable[Activity]) -> States:
+    """Return how often each object was used, as its state, such as `3 arrived` or `held 2 times`."""
     numbers = Counter((each.ref.id, each.kind) for each in found)
     texts = {"waited": "{} waited", "started": "{} started", "held": "held {}", "arrived": "{} arrived"}
     return {
@@ -127,8 +152,8 @@ def _past_shares(found: Iterable[Activity]) -> States:
 # ---------------------------------------------------------------------- the present
 
 
-def _present(state: State, job_of: JobOf) -> Iterator[Use]:
-    """Return what snapshots tell: arrivals, expected pods, leases and waits."""
+def _present_uses(state: State, job_of: JobOf) -> Iterator[Use]:
+    """Yield the uses that the present statuses show: waits, leases, arrivals, expected pods and failed waits."""
     for wait in state.graph.waits():
         yield Use(job_of(wait.actor), wait.ref.id, "waits", now=True)
     for held in state.graph.leases():
@@ -142,48 +167,50 @@ def _present(state: State, job_of: JobOf) -> Iterator[Use]:
 
 
 def _participants(status: object) -> Iterable[str]:
+    """Return the names of all that a barrier or wait group counts, still expects, or has seen fail."""
     if isinstance(status, BarrierStatus):
-        return [each.shown for each in (*status.arrivals, *status.missing, *status.failures)]
+        return [participant.shown for participant in (*status.arrivals, *status.missing, *status.failures)]
     if isinstance(status, WaitGroupStatus):
-        return [each.shown for each in (*status.members, *status.missing, *status.failures)]
+        return [participant.shown for participant in (*status.members, *status.missing, *status.failures)]
     return ()
 
 
-def _conditions(state: State) -> Iterator[Use]:
-    """Return the conditions of gates."""
+def _gate_uses(state: State) -> Iterator[Use]:
+    """Yield an arrow to each gate from each object that its conditions name."""
     for status in state.snapshot.statuses:
         if isinstance(status, GateStatus):
             for check in status.latest_checks or unmet(status):
                 yield Use(check.ref.relative_to(state.namespace), status.ref.id, "opens")
 
 
-def _states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
+def _present_states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
     """Return the states of the present. A wait says more about a job than a lease or an arrival."""
-    found = {
+    states = {
         each.ref.relative_to(state.namespace): _condition_state(each, status)
         for status in state.snapshot.statuses
         if isinstance(status, GateStatus)
         for each in status.latest_checks
     }
-    found |= {each.ref.id: (share_of(each).text, phase_of(each)) for each in state.snapshot.statuses}
+    states |= {each.ref.id: (share_of(each).text, phase_of(each)) for each in state.snapshot.statuses}
     missing = {job_of(each.shown) for status in state.snapshot.statuses for each in getattr(status, "missing", ())}
-    for use in sorted(present, key=lambda use: list(_DOING).index(use.how), reverse=True):
-        word = "expected" if use.how == "arrives" and use.actor in missing else _DOING[use.how]
-        found[use.actor] = word, word
+    for use in sorted(present, key=lambda use: list(_STATE_BY_HOW).index(use.how), reverse=True):
+        word = "expected" if use.how == "arrives" and use.actor in missing else _STATE_BY_HOW[use.how]
+        states[use.actor] = word, word
     upstream, failed = ("upstream failed", "upstream"), ("failed", "failed")
     for pod, ref in state.graph.failed_waits.items():
-        found[job_of(pod)] = _SUPERSEDED if is_superseded(state.graph.statuses.get(ref)) else upstream
+        states[job_of(pod)] = _SUPERSEDED if is_superseded(state.graph.statuses.get(ref)) else upstream
     for status in state.snapshot.statuses:
-        found |= {job_of(failure.shown): _SUPERSEDED for failure in failures(status) if not failure.needs_action}
+        states |= {job_of(failure.shown): _SUPERSEDED for failure in failures(status) if not failure.needs_action}
     for status in state.snapshot.statuses:
-        real = [failure for failure in failures(status) if failure.needs_action]
-        found |= {job_of(failure.shown): upstream if failure.waited_for else failed for failure in real}
-        if real and all(failure.waited_for for failure in real):
-            found[status.ref.id] = share_of(status).text, "upstream"
-    return found
+        real_failures = [failure for failure in failures(status) if failure.needs_action]
+        states |= {job_of(failure.shown): upstream if failure.waited_for else failed for failure in real_failures}
+        if real_failures and all(failure.waited_for for failure in real_failures):
+            states[status.ref.id] = share_of(status).text, "upstream"
+    return states
 
 
 def _condition_state(condition: Check, gate: GateStatus) -> tuple[str, str]:
+    """Return the state and tone of the object that a condition of a gate names."""
     if condition.met:
         return "was met" if gate.verdict == "Open" else "met", "ready"
     return _SUPERSEDED if condition.is_superseded else ("not met", "waiting")

@@ -1,4 +1,4 @@
-"""The measure of an object: the part of its permits in use, or of its arrivals that have come."""
+"""Computes the *share* of an object for its progress bar, such as 2 of 5 permits in use, or 3 of 4 arrivals."""
 
 from __future__ import annotations
 
@@ -24,13 +24,15 @@ __all__ = ["Share", "glance", "share_of"]
 
 
 class Share(NamedTuple):
-    """A part of a whole, and the same in words. `opens` is true for arrivals, where the whole is the aim."""
+    """A part of a whole, in numbers and in words."""
 
     part: int
     whole: int
     text: str
     opens: bool = False
+    """True if the whole is the aim, as at a barrier. False if it is a limit, as of a semaphore."""
     holder: str = ""
+    """The holder that the text names, if any."""
 
     @property
     def percent(self) -> float:
@@ -39,7 +41,7 @@ class Share(NamedTuple):
 
 
 def glance(state: State, status: Status) -> tuple[str, Share]:
-    """Return the phase and the share of an object. A keyed one has only those of its keys."""
+    """Return the phase and the share of an object. For a keyed one, the share only counts the keys in use."""
     if status.spec.keyed and not status.ref.key:
         phase = "Paused" if getattr(status, "pauses", ()) else "Keyed"
         return phase, Share(0, 0, f"{counted(state.keys[status.ref], 'key')} in use")
@@ -62,10 +64,12 @@ def share_of(status: Status) -> Share:
             return Share(status.met, status.total, f"{status.met} of {status.total} met", opens=True)
         case OnceStatus():
             is_done = status.phase == "Done"
-            before = f"{counted(status.failures, 'run')} failed" if status.failures else "not run yet"
-            text = f"by {status.executor}" if status.executor else before
+            without_executor = f"{counted(status.failures, 'run')} failed" if status.failures else "not run yet"
+            text = f"by {status.executor}" if status.executor else without_executor
             return Share(int(is_done), 1, text, opens=True, holder=status.executor)
         case RWMutexStatus() if status.readers:
             return Share(1, 1, f"{status.readers} {'reader' if status.readers == 1 else 'readers'}")
-    held = cast("PermitStatus", status).first
-    return Share(1, 1, f"held by {held.holder}", holder=held.holder) if held else Share(0, 1, "free")
+    first_lease = cast("PermitStatus", status).first
+    return (
+        Share(1, 1, f"held by {first_lease.holder}", holder=first_lease.holder) if first_lease else Share(0, 1, "free")
+    )

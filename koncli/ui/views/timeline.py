@@ -1,4 +1,11 @@
-"""The timeline of a run: when each pod waited, worked and held, and the chain of waits that decided the end."""
+"""Answers "when did each pod of a run wait, work and hold, and which waits decided its end?" Does no I/O.
+
+A *run* is one execution of a pipeline. An *activity* is a wait, a lease, an arrival or work, and its *actor* is the
+pod, Job or holder that did it. The *critical path* is the chain of activities that decided when the run ended.
+
+Each actor gets a row, in the order of their starts, and each activity a bar on a linear scale from 0 to `WIDTH`. In a
+run from 1:00 to 1:10, a wait from 1:02 to 1:05 is a bar at x = 200 with a width of 300.
+"""
 
 from __future__ import annotations
 
@@ -24,15 +31,16 @@ if TYPE_CHECKING:
 __all__ = ["FAILURES", "LEAST_WIDTH", "WIDTH", "Scale", "view"]
 
 WIDTH: Final = 1_000
-"""The width of a drawing in its own units. It is as wide as the page has room."""
+"""The width of a drawing in SVG units. The browser stretches it to the width of the page."""
 
 LEAST_WIDTH: Final = 2.0
-"""Shorter bars cannot be seen."""
+"""The least width of a bar. A shorter one could not be seen."""
 
 RUNS_SHOWN: Final = 20
 ROWS_SHOWN: Final = 50
-"""Rows that are shown unless all are asked for, besides those of pods that decided the end."""
-FACTS_SHOWN: Final = 5
+"""The most rows that are shown unless all are asked for. Rows on the critical path are shown in addition."""
+SUMMARIES_SHOWN: Final = 5
+"""The most phrases that sum up one row."""
 
 FAILURES: Final = {
     "expired": "lease expired",
@@ -43,7 +51,7 @@ FAILURES: Final = {
     "failed": "failed",
     "superseded": "superseded",
 }
-"""How a pod has failed or was dropped, by the event that ended what it did."""
+"""The words for how a pod has failed or was dropped, by the type of the event that ended its activity."""
 
 
 class Scale(NamedTuple):
@@ -53,7 +61,7 @@ class Scale(NamedTuple):
     end_ms: int
 
     def x(self, at_ms: int) -> float:
-        """Return the place of a moment, at the edge for one outside."""
+        """Return the x of a moment. A moment outside the scale is put at the nearer edge."""
         share = (at_ms - self.start_ms) / max(1, self.end_ms - self.start_ms)
         return round(WIDTH * min(1.0, max(0.0, share)), 1)
 
@@ -72,8 +80,10 @@ class Bar(NamedTuple):
     width: float
     kind: str
     is_critical: bool
+    """True if it is on the critical path."""
     text: str
     is_superseded: bool
+    """True if the activity was cancelled in favour of another Job, because of a mutex's `onConflict`."""
 
 
 class Row(NamedTuple):
@@ -82,6 +92,7 @@ class Row(NamedTuple):
     actor: str
     bars: Sequence[Bar]
     facts: Sequence[str]
+    """Phrases that sum up the row, such as `waited 3m for mutex/db`."""
     is_critical: bool
 
 
@@ -90,11 +101,13 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
 
     The query may ask for the rows of `all` pods.
     """
-    found, wanted = runs(state.past), query.get("run", "")
-    run = next((each for each in found if each.name == wanted), found[0] if found and not wanted else None)
+    all_runs, wanted_name = runs(state.past), query.get("run", "")
+    run = next(
+        (each for each in all_runs if each.name == wanted_name), all_runs[0] if all_runs and not wanted_name else None
+    )
     return {
-        "runs": [each.name for each in found[:RUNS_SHOWN]],
-        "wanted": wanted,
+        "runs": [each.name for each in all_runs[:RUNS_SHOWN]],
+        "wanted": wanted_name,
         "run": run,
         **(_timeline(run, state, is_whole=bool(query.get("all"))) if run else {}),
     }
@@ -104,22 +117,23 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
 
 
 def _timeline(run: Run, state: State, *, is_whole: bool) -> dict[str, Any]:
+    """Return the template's variables for one run. With `is_whole`, no row is left out."""
     chain = critical_path(run, state.past, state.graph)
     work = work_of(run, state.past)
     scale = _scale(run, work, state.graph.now_ms)
     actors = {**dict.fromkeys(work, ()), **run.actors}
-    order = sorted(actors, key=lambda actor: start_of_work(actors[actor], work.get(actor, ())))
-    marked = {link.activity for link in chain}
-    at_work = {activity.actor for activity in marked if activity.kind == "worked"}
+    sorted_actors = sorted(actors, key=lambda actor: start_of_work(actors[actor], work.get(actor, ())))
+    critical_activities = {link.activity for link in chain}
+    critical_workers = {activity.actor for activity in critical_activities if activity.kind == "worked"}
     rows = [
         _with_work(
-            _row(actor, actors[actor], scale, marked, state.graph),
+            _row(actor, actors[actor], scale, critical_activities, state.graph),
             work.get(actor, ()),
             scale,
-            is_critical=actor in at_work,
+            is_critical=actor in critical_workers,
         )
-        for place, actor in enumerate(order)
-        if is_whole or place < ROWS_SHOWN or not marked.isdisjoint(actors[actor])
+        for place, actor in enumerate(sorted_actors)
+        if is_whole or place < ROWS_SHOWN or not critical_activities.isdisjoint(actors[actor])
     ]
     return {
         "started": date_time(scale.start_ms),
@@ -133,7 +147,7 @@ def _timeline(run: Run, state: State, *, is_whole: bool) -> dict[str, Any]:
 
 
 def _scale(run: Run, work: Mapping[str, Sequence[WorkSpan]], now_ms: int) -> Scale:
-    """Return the time of a run with the work of its Jobs, which may begin before the first wait or arrival."""
+    """Return the scale of a run, widened to the work of its Jobs, which may begin before the first wait or arrival."""
     moments = [run.start_ms, now_ms if run.end_ms is None else run.end_ms]
     for spans in work.values():
         for span in spans:
@@ -143,7 +157,7 @@ def _scale(run: Run, work: Mapping[str, Sequence[WorkSpan]], now_ms: int) -> Sca
 
 
 def _with_work(row: Row, spans: Iterable[WorkSpan], scale: Scale, *, is_critical: bool) -> Row:
-    """Return a row with bars of work behind its other bars."""
+    """Return a row with bars of work behind its other bars. `is_critical` says if the work is on the critical path."""
     bars, total_ms, ending = [], 0, ""
     for span in spans:
         taken_ms = min(span.end_ms, scale.end_ms) - max(span.start_ms, scale.start_ms)
@@ -162,37 +176,62 @@ def _with_work(row: Row, spans: Iterable[WorkSpan], scale: Scale, *, is_critical
     return Row(row.actor, [*bars, *row.bars], facts, row.is_critical or is_critical)
 
 
-def _row(actor: str, found: Iterable[Activity], scale: Scale, marked: Collection[Activity], graph: WaitGraph) -> Row:
+def _row(
+    actor: str,
+    activities: Iterable[Activity],
+    scale: Scale,
+    critical_activities: Collection[Activity],
+    graph: WaitGraph,
+) -> Row:
+    """Return the row of an actor, with a bar for each of its activities except work."""
     bars = []
-    found = [each for each in found if each.kind != "worked"]  # `_with_work` draws the work of all pods
-    for each in found:
-        x, end = scale.x(each.start_ms), scale.x(scale.end_ms if each.end_ms is None else each.end_ms)
-        width = 0.0 if each.kind in {"arrived", "started", "failed"} else max(LEAST_WIDTH, round(end - x, 1))
-        bars.append(Bar(x, width, each.kind, each in marked, activity_text(graph, each), each.outcome == "superseded"))
+    activities = [
+        activity for activity in activities if activity.kind != "worked"
+    ]  # `_with_work` draws the work of all pods
+    for activity in activities:
+        x, end = scale.x(activity.start_ms), scale.x(scale.end_ms if activity.end_ms is None else activity.end_ms)
+        width = 0.0 if activity.kind in {"arrived", "started", "failed"} else max(LEAST_WIDTH, round(end - x, 1))
+        bars.append(
+            Bar(
+                x,
+                width,
+                activity.kind,
+                activity in critical_activities,
+                activity_text(graph, activity),
+                activity.outcome == "superseded",
+            )
+        )
     bars.sort(key=lambda bar: bar.kind == "waited")  # thin ones are drawn over high ones
-    facts = _facts(found, scale.end_ms)
+    facts = _summaries(activities, scale.end_ms)
     return Row(actor, bars, facts, any(bar.is_critical for bar in bars))
 
 
-def _facts(found: Iterable[Activity], now_ms: int) -> list[str]:
-    """Return what an actor did, in words: each object once, and how the last time failed if it did."""
-    together: dict[tuple[str, ObjectRef], list[Activity]] = defaultdict(list)
-    for each in found:
-        together[each.kind, each.ref].append(each)
-    facts = [_fact(kind, ref, some, now_ms) for (kind, ref), some in together.items()]
-    return facts if len(facts) <= FACTS_SHOWN else [*facts[:FACTS_SHOWN], f"and {len(facts) - FACTS_SHOWN} more"]
+def _summaries(activities: Iterable[Activity], now_ms: int) -> list[str]:
+    """Return what an actor did, in words: one phrase for each kind of activity at each object."""
+    groups: dict[tuple[str, ObjectRef], list[Activity]] = defaultdict(list)
+    for activity in activities:
+        groups[activity.kind, activity.ref].append(activity)
+    phrases = [_summary(kind, ref, group, now_ms) for (kind, ref), group in groups.items()]
+    return (
+        phrases
+        if len(phrases) <= SUMMARIES_SHOWN
+        else [*phrases[:SUMMARIES_SHOWN], f"and {len(phrases) - SUMMARIES_SHOWN} more"]
+    )
 
 
-def _fact(kind: str, ref: ObjectRef, some: Sequence[Activity], now_ms: int) -> str:
+def _summary(kind: str, ref: ObjectRef, activities: Sequence[Activity], now_ms: int) -> str:
+    """Return one phrase for activities of one kind at one object. If the last one failed, it says how."""
     if kind == "failed":
-        return f"{FAILURES[some[-1].outcome]} before it arrived at {ref.id}"
-    notes = [f"{len(some)} times"] if len(some) > 1 else []
-    notes += [FAILURES[some[-1].outcome]] if some[-1].outcome in FAILURES else []
-    noted = f" ({', '.join(notes)})" if notes else ""
+        return f"{FAILURES[activities[-1].outcome]} before it arrived at {ref.id}"
+    notes = [f"{len(activities)} times"] if len(activities) > 1 else []
+    notes += [FAILURES[activities[-1].outcome]] if activities[-1].outcome in FAILURES else []
+    suffix = f" ({', '.join(notes)})" if notes else ""
     if kind in {"arrived", "started"}:
-        return f"{'arrived at' if kind == 'arrived' else 'started by'} {ref.id}{noted}"
-    taken = about(sum((now_ms if each.end_ms is None else each.end_ms) - each.start_ms for each in some))
-    lasts = any(each.end_ms is None for each in some)
+        return f"{'arrived at' if kind == 'arrived' else 'started by'} {ref.id}{suffix}"
+    duration = about(
+        sum((now_ms if activity.end_ms is None else activity.end_ms) - activity.start_ms for activity in activities)
+    )
+    is_ongoing = any(activity.end_ms is None for activity in activities)
     if kind == "waited":
-        return f"{'has waited' if lasts else 'waited'} {taken} for {ref.id}{noted}"
-    return f"{'has held' if lasts else 'held'} {ref.id} for {taken}{noted}"
+        return f"{'has waited' if is_ongoing else 'waited'} {duration} for {ref.id}{suffix}"
+    return f"{'has held' if is_ongoing else 'held'} {ref.id} for {duration}{suffix}"
