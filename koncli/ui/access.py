@@ -69,7 +69,8 @@ def _comes_from_this_user(request: web.Request) -> bool:
     if request.transport is None:
         return True
     allowed_uids = {None, "0", str(os.getuid()), os.environ.get("SUDO_UID")}
-    client_address, server_address = map(request.transport.get_extra_info, ("peername", "sockname"))
+    client_address = request.transport.get_extra_info("peername")
+    server_address = request.transport.get_extra_info("sockname")
     return (
         client_address is None
         or _owner_of(_in_proc_format(*client_address), _in_proc_format(*server_address)) in allowed_uids

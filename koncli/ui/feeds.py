@@ -99,11 +99,13 @@ class Feed:
         """
         partial = self.is_partial
         snapshot = self._live.latest or self._live.objects()
+        # The feed leaves out idle keys, and the objects that it has not reached yet or that are beyond its limit.
         may_be_missing = named and (named.key or partial or snapshot.unread)
         if named and may_be_missing and all(status.ref != named for status in snapshot.statuses):
             snapshot = replace(snapshot, statuses=(*snapshot.statuses, *self._read_named(named)))
         with self._lock:
-            state = State.at(self._outage_start_ms if self._outage else self._live.now_ms(), snapshot)
+            now_ms = self._outage_start_ms if self._outage else self._live.now_ms()
+            state = State.at(now_ms, snapshot)
             return replace(state, outage=self._outage, partial=partial, unreadable=self._live.unreadable.copy())
 
     def keys(self, ref: ObjectRef) -> Sequence[Status]:
@@ -131,7 +133,8 @@ class Feed:
 
     def _handle_outage(self, error: Unavailable) -> None:
         with self._lock:
-            self._outage_start_ms = self._outage_start_ms if self._outage else self._live.now_ms()
+            if not self._outage:
+                self._outage_start_ms = self._live.now_ms()
             self._outage = error.message
         self._on_change()
 

@@ -49,6 +49,10 @@ MAX_KEYS: Final = 20
 """The most keys of one object whose histories are read. Those that were used last are chosen."""
 
 
+_NEVER_READ: Final = -1
+"""A count of changes that no object has, so that the first read takes place."""
+
+
 class _CachedEvents(NamedTuple):
     """The events that were read of one object."""
 
@@ -89,10 +93,8 @@ class Histories:
         if not isinstance(status, PermitStatus):
             return ()
         ref = status.ref._replace(key=key)
-        cached, changes = (
-            self._lease_events.get(ref, _CachedEvents(changes=-1)),
-            self._change_counts[ref.kind, ref.name],
-        )
+        cached = self._lease_events.get(ref, _CachedEvents(changes=_NEVER_READ))
+        changes = self._change_counts[ref.kind, ref.name]
         if cached.changes != changes and not self._is_away():
             redis_keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, key)
             with suppress(Unavailable, Unreadable):
@@ -119,7 +121,12 @@ class Histories:
 
     def keys(self, statuses: Iterable[Status]) -> list[Status]:
         """Return the statuses of the keys that `recent` has found for these objects. Reads nothing."""
-        return [key for each in statuses if each.spec.keyed for key in self._keys.get(each.ref, ([], 0))[0]]
+        key_statuses: list[Status] = []
+        for status in statuses:
+            if status.spec.keyed:
+                cached_keys, _ = self._keys.get(status.ref, ([], _NEVER_READ))
+                key_statuses += cached_keys
+        return key_statuses
 
     def _is_stale(self, ref: ObjectRef, limit: int) -> bool:
         cached = self._events.get(ref)
@@ -127,7 +134,8 @@ class Histories:
 
     def _read(self, ref: ObjectRef, limit: int) -> None:
         """Read the new events of an object. Raises `Unavailable`."""
-        cached, changes = self._events.get(ref, _CachedEvents()), self._change_counts[ref.kind, ref.name]
+        cached = self._events.get(ref, _CachedEvents())
+        changes = self._change_counts[ref.kind, ref.name]
         redis_keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
         after_id = cached.events[-1].id if cached.events and cached.limit >= limit else None
         new_events: list[Event] = []
@@ -135,10 +143,10 @@ class Histories:
             new_events = self._client.driver.run(events(redis_keys, limit, after_id))
             if after_id and len(new_events) == limit:
                 # These are the oldest of the new events, and there may be more. Read the newest ones instead.
-                new_events, after_id = self._client.driver.run(events(redis_keys, limit, None)), None
-        self._events[ref] = _CachedEvents(
-            [*(cached.events if after_id else ()), *new_events][-EVENTS_KEPT:], limit, changes
-        )
+                new_events = self._client.driver.run(events(redis_keys, limit, None))
+                after_id = None
+        older_events = cached.events if after_id else ()
+        self._events[ref] = _CachedEvents([*older_events, *new_events][-EVENTS_KEPT:], limit, changes)
 
     def _refs_with_history(self, status: Status) -> Iterator[ObjectRef]:
         """Yield the object if it was ever used, or the keys of a keyed one. Raises `Unavailable`."""
@@ -147,7 +155,7 @@ class Histories:
             if _was_used(status):
                 yield ref
             return
-        keys, changes = self._keys.get(ref, ([], -1))
+        keys, changes = self._keys.get(ref, ([], _NEVER_READ))
         if changes != self._change_counts[ref.kind, ref.name] and not self._is_away():
             changes = self._change_counts[ref.kind, ref.name]
             with suppress(NotFound, Unreadable):

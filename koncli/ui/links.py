@@ -52,9 +52,9 @@ def moment(at_ms: int, mode: str = "since") -> Markup:
     The page's script replaces the text by the duration `since` or `until` then, as `mode` says, and keeps it current.
     """
     text = rfc3339(at_ms)
-    return Markup('<time datetime="{0}" title="{0}" data-{1}="{2}">{3} UTC</time>').format(
-        text, mode, at_ms, text[11:19]
-    )
+    time_of_day = text[11:19]
+    element = Markup('<time datetime="{0}" title="{0}" data-{1}="{2}">{3} UTC</time>')
+    return element.format(text, mode, at_ms, time_of_day)
 
 
 class Linker:
@@ -76,7 +76,10 @@ class Linker:
         """
         html = Markup("")
         for name in fields:
-            if name and name in self._names and (match := re.search(rf"(?<!\S){re.escape(name)}(?![-\w/])", text)):
+            if not name or name not in self._names:
+                continue
+            # Match whole names only: `mutex/db` must not become a link within `mutex/db-2`.
+            if match := re.search(rf"(?<!\S){re.escape(name)}(?![-\w/])", text):
                 html += escape(text[: match.start()]) + self.link(name)
                 text = text[match.end() :]
         return html + escape(text)

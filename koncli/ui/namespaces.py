@@ -92,6 +92,7 @@ class Namespaces:
         try:
             return Entry(name, self._feeds.get(name).state())
         except KonductorError as error:
-            if not (isinstance(error, Unavailable) and error.is_transient):
+            is_transient = isinstance(error, Unavailable) and error.is_transient
+            if not is_transient:
                 problems[name] = error.message
             return Entry(name, None, error.message)

@@ -99,7 +99,7 @@ class Pages:
             content = {
                 "message": one_line(error.message),
                 "hint": one_line(error.hint or ""),
-                "namespace": subpath and namespace,
+                "namespace": namespace if subpath else "",
             }
             page = self._fill("error.html", "Konductor", None, content)
             return replace(page, status=404 if is_complete else 503, is_complete=is_complete)
@@ -128,7 +128,8 @@ class Pages:
                 content["grid"] = grid.grid(statuses, content["uses"])
                 return self._fill("pipeline.html", f"Pipeline · {namespace}", state, content)
             case ["holder"]:
-                state, name = feed.state_with_past(), query.get("name", "")
+                state = feed.state_with_past()
+                name = query.get("name", "")
                 content = holder.view(state, name)
                 return self._fill("holder.html", f"{name} · {namespace}", state, content)
             case [kind, name]:

@@ -52,7 +52,8 @@ async def serve(source: Source, path: str, port: int, say: Callable[[str], objec
 
     `say` is called with a message that has the URL of `path`. With `opens`, that URL is also opened in a browser.
     """
-    stop, loop = asyncio.Event(), asyncio.get_running_loop()
+    stop = asyncio.Event()
+    loop = asyncio.get_running_loop()
     for signal_number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(signal_number, stop.set)
     server = Server(source)
@@ -103,7 +104,8 @@ class Server:
         self._upkeep = asyncio.create_task(self._maintain())
         await asyncio.to_thread(self._feeds.get, self._source.namespace)  # it reads while the browser starts
         separator = "&" if "?" in path else "?"
-        return f"http://127.0.0.1:{self._runner.addresses[0][1]}{path}{separator}secret={self.access.secret}"
+        bound_port = self._runner.addresses[0][1]
+        return f"http://127.0.0.1:{bound_port}{path}{separator}secret={self.access.secret}"
 
     async def stop(self) -> None:
         """End all streams and feeds."""

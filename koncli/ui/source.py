@@ -80,7 +80,8 @@ class AppSource:
 
         Raises `Unavailable` during an outage.
         """
-        cluster, settings = self._app.cluster, self._settings._replace(retries=0)  # the page shows an outage
+        cluster = self._app.cluster
+        settings = self._settings._replace(retries=0)  # the page shows an outage, and does not wait for its end
         listed_names = list_namespaces(cluster if cluster and cluster.has_redis else None, settings)
         return sorted({self.namespace, *(listed_names or ())})
 

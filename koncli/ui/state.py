@@ -110,12 +110,12 @@ def _advanced_to(status: Status, now_ms: int) -> Status:
 
     Most objects are idle locks and semaphores. They show no durations, so they are not copied.
     """
-    elapsed_ms, next_change_ms = now_ms - status.now_ms, status.next_change_ms
-    is_idle = isinstance(status, PermitStatus) and next_change_ms < 0 and not (status.waiting or status.kind.opens)
+    elapsed_ms = now_ms - status.now_ms
+    next_change_ms = status.next_change_ms
+    will_change = next_change_ms >= 0  # by itself, as when a lease expires
+    is_idle = isinstance(status, PermitStatus) and not will_change and not (status.waiting or status.kind.opens)
     if elapsed_ms <= 0 or is_idle:
         return status
-    return replace(
-        status,
-        now_ms=now_ms,
-        next_change_ms=next_change_ms if next_change_ms < 0 else max(0, next_change_ms - elapsed_ms),
-    )
+    if will_change:
+        next_change_ms = max(0, next_change_ms - elapsed_ms)
+    return replace(status, now_ms=now_ms, next_change_ms=next_change_ms)

@@ -34,6 +34,9 @@ PADDING: Final = 16
 MAX_NAME_LENGTH: Final = 63
 """The longest name of a Job. Only a longer text is cut."""
 BOX_HEIGHT: Final = 58
+MARGIN: Final = 4
+ARROW_GAP: Final = 7
+"""The distance between the end of an arrow's path and the box at which it points."""
 GAP_X: Final = 28
 GAP_Y: Final = 12
 LAYERS_PER_SCREEN: Final = 7
@@ -97,33 +100,36 @@ class Drawing:
 def draw(uses: Iterable[Use], states: dict[str, tuple[str, str]], run: str = "") -> Drawing:
     """Lay out a graph. `states` has the state of each job and object, and the tone in which it is drawn."""
     # An arrow to its own start aborts the process in the layout library. A holder may be called like its object.
-    distinct_uses = {use for use in uses if use.actor != use.object}
-    merged = _merge_alike_jobs(
-        sorted(use for use in distinct_uses if use.now or use._replace(now=True) not in distinct_uses), states
-    )
+    all_uses = {use for use in uses if use.actor != use.object}
+    # Of a use that is both past and present, only the present one is drawn.
+    distinct_uses = sorted(use for use in all_uses if use.now or use._replace(now=True) not in all_uses)
+    merged = _merge_alike_jobs(distinct_uses, states)
     arrows = {(*_direction(use), use) for use in merged.uses}
-    # A job stays on its side of a lock while it holds it.
+
+    # The layout ignores `now`, so that a job stays on its side of a lock while it holds the lock.
     layout_arrows = sorted({_direction(use._replace(now=False)) for use in merged.uses})
-    unplaced_boxes = [
-        Box(name, merged.counts.get(name, 1), *states.get(name, ("", "")), name in merged.objects, 0, 0)
-        for name in sorted({name for arrow in layout_arrows for name in arrow})
-    ]
-    # Only names decide the widths, so that no box moves when its state changes.
-    layout = _Layout(
-        layout_arrows, {box.name: round(len(box.lines(run)[1]) * LETTER_WIDTH) + PADDING for box in unplaced_boxes}
-    )
-    places = layout.boxes
-    boxes = tuple(
-        replace(box, x=places[box.name][0], y=places[box.name][1], width=layout.widths[box.name])
-        for box in unplaced_boxes
-    )
+    unplaced_boxes = []
+    needed_widths = {}
+    for name in sorted({name for arrow in layout_arrows for name in arrow}):
+        state, tone = states.get(name, ("", ""))
+        box = Box(name, merged.counts.get(name, 1), state, tone, is_object=name in merged.objects, x=0, y=0)
+        unplaced_boxes.append(box)
+        # Only names decide the widths, so that no box moves when its state changes.
+        _, shown_name, _ = box.lines(run)
+        needed_widths[name] = round(len(shown_name) * LETTER_WIDTH) + PADDING
+    layout = _Layout(layout_arrows, needed_widths)
+
+    boxes = []
+    for box in unplaced_boxes:
+        x, y = layout.centers[box.name]
+        boxes.append(replace(box, x=x, y=y, width=layout.widths[box.name]))
     lines = tuple(
         Line(layout.curve(source, target), f"{use.actor} {_VERBS[use.how]} {use.object}", use.now)
         for source, target, use in sorted(arrows)
     )
-    width = max((box.x + box.width / 2 for box in boxes), default=0.0) + 4
-    height = max((y for _, y in places.values()), default=0.0) + BOX_HEIGHT / 2 + 4
-    return Drawing(boxes, lines, round(width), round(height))
+    width = max((box.x + box.width / 2 for box in boxes), default=0.0) + MARGIN
+    height = max((box.y for box in boxes), default=0.0) + BOX_HEIGHT / 2 + MARGIN
+    return Drawing(tuple(boxes), lines, round(width), round(height))
 
 
 def _shortened(text: str, length: int) -> str:
@@ -159,14 +165,18 @@ def _merge_alike_jobs(uses: list[Use], states: dict[str, tuple[str, str]]) -> _M
         uses_by_actor[use.actor].append(use)
     groups: dict[object, list[str]] = defaultdict(list)
     for actor, actor_uses in uses_by_actor.items():
-        tone = states.get(actor, ("", ""))[1]
+        _, tone = states.get(actor, ("", ""))
+        # Objects, and jobs at which another job's arrow starts, keep their own boxes.
         is_unique = actor in objects or actor in followed_jobs
-        groups[(actor if is_unique else "", tone, *(use._replace(actor="") for use in actor_uses))].append(actor)
+        anonymous_uses = tuple(use._replace(actor="") for use in actor_uses)
+        groups[actor if is_unique else "", tone, anonymous_uses].append(actor)
     kept_uses: list[Use] = []
     counts: dict[str, int] = {}
     for actors in groups.values():
-        shown_actors = actors[:1] if len(actors) > MAX_SEPARATE_JOBS else actors
-        counts |= {shown_actors[0]: len(actors)} if len(actors) > MAX_SEPARATE_JOBS else {}
+        shown_actors = actors
+        if len(actors) > MAX_SEPARATE_JOBS:
+            shown_actors = actors[:1]
+            counts[actors[0]] = len(actors)
         kept_uses += [use for actor in shown_actors for use in uses_by_actor[actor]]
     return _MergedUses(kept_uses, counts, objects)
 
@@ -189,37 +199,45 @@ class _Layout:
     turns the result so that it goes from left to right.
     """
 
-    def __init__(self, arrows: list[tuple[str, str]], needed: dict[str, int]) -> None:
+    def __init__(self, arrows: list[tuple[str, str]], needed_widths: dict[str, int]) -> None:
+        # The library gets numbers and not names, whose order in a set differs between processes.
         names = sorted({name for arrow in arrows for name in arrow})
-        number = {name: at for at, name in enumerate(names)}
-        # Numbers and not names, whose order in a set differs between processes.
-        edges = [(number[source], number[target]) for source, target in arrows]
-        found: list[Any] = []  # the library's types allow names for nodes
+        node_of = {name: node for node, name in enumerate(names)}
+        edges = [(node_of[source], node_of[target]) for source, target in arrows]
+        components: list[Any] = []  # the library's types allow names for nodes
         if edges:
-            found = _layout_module().from_edges(edges, vertex_spacing=BOX_HEIGHT + GAP_Y)
-        turned = _arrange_components([positions for positions, *_ in found])
-        layer_of = {name: turned[number[name]][0] for name in names}
-        widths = [MIN_BOX_WIDTH] * (max((layer for layer, _ in turned.values()), default=0) + 1)
+            components = _layout_module().from_edges(edges, vertex_spacing=BOX_HEIGHT + GAP_Y)
+        places = _arrange_components([positions for positions, *_ in components])
+
+        # Make each layer as wide as its widest box, which gives the x of its nodes.
+        layer_of = {name: places[node_of[name]][0] for name in names}
+        last_layer = max((layer for layer, _ in places.values()), default=0)
+        widths = [MIN_BOX_WIDTH] * (last_layer + 1)
         for name, layer in layer_of.items():
-            widths[layer] = max(widths[layer], needed[name])
-        centers = [4 + sum(widths[:layer]) + layer * GAP_X + width / 2 for layer, width in enumerate(widths)]
-        at = {node: (centers[layer], y) for node, (layer, y) in turned.items()}
+            widths[layer] = max(widths[layer], needed_widths[name])
+        layer_xs = [MARGIN + sum(widths[:layer]) + layer * GAP_X + width / 2 for layer, width in enumerate(widths)]
+        point_of = {node: (layer_xs[layer], y) for node, (layer, y) in places.items()}
+
         self.widths = {name: widths[layer] for name, layer in layer_of.items()}
-        self.boxes = {name: at[number[name]] for name in names}
-        self._waypoints = {
-            (names[source], names[target]): [at[point] for point in points]
-            for *_, parts in found
-            for (source, target), points in _waypoints_by_edge(parts or [], len(names)).items()
-        }
+        self.centers = {name: point_of[node_of[name]] for name in names}
+        self._waypoints: dict[tuple[str, str], list[tuple[float, float]]] = {}
+        for *_, segments in components:
+            for (source, target), nodes in _waypoints_by_edge(segments or [], len(names)).items():
+                self._waypoints[names[source], names[target]] = [point_of[node] for node in nodes]
 
     def curve(self, source: str, target: str) -> str:
-        """Return the path of an arrow between the sides of two boxes that face each other."""
-        points = self._waypoints.get((source, target)) or [*reversed(self._waypoints.get((target, source), []))]
-        (x, y), (end_x, end_y) = self.boxes[source], self.boxes[target]
+        """Return the SVG path of an arrow between the sides of two boxes that face each other."""
+        waypoints = self._waypoints.get((source, target))
+        if not waypoints:  # the layout may have this edge in the other direction
+            waypoints = list(reversed(self._waypoints.get((target, source), [])))
+        x, y = self.centers[source]
+        end_x, end_y = self.centers[target]
         direction = 1 if end_x > x else -1  # an arrow of a cycle goes back
-        x, bend = x + direction * self.widths[source] / 2, direction * GAP_X / 2
+        x += direction * self.widths[source] / 2
+        end_x -= direction * (self.widths[target] / 2 + ARROW_GAP)
+        bend = direction * GAP_X / 2
         path = f"M{x:g},{y:g}"
-        for next_x, next_y in (*points, (end_x - direction * (self.widths[target] / 2 + 7), end_y)):
+        for next_x, next_y in (*waypoints, (end_x, end_y)):
             path += f" C{x + bend:g},{y:g} {next_x - bend:g},{next_y:g} {next_x:g},{next_y:g}"
             x, y = next_x, next_y
         return path
@@ -241,16 +259,19 @@ def _arrange_components(components: list[list[tuple[int, tuple[float, float]]]])
     """
     places = {}
     free_from = [0.0] * LAYERS_PER_SCREEN
-    """The height at which each layer is free."""
+    """For each layer, the y from which it is free."""
     for positions in sorted(components, key=lambda component: (-len(component), min(component))):
         levels = sorted({y for _, (_, y) in positions}, reverse=True)
         free_from += [0.0] * (len(levels) - len(free_from))
+        # For each layer at which the component could start: how high it could go there.
         tops = [max(free_from[start : start + len(levels) + 1]) for start in range(len(free_from) - len(levels) + 1)]
         top = min(tops)
-        first_layer, left = tops.index(top), min(x for _, (x, _) in positions)
+        first_layer = tops.index(top)
+        # Turn the component: the library's y gives our layer, and its x our y.
+        left = min(x for _, (x, _) in positions)
         for node, (x, y) in positions:
             layer = first_layer + levels.index(y)
-            places[node] = layer, 4 + BOX_HEIGHT / 2 + top + x - left
+            places[node] = layer, MARGIN + BOX_HEIGHT / 2 + top + x - left
         bottom = top + max(x for _, (x, _) in positions) - left + BOX_HEIGHT + GAP_Y
         taken_layers = range(first_layer, min(first_layer + len(levels) + 1, len(free_from)))
         free_from = [bottom if layer in taken_layers else height for layer, height in enumerate(free_from)]

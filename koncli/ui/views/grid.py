@@ -60,6 +60,7 @@ def grid(statuses: Iterable[Status], uses: Iterable[Use] = ()) -> Grid:
         runs, key=lambda run: (min(status.created_ms for status in runs[run].values()), run), reverse=True
     )
     shown_runs = {run: runs[run] for run in newest_first[:RUNS_SHOWN]}
+    # In each run, the stage that opened last gets one point, the one before it two, and so on.
     earliness: Counter[str] = Counter()
     for stages in shown_runs.values():
         for points, status in enumerate(sorted(stages.values(), key=_opening_order, reverse=True), 1):
@@ -72,14 +73,17 @@ def _in_dependency_order(stages: list[str], uses: Iterable[Use]) -> list[str]:
     """Sort stages by the number of stages from which a chain of uses leads to them. Ties keep their order."""
     successors: defaultdict[str, set[str]] = defaultdict(set)
     for use in uses:
-        stage = "/".join(use.object.split("/")[:2])
+        stage = _without_key(use.object)
         if use.how == "waits":
             successors[stage].add(use.actor)
+        elif use.how == "opens":  # the actor is an object too, which a condition of this gate names
+            successors[_without_key(use.actor)].add(stage)
         elif use.how != "holds":
-            successors["/".join(use.actor.split("/")[:2]) if use.how == "opens" else use.actor].add(stage)
+            successors[use.actor].add(stage)
     upstream_counts: Counter[str] = Counter()
     for stage in stages:
-        reached, todo = {stage}, [stage]
+        reached = {stage}
+        todo = [stage]
         while todo:
             name = todo.pop()
             todo += successors[name] - reached
@@ -88,13 +92,24 @@ def _in_dependency_order(stages: list[str], uses: Iterable[Use]) -> list[str]:
     return sorted(stages, key=upstream_counts.__getitem__)
 
 
+def _without_key(object_id: str) -> str:
+    """Return `barrier/loaded` for `barrier/loaded/monday`."""
+    return "/".join(object_id.split("/")[:2])
+
+
 def _opening_order(status: Status) -> tuple[float, int]:
     """Return a sort key: when a stage opened, and then when it was created. Stages that have not opened come last."""
     return getattr(status, "opened_ms", None) or getattr(status, "done_ms", None) or float("inf"), status.created_ms
 
 
 def _cell(status: Status) -> Cell:
-    failed, phase = [failure for failure in failures(status) if failure.needs_action], phase_of(status)
-    tone = "upstream" if failed and all(each.waited_for for each in failed) else "failed"
-    names = named([each.shown for each in failed])
-    return Cell(status.ref.id, phase, share_of(status).text, names, tone if failed or phase == "Failed" else "")
+    real_failures = [failure for failure in failures(status) if failure.needs_action]  # not the superseded ones
+    phase = phase_of(status)
+    if real_failures and all(failure.waited_for for failure in real_failures):
+        tone = "upstream"
+    elif real_failures or phase == "Failed":
+        tone = "failed"
+    else:
+        tone = ""
+    failed_names = named([failure.shown for failure in real_failures])
+    return Cell(status.ref.id, phase, share_of(status).text, failed_names, tone)

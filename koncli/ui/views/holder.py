@@ -19,21 +19,23 @@ ACTIVITIES_SHOWN: Final = 100
 
 def view(state: State, name: str) -> dict[str, Any]:
     """Return the content of holder.html. Raises `NotFound` for a name under which nothing is known."""
-    graph, past = state.graph, state.past.of(name)
+    graph = state.graph
+    activities = state.past.of(name)
     holders = sorted(graph.names().get(name, {name}))
-    held = {id(each): each for holder in holders for each in graph.held_by(holder)}
-    waits = {id(each): each for holder in holders for each in graph.waits_of(holder)}
+    # By identity, so that a lease or wait that is found under several of these names is listed once.
+    leases = {id(held): held for holder in holders for held in graph.held_by(holder)}
+    waits = {id(wait): wait for holder in holders for wait in graph.waits_of(holder)}
     try:
         explanation = explain_in(graph, name, is_holder=True)
     except NotFound:
-        if not past:
+        if not activities:
             raise
-        explanation = None
+        explanation = None  # only its past is known
     return {
         "explanation": explanation,
         "name": name,
-        "held": [(each, amount(each.ref.kind, each.lease.permits, each.lease.mode)) for each in held.values()],
-        "waits": [(each, reason(graph, each)) for each in waits.values()],
-        "taking_part": [(part, taking_part(part)) for part in graph.parts_of(name)] if held or waits else (),
-        "past": [(each, activity_text(graph, each)) for each in reversed(past[-ACTIVITIES_SHOWN:])],
+        "held": [(held, amount(held.ref.kind, held.lease.permits, held.lease.mode)) for held in leases.values()],
+        "waits": [(wait, reason(graph, wait)) for wait in waits.values()],
+        "taking_part": [(part, taking_part(part)) for part in graph.parts_of(name)] if leases or waits else (),
+        "past": [(activity, activity_text(graph, activity)) for activity in reversed(activities[-ACTIVITIES_SHOWN:])],
     }

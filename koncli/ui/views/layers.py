@@ -27,12 +27,18 @@ def from_edges(edges: list[Edge], vertex_spacing: int) -> list[Layout]:
     The top layer has a y of 0, and lower layers have negative ones.
     """
     layer_of = _layers(edges)
-    waypoint_numbers, segments = count(len(layer_of)), list[Edge]()
+
+    # Split long edges, so that each segment joins two neighbouring layers.
+    waypoint_numbers = count(len(layer_of))
+    segments: list[Edge] = []
     for upper, lower in sorted({tuple(sorted(edge, key=layer_of.__getitem__)) for edge in edges}):
         waypoints = {next(waypoint_numbers): layer for layer in range(layer_of[upper] + 1, layer_of[lower])}
         layer_of |= waypoints
         segments += pairwise([upper, *waypoints, lower])
-    above, rows = defaultdict[int, list[int]](list), defaultdict[int, list[int]](list)
+
+    # Sort each layer, from the top down, by the mean column of the neighbours above.
+    above: defaultdict[int, list[int]] = defaultdict(list)
+    rows: defaultdict[int, list[int]] = defaultdict(list)
     for upper, lower in segments:
         above[lower].append(upper)
     for node, layer in sorted(layer_of.items()):
@@ -41,7 +47,10 @@ def from_edges(edges: list[Edge], vertex_spacing: int) -> list[Layout]:
     for _, row in sorted(rows.items()):
         row.sort(key=lambda node: fmean([column[upper] for upper in above[node]] or [0]))
         column |= {node: index for index, node in enumerate(row)}
-    return [([(node, (index * vertex_spacing, -layer_of[node])) for node, index in column.items()], segments)]
+    positions: list[tuple[int, tuple[float, float]]] = [
+        (node, (index * vertex_spacing, -layer_of[node])) for node, index in column.items()
+    ]
+    return [(positions, segments)]
 
 
 def _layers(edges: list[Edge]) -> dict[int, int]:
@@ -54,7 +63,8 @@ def _layers(edges: list[Edge]) -> dict[int, int]:
         try:
             order = [*TopologicalSorter(predecessors).static_order()]
         except CycleError as error:
-            source, target = max(pairwise(error.args[1]), key=lambda edge: edge[0] - edge[1])
+            cycle = error.args[1]
+            source, target = max(pairwise(cycle), key=lambda edge: edge[0] - edge[1])
             predecessors[target].remove(source)
             predecessors[source].add(target)  # from the lower number to the higher, so it is never turned again
     layer_of: dict[int, int] = {}

@@ -76,7 +76,9 @@ def draw(state: State, ref: ObjectRef, events: Sequence[Event], span_ms: int | N
     history = lease_history(ref, statuses, events, state.snapshot.origins, state.read_ms, span_ms=span_ms)
     if not history.leases and span_ms is None:
         return None
-    scale, lanes = _scale(history, span_ms), lanes_of(history)
+    scale = _scale(history, span_ms)
+    lanes = lanes_of(history)
+    # Show the lanes that were used last.
     shown_lanes = set(sorted(lanes, key=lambda name: -_end_ms(history, lanes[name][-1]))[:LANES_SHOWN])
     bars = {
         name: [_bar(history, lease, scale) for lease in leases] for name, leases in lanes.items() if name in shown_lanes
@@ -99,7 +101,8 @@ def lanes_of(history: LeaseHistory) -> dict[str, list[PastLease]]:
     for key, lanes in sorted(lanes_by_key.items()):
         for number, lane in enumerate(lanes, 1):
             numbered_name = f"{key} {noun} {number}".lstrip()
-            named_lanes[numbered_name if len(lanes) > 1 else key or noun] = lane
+            plain_name = key or noun
+            named_lanes[numbered_name if len(lanes) > 1 else plain_name] = lane
     return named_lanes
 
 
@@ -117,7 +120,9 @@ def _add_to_free_lanes(history: LeaseHistory, lease: PastLease, lanes: list[list
 
 def _end_ms(history: LeaseHistory, lease: PastLease) -> int:
     """Return when a lease ended, else when it was last seen. One that is still held ends just after now."""
-    return history.now_ms + 1 if lease.end == "held" else lease.ended_ms or lease.seen_ms
+    if lease.end == "held":
+        return history.now_ms + 1
+    return lease.ended_ms or lease.seen_ms
 
 
 def _scale(history: LeaseHistory, span_ms: int | None) -> Scale:
@@ -136,5 +141,6 @@ def _bar(history: LeaseHistory, lease: PastLease, scale: Scale) -> Bar:
     style = _STYLES.get(lease.stop.type if lease.stop else lease.end, "")
     if not style and history.result_of(lease).is_bad:
         style = "failed"
-    label = (row["JOB"] or lease.holder) if width > WIDTH / 25 else ""
+    has_room_for_label = width > WIDTH / 25
+    label = (row["JOB"] or lease.holder) if has_room_for_label else ""
     return Bar(round(100 * left / WIDTH, 2), round(100 * width / WIDTH, 2), style, label, text)

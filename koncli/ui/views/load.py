@@ -47,11 +47,13 @@ def chart(status: SemaphoreStatus, events: Sequence[Event], graph: WaitGraph) ->
     if first_busy_index is None:
         return None
     steps = steps[first_busy_index:]
-    used, waiting = [step.in_use for step in steps], [step.waiting for step in steps]
+    used = [step.in_use for step in steps]
+    waiting = [step.waiting for step in steps]
     limits = [status.spec.permits if step.permits is None else step.permits for step in steps]
     top = max(*used, *waiting, *limits, 1)
     is_busy_now = used[-1] or waiting[-1]
-    scale = Scale(steps[0].at_ms, max(graph.now_ms, steps[-1].at_ms) if is_busy_now else steps[-1].at_ms)
+    end_ms = max(graph.now_ms, steps[-1].at_ms) if is_busy_now else steps[-1].at_ms
+    scale = Scale(steps[0].at_ms, end_ms)
     x_positions = [*(scale.x(step.at_ms) for step in steps), float(WIDTH)]
     used_line = _path(x_positions, used, top)
     verb = "had started within the window" if status.spec.window_ms is not None else "were in use"

@@ -7,7 +7,7 @@ a Job or pod that a barrier or wait group counts. It is *superseded* if it was c
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from koncli.output.events import event_facts
 from koncli.output.tables import labels_text, pause_fields, phase_of
@@ -41,13 +41,20 @@ _SHOWN_ELSEWHERE: Final = frozenset(
 """Fields of `koncli status` that the head of the page or a table has."""
 
 
+class _ParticipantRow(NamedTuple):
+    name: str
+    at_ms: int | None
+    state: str
+
+
 def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]:
     """Return the content of object.html. `keys` are those of a keyed object.
 
     Raises `NotFound` if the object does not exist and no request waits for it.
     """
     explanation = explain_in(state.graph, ref.id)
-    status, events = state.graph.statuses.get(ref), state.histories.get(ref, ())
+    status = state.graph.statuses.get(ref)
+    events = state.histories.get(ref, ())
     waiting = state.graph.waiting(ref)
     is_keyed = status is not None and status.spec.keyed and not ref.key
     # Without causes, the explanation is left out where a table says as much: the table of keys for a keyed object, and
@@ -100,32 +107,26 @@ def _holders(status: Status | None) -> list[tuple[Any, str]]:
     ]
 
 
-def _with_failures(
-    status: Status | None, parts: list[tuple[str, int | None, str]]
-) -> list[tuple[str, int | None, str]]:
+def _with_failures(status: Status | None, rows: list[_ParticipantRow]) -> list[_ParticipantRow]:
     """Return the rows of the participants, with those that have failed or were superseded first."""
-    failed = {
-        each.shown: (each.shown, each.at_ms, "failed" if each.needs_action else "superseded")
-        for each in failures(status)
-    }
-    return [*failed.values(), *(each for each in parts if each[0] not in failed)]
+    failed_rows = {}
+    for failure in failures(status):
+        state = "failed" if failure.needs_action else "superseded"
+        failed_rows[failure.shown] = _ParticipantRow(failure.shown, failure.at_ms, state)
+    return [*failed_rows.values(), *(row for row in rows if row.name not in failed_rows)]
 
 
-def _participants(status: Status | None) -> list[tuple[str, int | None, str]]:
-    """Return the participants of a barrier or a wait group: name, moment and state; those that are missing first."""
+def _participants(status: Status | None) -> list[_ParticipantRow]:
+    """Return the participants of a barrier or a wait group, with those that are missing first."""
     if isinstance(status, BarrierStatus):
+        rows = [_ParticipantRow(missing.shown, None, "missing") for missing in status.missing]
         unnamed_count = status.remaining - len(status.missing)
-        unnamed_rows = (
-            [(f"{unnamed_count} more", None, "missing")] if status.phase == "Waiting" and unnamed_count > 0 else []
-        )
-        arrived_rows = [
-            (participant.shown, participant.at_ms, "arrived") for participant in status.arrivals[:ROWS_SHOWN]
-        ]
-        return [*((participant.shown, None, "missing") for participant in status.missing), *unnamed_rows, *arrived_rows]
+        if status.phase == "Waiting" and unnamed_count > 0:
+            rows.append(_ParticipantRow(f"{unnamed_count} more", None, "missing"))
+        rows += [_ParticipantRow(arrival.shown, arrival.at_ms, "arrived") for arrival in status.arrivals[:ROWS_SHOWN]]
+        return rows
     if isinstance(status, WaitGroupStatus):
-        missing = [(participant.shown, None, "expected") for participant in status.missing]
-        return [
-            *missing,
-            *((participant.shown, participant.at_ms, "not done") for participant in status.members[:ROWS_SHOWN]),
-        ]
+        rows = [_ParticipantRow(missing.shown, None, "expected") for missing in status.missing]
+        rows += [_ParticipantRow(member.shown, member.at_ms, "not done") for member in status.members[:ROWS_SHOWN]]
+        return rows
     return []

@@ -43,21 +43,24 @@ class Row:
 
 def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
     """Return the content of overview.html. The query has `text`, `label` (a selector), `kind`, `waiting` or `all`."""
-    wanted, problem = {name: query.get(name, "").strip() for name in ("text", "label", "kind", "waiting")}, ""
+    filters = {name: query.get(name, "").strip() for name in ("text", "label", "kind", "waiting")}
+    problem = ""
     try:
-        found = list(_matching_statuses(state, **wanted))
+        statuses = list(_matching_statuses(state, **filters))
     except InvalidInput as error:
-        found, problem = [], error.message
-    left = [ref.id for ref in state.graph.superseded]
-    past = [ref.id for ref in past_failures(state.graph)]
+        statuses = []
+        problem = error.message
+    superseded_ids = [ref.id for ref in state.graph.superseded]
+    past_failure_ids = [ref.id for ref in past_failures(state.graph)]
+    shown_statuses = statuses if query.get("all") else statuses[:ROWS_SHOWN]
     return {
-        "rows": [_row(state, status) for status in (found if query.get("all") else found[:ROWS_SHOWN])],
-        "superseded": superseded(left) if left else "",
-        "past_failures": describe_past_failures(past) if past else "",
-        "found": len(found),
-        "every": f"?{urlencode({**wanted, 'all': 1})}",
+        "rows": [_row(state, status) for status in shown_statuses],
+        "superseded": superseded(superseded_ids) if superseded_ids else "",
+        "past_failures": describe_past_failures(past_failure_ids) if past_failure_ids else "",
+        "found": len(statuses),
+        "every": f"?{urlencode({**filters, 'all': 1})}",
         "total": len(state.snapshot.statuses),
-        "wanted": wanted,
+        "wanted": filters,
         "problem": problem,
         "kinds": [kind.key for kind in Kind],
     }
@@ -65,11 +68,14 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
 
 def _matching_statuses(state: State, text: str, label: str, kind: str, waiting: str) -> Iterable[Status]:
     """Yield the objects that pass all filters that are not empty. Raises `InvalidInput` for an invalid selector."""
-    matches, text = parse_selector(label or None), text.lower()
+    matches_labels = parse_selector(label or None)
+    text = text.lower()
     for status in state.snapshot.statuses:
         if waiting and not state.graph.waiting(status.ref):
             continue
-        if (not kind or status.kind.key == kind) and matches(status.labels) and (not text or _mentions(status, text)):
+        if kind and status.kind.key != kind:
+            continue
+        if matches_labels(status.labels) and (not text or _mentions(status, text)):
             yield status
 
 

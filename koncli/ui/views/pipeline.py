@@ -55,6 +55,9 @@ _HOW_BY_ACTIVITY: Final[dict[str, How]] = {
     "failed": "arrives",
 }
 _SUPERSEDED: Final = ("superseded", "superseded")
+_FAILED: Final = ("failed", "failed")
+_UPSTREAM_FAILED: Final = ("upstream failed", "upstream")
+"""The state and tone of a job that has failed in its wait for an object."""
 _TONES_ABOVE_RUNNING: Final = frozenset({"failed", "superseded", "upstream"})
 """The tones that a job keeps even while one of its pods runs."""
 _STATE_BY_HOW: Final = {"waits": "waits", "holds": "works", "arrives": "arrived"}
@@ -68,15 +71,17 @@ def view(
 
     The query may have the name of a `run`. If that has ended, the graph shows only what took place in it.
     """
-    content, origins = timeline.view(state, query), state.graph.origins
-    run, job_of = content["run"], partial(_job_of, origins, {use.actor for use in planned})
+    content = timeline.view(state, query)
+    origins = state.graph.origins
+    run = content["run"]
+    job_of = partial(_job_of, origins, {use.actor for use in planned})
     ended_phases = {job_of(job): phase for job, phase in (phases or {}).items()}
     is_over = run is not None and _is_over(run, state, ended_phases, job_of)
     activities = [activity for activity in run.activities if activity.kind in _HOW_BY_ACTIVITY] if run else []
-    past_uses = {
-        Use(job_of(activity.actor), activity.ref.id, _HOW_BY_ACTIVITY[activity.kind]) for activity in activities
-    }
-    if run and run.end_ms is not None and query.get("run"):
+    past_uses = {Use(job_of(act.actor), act.ref.id, _HOW_BY_ACTIVITY[act.kind]) for act in activities}
+
+    shows_ended_run = run and run.end_ms is not None and query.get("run")
+    if shows_ended_run:
         objects = {use.object for use in past_uses}
         uses = past_uses | {use for use in _gate_uses(state) if use.object in objects}
         uses.update(recorded_uses(state, job_of, run.name))
@@ -84,16 +89,20 @@ def view(
     else:
         present_uses = set(_present_uses(state, job_of))
         uses = present_uses | past_uses | {*_gate_uses(state), *planned, *recorded_uses(state, job_of)}
+        # Each source of states overrides those before it.
         states = _usage_counts(state.past.activities)
-        states |= _past_states(run, origins, job_of, is_over=is_over) if run else {}
+        if run:
+            states |= _past_states(run, origins, job_of, is_over=is_over)
         states |= unmet_states(state) | _present_states(state, present_uses, job_of)
-        states |= {
-            job: RUNNING
-            for job in running_jobs(state, job_of)
-            if states.get(job, RUNNING)[1] not in _TONES_ABOVE_RUNNING
-        }
-        states |= {job: (phase.lower(), phase) for job, phase in ended_phases.items() if states.get(job) != _SUPERSEDED}
-    uses = set(map(between_jobs, uses))
+        for job in running_jobs(state, job_of):
+            _, tone = states.get(job, RUNNING)
+            if tone not in _TONES_ABOVE_RUNNING:
+                states[job] = RUNNING
+        for job, phase in ended_phases.items():
+            if states.get(job) != _SUPERSEDED:
+                states[job] = phase.lower(), phase
+
+    uses = {between_jobs(use) for use in uses}
     content |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
     return {"drawing": draw(uses, states, run.name if run else ""), **content}
 
@@ -137,16 +146,16 @@ def _past_state(last: Activity, origins: Origins, *, is_over: bool) -> tuple[str
     return ("works", "works") if is_at_work else ("ended", "ended")
 
 
-def _usage_counts(found: Iterable[Activity]) -> States:
+def _usage_counts(activities: Iterable[Activity]) -> States:
     """Return how often each object was used, as its state, such as `3 arrived` or `held 2 times`."""
-    numbers = Counter((each.ref.id, each.kind) for each in found)
-    texts = {"waited": "{} waited", "started": "{} started", "held": "held {}", "arrived": "{} arrived"}
-    return {
-        name: (text.format(counted(number, "time") if kind == "held" else number), "")
-        for kind, text in texts.items()
-        for (name, what), number in numbers.items()
-        if what == kind
-    }
+    counts = Counter((activity.ref.id, activity.kind) for activity in activities)
+    states: States = {}
+    for shown_kind in ("waited", "started", "held", "arrived"):  # the last one that an object has is shown
+        for (object_id, kind), count in counts.items():
+            if kind == shown_kind:
+                text = f"held {counted(count, 'time')}" if kind == "held" else f"{count} {kind}"
+                states[object_id] = text, ""
+    return states
 
 
 # ---------------------------------------------------------------------- the present
@@ -183,27 +192,34 @@ def _gate_uses(state: State) -> Iterator[Use]:
                 yield Use(check.ref.relative_to(state.namespace), status.ref.id, "opens")
 
 
-def _present_states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
-    """Return the states of the present. A wait says more about a job than a lease or an arrival."""
-    states = {
-        each.ref.relative_to(state.namespace): _condition_state(each, status)
-        for status in state.snapshot.statuses
-        if isinstance(status, GateStatus)
-        for each in status.latest_checks
-    }
-    states |= {each.ref.id: (share_of(each).text, phase_of(each)) for each in state.snapshot.statuses}
-    missing = {job_of(each.shown) for status in state.snapshot.statuses for each in getattr(status, "missing", ())}
-    for use in sorted(present, key=lambda use: list(_STATE_BY_HOW).index(use.how), reverse=True):
-        word = "expected" if use.how == "arrives" and use.actor in missing else _STATE_BY_HOW[use.how]
+def _present_states(state: State, present_uses: Iterable[Use], job_of: JobOf) -> States:
+    """Return the present state and tone of objects and jobs. Each step overrides those before it."""
+    statuses = state.snapshot.statuses
+    states: States = {}
+
+    # What the conditions of gates name, and then the objects of the namespace.
+    for status in statuses:
+        if isinstance(status, GateStatus):
+            for check in status.latest_checks:
+                states[check.ref.relative_to(state.namespace)] = _condition_state(check, status)
+    states |= {status.ref.id: (share_of(status).text, phase_of(status)) for status in statuses}
+
+    # Jobs, by their uses. A wait says more about a job than a lease or an arrival, so waits come last.
+    expected_jobs = {job_of(missing.shown) for status in statuses for missing in getattr(status, "missing", ())}
+    for use in sorted(present_uses, key=lambda use: list(_STATE_BY_HOW).index(use.how), reverse=True):
+        is_expected = use.how == "arrives" and use.actor in expected_jobs
+        word = "expected" if is_expected else _STATE_BY_HOW[use.how]
         states[use.actor] = word, word
-    upstream, failed = ("upstream failed", "upstream"), ("failed", "failed")
+
+    # Jobs whose wait has failed, then superseded participants, then those that have really failed.
     for pod, ref in state.graph.failed_waits.items():
-        states[job_of(pod)] = _SUPERSEDED if is_superseded(state.graph.statuses.get(ref)) else upstream
-    for status in state.snapshot.statuses:
+        states[job_of(pod)] = _SUPERSEDED if is_superseded(state.graph.statuses.get(ref)) else _UPSTREAM_FAILED
+    for status in statuses:
         states |= {job_of(failure.shown): _SUPERSEDED for failure in failures(status) if not failure.needs_action}
-    for status in state.snapshot.statuses:
+    for status in statuses:
         real_failures = [failure for failure in failures(status) if failure.needs_action]
-        states |= {job_of(failure.shown): upstream if failure.waited_for else failed for failure in real_failures}
+        for failure in real_failures:
+            states[job_of(failure.shown)] = _UPSTREAM_FAILED if failure.waited_for else _FAILED
         if real_failures and all(failure.waited_for for failure in real_failures):
             states[status.ref.id] = share_of(status).text, "upstream"
     return states

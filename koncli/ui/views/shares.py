@@ -68,7 +68,9 @@ def share_of(status: Status) -> Share:
             text = f"by {status.executor}" if status.executor else without_executor
             return Share(int(is_done), 1, text, opens=True, holder=status.executor)
         case RWMutexStatus() if status.readers:
-            return Share(1, 1, f"{status.readers} {'reader' if status.readers == 1 else 'readers'}")
+            noun = "reader" if status.readers == 1 else "readers"
+            return Share(1, 1, f"{status.readers} {noun}")
+    # What remains is a lock with at most one holder.
     first_lease = cast("PermitStatus", status).first
     return (
         Share(1, 1, f"held by {first_lease.holder}", holder=first_lease.holder) if first_lease else Share(0, 1, "free")

@@ -68,9 +68,14 @@ class Scale(NamedTuple):
     @property
     def ticks(self) -> list[str]:
         """The times at the quarters of the axis, without the end: `16:17:28`, `16:17:28.4` or `12-24 16:17`."""
-        taken = self.end_ms - self.start_ms
-        shown = slice(5, 16) if taken >= DAY else slice(11, 19 if taken > 40 * SECOND else 21)
-        return [rfc3339(self.start_ms + taken * quarter // 4)[shown].replace("T", " ") for quarter in range(4)]
+        span_ms = self.end_ms - self.start_ms
+        if span_ms >= DAY:
+            part = slice(5, 16)  # from the month to the minute
+        elif span_ms > 40 * SECOND:
+            part = slice(11, 19)  # from the hour to the second
+        else:
+            part = slice(11, 21)  # from the hour to the tenth of a second
+        return [rfc3339(self.start_ms + span_ms * quarter // 4)[part].replace("T", " ") for quarter in range(4)]
 
 
 class Bar(NamedTuple):
@@ -101,16 +106,18 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
 
     The query may ask for the rows of `all` pods.
     """
-    all_runs, wanted_name = runs(state.past), query.get("run", "")
-    run = next(
-        (each for each in all_runs if each.name == wanted_name), all_runs[0] if all_runs and not wanted_name else None
-    )
-    return {
-        "runs": [each.name for each in all_runs[:RUNS_SHOWN]],
+    all_runs = runs(state.past)
+    wanted_name = query.get("run", "")
+    default_run = all_runs[0] if all_runs and not wanted_name else None
+    run = next((candidate for candidate in all_runs if candidate.name == wanted_name), default_run)
+    content: dict[str, Any] = {
+        "runs": [listed_run.name for listed_run in all_runs[:RUNS_SHOWN]],
         "wanted": wanted_name,
         "run": run,
-        **(_timeline(run, state, is_whole=bool(query.get("all"))) if run else {}),
     }
+    if run:
+        content |= _timeline(run, state, is_whole=bool(query.get("all")))
+    return content
 
 
 # ---------------------------------------------------------------------- the drawing
@@ -121,20 +128,17 @@ def _timeline(run: Run, state: State, *, is_whole: bool) -> dict[str, Any]:
     chain = critical_path(run, state.past, state.graph)
     work = work_of(run, state.past)
     scale = _scale(run, work, state.graph.now_ms)
-    actors = {**dict.fromkeys(work, ()), **run.actors}
-    sorted_actors = sorted(actors, key=lambda actor: start_of_work(actors[actor], work.get(actor, ())))
+    activities_of = {**dict.fromkeys(work, ()), **run.actors}  # a pod that only worked gets a row too
+    actors = sorted(activities_of, key=lambda actor: start_of_work(activities_of[actor], work.get(actor, ())))
     critical_activities = {link.activity for link in chain}
     critical_workers = {activity.actor for activity in critical_activities if activity.kind == "worked"}
-    rows = [
-        _with_work(
-            _row(actor, actors[actor], scale, critical_activities, state.graph),
-            work.get(actor, ()),
-            scale,
-            is_critical=actor in critical_workers,
-        )
-        for place, actor in enumerate(sorted_actors)
-        if is_whole or place < ROWS_SHOWN or not critical_activities.isdisjoint(actors[actor])
-    ]
+    rows = []
+    for index, actor in enumerate(actors):
+        activities = activities_of[actor]
+        is_shown = is_whole or index < ROWS_SHOWN or not critical_activities.isdisjoint(activities)
+        if is_shown:
+            row = _row(actor, activities, scale, critical_activities, state.graph)
+            rows.append(_with_work(row, work.get(actor, ()), scale, is_critical=actor in critical_workers))
     return {
         "started": date_time(scale.start_ms),
         "taken": about(scale.end_ms - scale.start_ms),
@@ -158,17 +162,20 @@ def _scale(run: Run, work: Mapping[str, Sequence[WorkSpan]], now_ms: int) -> Sca
 
 def _with_work(row: Row, spans: Iterable[WorkSpan], scale: Scale, *, is_critical: bool) -> Row:
     """Return a row with bars of work behind its other bars. `is_critical` says if the work is on the critical path."""
-    bars, total_ms, ending = [], 0, ""
+    bars = []
+    total_ms = 0
+    ending = ""
     for span in spans:
         taken_ms = min(span.end_ms, scale.end_ms) - max(span.start_ms, scale.start_ms)
-        if taken_ms < 0:
+        if taken_ms < 0:  # the span lies outside the scale
             continue
         total_ms += taken_ms
         has_failed = span.result.is_bad and span.end_ms <= scale.end_ms
         ending = f", {span.result}" if has_failed else ""
         x = scale.x(span.start_ms)
         width = max(LEAST_WIDTH, round(scale.x(span.end_ms) - x, 1))
-        kind, text = "worked bad" if has_failed else "worked", f"worked {about(taken_ms)}{ending}"
+        kind = "worked bad" if has_failed else "worked"
+        text = f"worked {about(taken_ms)}{ending}"
         bars.append(Bar(x, width, kind, is_critical, text, is_superseded=False))
     if not bars:
         return row
@@ -177,31 +184,19 @@ def _with_work(row: Row, spans: Iterable[WorkSpan], scale: Scale, *, is_critical
 
 
 def _row(
-    actor: str,
-    activities: Iterable[Activity],
-    scale: Scale,
-    critical_activities: Collection[Activity],
-    graph: WaitGraph,
+    actor: str, activities: Iterable[Activity], scale: Scale, critical: Collection[Activity], graph: WaitGraph
 ) -> Row:
-    """Return the row of an actor, with a bar for each of its activities except work."""
+    """Return the row of an actor, with a bar for each of its activities except work, which `_with_work` draws."""
     bars = []
-    activities = [
-        activity for activity in activities if activity.kind != "worked"
-    ]  # `_with_work` draws the work of all pods
+    activities = [activity for activity in activities if activity.kind != "worked"]
     for activity in activities:
-        x, end = scale.x(activity.start_ms), scale.x(scale.end_ms if activity.end_ms is None else activity.end_ms)
-        width = 0.0 if activity.kind in {"arrived", "started", "failed"} else max(LEAST_WIDTH, round(end - x, 1))
-        bars.append(
-            Bar(
-                x,
-                width,
-                activity.kind,
-                activity in critical_activities,
-                activity_text(graph, activity),
-                activity.outcome == "superseded",
-            )
-        )
-    bars.sort(key=lambda bar: bar.kind == "waited")  # thin ones are drawn over high ones
+        x = scale.x(activity.start_ms)
+        end_x = scale.x(scale.end_ms if activity.end_ms is None else activity.end_ms)
+        is_instant = activity.kind in {"arrived", "started", "failed"}
+        width = 0.0 if is_instant else max(LEAST_WIDTH, round(end_x - x, 1))
+        text = activity_text(graph, activity)
+        bars.append(Bar(x, width, activity.kind, activity in critical, text, activity.outcome == "superseded"))
+    bars.sort(key=lambda bar: bar.kind == "waited")  # the thin bars of waits come last, to be drawn over the others
     facts = _summaries(activities, scale.end_ms)
     return Row(actor, bars, facts, any(bar.is_critical for bar in bars))
 
@@ -221,17 +216,26 @@ def _summaries(activities: Iterable[Activity], now_ms: int) -> list[str]:
 
 def _summary(kind: str, ref: ObjectRef, activities: Sequence[Activity], now_ms: int) -> str:
     """Return one phrase for activities of one kind at one object. If the last one failed, it says how."""
+    last_outcome = activities[-1].outcome
     if kind == "failed":
-        return f"{FAILURES[activities[-1].outcome]} before it arrived at {ref.id}"
-    notes = [f"{len(activities)} times"] if len(activities) > 1 else []
-    notes += [FAILURES[activities[-1].outcome]] if activities[-1].outcome in FAILURES else []
+        return f"{FAILURES[last_outcome]} before it arrived at {ref.id}"
+    notes = []
+    if len(activities) > 1:
+        notes.append(f"{len(activities)} times")
+    if last_outcome in FAILURES:
+        notes.append(FAILURES[last_outcome])
     suffix = f" ({', '.join(notes)})" if notes else ""
-    if kind in {"arrived", "started"}:
-        return f"{'arrived at' if kind == 'arrived' else 'started by'} {ref.id}{suffix}"
-    duration = about(
-        sum((now_ms if activity.end_ms is None else activity.end_ms) - activity.start_ms for activity in activities)
-    )
+    if kind == "arrived":
+        return f"arrived at {ref.id}{suffix}"
+    if kind == "started":
+        return f"started by {ref.id}{suffix}"
+
+    total_ms = 0
+    for activity in activities:
+        end_ms = now_ms if activity.end_ms is None else activity.end_ms
+        total_ms += end_ms - activity.start_ms
     is_ongoing = any(activity.end_ms is None for activity in activities)
+    auxiliary = "has " if is_ongoing else ""
     if kind == "waited":
-        return f"{'has waited' if is_ongoing else 'waited'} {duration} for {ref.id}{suffix}"
-    return f"{'has held' if is_ongoing else 'held'} {ref.id} for {duration}{suffix}"
+        return f"{auxiliary}waited {about(total_ms)} for {ref.id}{suffix}"
+    return f"{auxiliary}held {ref.id} for {about(total_ms)}{suffix}"

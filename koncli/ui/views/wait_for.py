@@ -31,17 +31,18 @@ _STATES: Final = {"pending": ("not met", "waiting"), "absent": ("missing", "wait
 def recorded_uses(state: State, job_of: Callable[[str], str], run: str | None = None) -> Iterator[Use]:
     """Yield what the newest pod of each workload waits for, or has waited for. With a `run`, only its pods count."""
     shown_workloads: set[str] = set()
-    for pod, origin in sorted(state.snapshot.origins.items(), key=lambda item: -item[1].created_ms):
-        if (
-            origin.awaits
-            and origin.group not in shown_workloads
-            and run in {None, origin.run}
-            and len(shown_workloads) < WORKLOADS_SHOWN
-        ):
-            shown_workloads.add(origin.group)
-            for name in origin.awaits:
-                keyed_name = f"{name}/{origin.run}"
-                yield Use(job_of(pod), keyed_name if keyed_name in state.objects else name, "waits")
+    newest_first = sorted(state.snapshot.origins.items(), key=lambda item: -item[1].created_ms)
+    for pod, origin in newest_first:
+        if not origin.awaits or run not in {None, origin.run}:
+            continue
+        workload = origin.group  # the Jobs of one CronJob count as one
+        if workload in shown_workloads or len(shown_workloads) >= WORKLOADS_SHOWN:
+            continue
+        shown_workloads.add(workload)
+        for name in origin.awaits:
+            # For a keyed object, the pod waits for the key that is named after its run.
+            keyed_name = f"{name}/{origin.run}"
+            yield Use(job_of(pod), keyed_name if keyed_name in state.objects else name, "waits")
 
 
 def between_jobs(use: Use) -> Use:
@@ -62,15 +63,23 @@ def unmet_states(state: State) -> dict[str, tuple[str, str]]:
 def running_jobs(state: State, job_of: Callable[[str], str]) -> set[str]:
     """Return the Jobs with a pod whose app runs.
 
-    A Job without annotations has no origin. That it runs is seen only in the conditions of the pods that wait for it.
+    That a Job without annotations runs is seen only in the conditions of the pods that wait for it.
     """
-    waiting = {wait.actor for wait in state.graph.waits()}
-    pods = ((pod, origin) for pod, origin in state.snapshot.origins.items() if pod not in waiting)
-    jobs = {job_of(pod) for pod, origin in pods if origin.kind == "Job" and origin.started_ms and origin.is_live}
-    unmet = ((wait.ref, wait.condition) for wait in state.graph.waits() if wait.condition)
-    unmet = ((ref, each) for ref, each in unmet if not is_selector(ref.name))  # the box of a selector is no Job
-    awaited = {_box_name(ref.id) for ref, each in unmet if (each.check.type, each.summary) == ("Job", "Running")}
-    return jobs | (awaited - set(map(job_of, waiting)))
+    waiting_pods = {wait.actor for wait in state.graph.waits()}
+    jobs = set()
+    for pod, origin in state.snapshot.origins.items():
+        if pod not in waiting_pods and origin.kind == "Job" and origin.started_ms and origin.is_live:
+            jobs.add(job_of(pod))
+
+    awaited_jobs = set()
+    for wait in state.graph.waits():
+        condition = wait.condition
+        if not condition or is_selector(wait.ref.name):  # the box of a selector is no Job
+            continue
+        if condition.check.type == "Job" and condition.summary == "Running":
+            awaited_jobs.add(_box_name(wait.ref.id))
+    waiting_jobs = {job_of(pod) for pod in waiting_pods}
+    return jobs | (awaited_jobs - waiting_jobs)
 
 
 def _box_name(object_id: str) -> str:
