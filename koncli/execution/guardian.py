@@ -1,16 +1,21 @@
 """The guardian: a process between koncli and the command that ends the command before its lease ends.
 
-The guardian knows when the lease ends. If Redis is away, or koncli is stopped, killed or hangs, it sends TERM early
-enough that KILL, after the grace, still comes before the TTL is over. It adopts the command's orphans, so no descendant
-escapes. Ctrl-Z does not stop it: a command that stays stopped until its lease ends is killed.
+A *lease* is a granted lock or permit, which ends after its TTL unless it is renewed. koncli's own process, the
+*supervisor*, renews it and sends the guardian each new end. The *grace* is the time between TERM and KILL.
 
-A command that was told to stop, by a loss, a newer holder or TERM, leaves no process behind, however it exits. Nor
-does one that a signal has ended. While the lease is held, the command alone gets TERM, as in a deleted pod: its
-clean-up may need its children. They get TERM when it has ended. A loss leaves no time for that, so all get it at once.
+If Redis is away, or koncli is stopped, killed or hangs, the guardian sends TERM early enough that KILL still comes
+before the TTL is over. It adopts the command's orphans, so no descendant escapes. Ctrl-Z does not stop the guardian: a
+command that stays stopped until its lease ends is killed.
+
+A command that was told to stop (by a lost lease, a newer holder or TERM) leaves no process behind, however it exits.
+Nor does one that a signal has ended. While the lease is held, the command alone gets TERM, as in a deleted pod: its
+clean-up may need its children. They get TERM when it has ended. A lost lease leaves no time for that, so all processes
+get TERM at once.
 
 koncli, the guardian and the command share a process group, so a terminal treats the command as if it had been started
-alone. The kernel delivers a signal to a whole group, as Ctrl-C does, to its newest members first: when koncli reports a
-signal, the guardian has its own copy already if the command got one. Only other signals are passed on.
+alone. A signal for the whole group, such as Ctrl-C, must not reach the command twice. The kernel delivers such a signal
+to the newest members first, so the guardian has its own copy by the time that koncli reports it. The guardian passes on
+only the signals of which it has no copy.
 
 The guardian's memory counts against the limit of the command's container. So it imports neither `typing` nor
 `konductor_core`, which would take another mebibyte.
@@ -48,7 +53,7 @@ FORWARDED = frozenset(
 )
 """Signals that koncli passes on."""
 
-_ENDS = frozenset({signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM})
+_ENDING_SIGNALS = frozenset({signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM})
 
 GROUP_MEMORY = 1.0
 """Seconds after its own copy of a signal in which the guardian expects koncli to report the same one."""
@@ -67,7 +72,9 @@ def boottime() -> float:
 
 
 class Channel:
-    """One end of the socket between the supervisor and the guardian: one JSON object a line. Its end means an exit.
+    """One end of the socket between the supervisor and the guardian, with one JSON object a line.
+
+    The end of the stream means that the other process has exited, or has closed its end.
 
     The supervisor sends
         {"start": {variables}, "until": moment, "grace": s, "margin": s, "terminal": bool}
@@ -75,7 +82,7 @@ class Channel:
         {"signal": number}     koncli got this signal
         {"lost": true}         the lease is lost: end the command
         {"replaced": true, "kill": bool}
-            a newer holder waits: end the command. Without `kill`, the command itself may take any time
+            a newer holder waits, or `maxHold` has passed: end the command. Without `kill`, it may take any time
     and the guardian
         {"started": true}
         {"failed": number}     the command could not be executed: the errno
@@ -87,10 +94,11 @@ class Channel:
     def __init__(self, end: socket.socket) -> None:
         self._socket = end
         self._rest = b""
+        """The beginning of a line whose end has not arrived yet."""
         self.open = True
 
     def fileno(self) -> int:
-        """For select."""
+        """Return the socket's file descriptor, for `select`."""
         return self._socket.fileno()
 
     def send(self, message: Message) -> None:
@@ -115,7 +123,7 @@ class Channel:
 
 
 class Guardian:
-    """The guardian of one command; `run` returns when there is nothing left to guard."""
+    """Starts one command, and ends it in time. All moments are seconds of `boottime`; infinity means never."""
 
     def __init__(self, channel: Channel, command: Program) -> None:
         self.channel = channel
@@ -124,12 +132,19 @@ class Guardian:
         self.terminal = False
         """True if koncli stops and continues together with the command, for a shell to see."""
         self.until = math.inf
+        """When the lease ends, unless it is renewed."""
         self.grace = self.margin = 0.0
+        """Seconds between TERM and KILL, and seconds by which KILL precedes the end of the lease."""
         self.kill_at = math.inf
+        """When the command and all its descendants are killed. Set when their grace begins."""
         self.kill_command_at = math.inf
-        """When the command alone is killed, if it has not given way. Its children then get their own grace."""
+        """When the command alone is killed, if it still runs after a `replaced` message. Its children then get their
+        own grace."""
+        # ending: the grace of all processes has begun. lost: the lease is lost, or was not renewed in time.
+        # killed: all processes were sent KILL. killed_stopped: the command was stopped (Ctrl-Z) at that moment.
         self.ending = self.lost = self.killed = self.killed_stopped = False
         self.replaced = False
+        """True once the supervisor has ordered the command to stop, for a newer holder or for `maxHold`."""
         self.got_term = False
         """True once koncli or its process group got TERM, as when the controller deletes the pod."""
         self.terminated: set[int] = set()
@@ -139,44 +154,48 @@ class Guardian:
         self.group_ended = -math.inf
         """When a signal that ends processes last went to the whole group."""
         self._wake, self._waker = processes.nonblocking_pipe()
-        command.on_stop = self._mirror
+        command.on_stop = self._stop_or_continue_koncli
 
     @property
     def limit(self) -> float:
-        """The last moment at which to kill."""
+        """The last moment at which to kill: a safety margin before the lease ends."""
         return self.until - self.margin
 
     def run(self, blocked: Iterable[int] = ()) -> None:
-        """Wait for the order to start, watch the command, report its end. It first unblocks the `blocked` signals."""
+        """Wait for the order to start, watch the command, and report its end.
+
+        `blocked` are the signals that koncli blocked for the fork. They are unblocked here, once they have handlers.
+        """
         processes.write_signals_to(self._waker, {signal.SIGCHLD} | FORWARDED - self.command.ignored)
         for signum in (signal.SIGTTIN, signal.SIGTTOU):
             signal.signal(signum, signal.SIG_IGN)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, blocked)
         while not self.command.pid or not self._is_over():
-            listened = [self._wake, self.channel.fileno()] if self.channel.open else [self._wake]
-            ready, _, _ = select.select(listened, [], [], self._time_to_sleep())
+            descriptors = [self._wake, self.channel.fileno()] if self.channel.open else [self._wake]
+            ready, _, _ = select.select(descriptors, [], [], self._time_to_sleep())
             messages = self.channel.receive() if self.channel.fileno() in ready else []
             self._note_signals()  # after the messages were received, so that the own copy of a signal is known
             for message in messages:
                 self._obey(message)
-            if not self.command.pid and not self.channel.open:
+            if not self.command.pid and not self.channel.open:  # koncli gave up before the start, as after a timeout
                 return
             if self.command.pid:
-                self._act()
+                self._enforce_deadlines()
         self._report()
 
     # ---- time
 
     def _time_to_sleep(self) -> float:
+        """Return the seconds until the next TERM or KILL is due, at most `LONGEST_SLEEP`."""
         moments = [self.kill_at, self.kill_command_at, self.limit]
         if not self.ending and not self.command.stopped:
             moments.append(self.limit - self.grace)
         return max(0.0, min(LONGEST_SLEEP, min(moments) - boottime()))
 
-    def _act(self) -> None:
+    def _enforce_deadlines(self) -> None:
         """Begin to end the command, or kill it, when that is due."""
         now = boottime()
-        if not self.channel.open and not self.ending:
+        if not self.channel.open and not self.ending:  # koncli is gone, so nobody renews the lease
             self._end(lost=True)
         if now >= min(self.kill_at, self.limit):
             self._kill()
@@ -184,6 +203,7 @@ class Guardian:
             self.kill_command_at = math.inf
             self.command.send(signal.SIGKILL)
         elif not self.ending and not self.command.stopped and now >= self.limit - self.grace:
+            # No renewal has come, and only the grace is left. A stopped command could not handle TERM.
             self._end(lost=True)
 
     def _is_over(self) -> bool:
@@ -198,10 +218,14 @@ class Guardian:
         was_told_to_stop = self.replaced or self.got_term or self.command.ended_by is not None
         if was_told_to_stop and not self.ending:
             self._end(lost=False)
+        # The children of a command that ended by itself may run on. Otherwise wait for their end, or for the kill.
         return not self.ending
 
     def _end(self, *, lost: bool) -> None:
-        """Send TERM to everything below, and set the time of the kill: immediately if the command is stopped."""
+        """Send TERM to the command and all its descendants, and set the time of the kill.
+
+        A stopped command gets neither TERM nor a grace. `lost` says that the cause is the loss or the end of the lease.
+        """
         now = boottime()
         seconds = 0.0 if self.command.stopped else max(0.0, min(self.grace, self.limit - now))
         self.ending, self.lost = True, self.lost or lost
@@ -209,11 +233,12 @@ class Guardian:
         if lost:
             self.channel.send({"ending": seconds})
         if not self.command.stopped:
-            group_knows = not lost and not self.replaced and now - self.group_ended <= self.grace
-            self._terminate(spare_group=group_knows)
+            # After Ctrl-C, for example, the members of the process group have been told to end already.
+            group_was_signalled = not lost and not self.replaced and now - self.group_ended <= self.grace
+            self._terminate(spare_group=group_was_signalled)
 
     def _terminate(self, *, spare_group: bool) -> None:
-        """Send TERM once to each process below; with `spare_group` only to those outside of this process group."""
+        """Send TERM once to each descendant; with `spare_group` only to those outside of this process group."""
         for pid in self.command.below():
             if pid in self.terminated or (spare_group and processes.is_in_own_group(pid)):
                 continue
@@ -221,13 +246,15 @@ class Guardian:
             processes.send(pid, signal.SIGTERM)
 
     def _kill(self) -> None:
-        # Without an earlier order, or for what has survived a kill, the cause is the end of the lease.
+        """Kill the command and all its descendants."""
+        # A kill that no grace preceded, or a second kill, happens only because the lease ends.
         self.lost = self.lost or not self.ending or self.killed
         self.killed, self.kill_at = True, math.inf
         self.killed_stopped = self.command.stopped
         self.command.kill()
 
     def _report(self) -> None:
+        """Tell the supervisor how the command has ended."""
         self.channel.send(
             {
                 "ended": self.command.code,
@@ -243,6 +270,7 @@ class Guardian:
     # ---- koncli
 
     def _obey(self, message: Message) -> None:
+        """Carry out one message of the supervisor. `Channel` lists them."""
         if "until" in message:
             self.until = math.inf if message["until"] is None else message["until"]
         if "signal" in message:
@@ -258,7 +286,10 @@ class Guardian:
             self.channel.send({"failed": failure} if failure else {"started": True})
 
     def _give_way(self, *, kill: bool) -> None:
-        """Stop the command for a newer holder. koncli renews the lease meanwhile."""
+        """Send TERM to the command alone, for a newer holder or for `maxHold`. koncli renews the lease meanwhile.
+
+        With `kill`, the command is killed if it still runs after the grace.
+        """
         self.replaced = True
         if self.ending:
             return
@@ -269,7 +300,7 @@ class Guardian:
         self.terminated.add(self.command.pid)
 
     def _start(self, env: Mapping[str, str]) -> int:
-        """Start the command, a script without `#!` by the shell as execvp does; return the errno if that fails."""
+        """Start the command; return 0, or the errno if that fails. As with execvp, sh runs a script without `#!`."""
         command = self.command
         try:
             try:
@@ -283,20 +314,23 @@ class Guardian:
             return error.errno or errno.EINVAL
         return 0
 
-    def _mirror(self, stopped: bool) -> None:  # noqa: FBT001 - a callback
+    def _stop_or_continue_koncli(self, stopped: bool) -> None:  # noqa: FBT001 - a callback
         """On a terminal, stop koncli with the command, for the shell to see, and continue it with the command."""
         if self.terminal and os.getppid() == self.supervisor:
-            if signal.SIGTSTP in self.own_signals:  # koncli may report Ctrl-Z only when it continues
+            # koncli may report Ctrl-Z only when it continues. Keep the own copy fresh until then, or the late report
+            # would be passed on and stop the command again.
+            if signal.SIGTSTP in self.own_signals:
                 self.own_signals[signal.SIGTSTP] = math.inf if stopped else boottime()
             processes.send(self.supervisor, signal.SIGSTOP if stopped else signal.SIGCONT)
 
     # ---- signals
 
     def _note_signals(self) -> None:
+        """Record the signals that the guardian itself has got, and reap children after SIGCHLD."""
         signals = processes.read_signals(self._wake)
         for signum in FORWARDED.intersection(signals):
             self.own_signals[signum] = boottime()
-            if signum in _ENDS:
+            if signum in _ENDING_SIGNALS:
                 self.group_ended = boottime()
         self.got_term |= signal.SIGTERM in signals
         if signal.SIGCHLD in signals:
@@ -310,11 +344,15 @@ class Guardian:
 
 
 def become_guardian(channel: Channel, command: Program, blocked: Iterable[int]) -> NoReturn:
-    """Continue a fork of koncli as the guardian, in a new interpreter: the fork would keep twice as much memory."""
+    """Continue a fork of koncli as the guardian, in a new interpreter: the fork would keep twice as much memory.
+
+    If no interpreter can be executed, the fork itself is the guardian.
+    """
     isolation = ["-I"] if sys.flags.isolated else ["-P", *["-E"] * sys.flags.ignore_environment]
     python = [sys.executable, "-S", f"-Xutf8={sys.flags.utf8_mode}", *isolation, "-c", _MAIN]
     if sys.executable and not getattr(sys, "frozen", False):
-        # If koncli was started without streams, the channel has the number of one, and Python would use it as such.
+        # Copy the channel to a descriptor of 3 or more. If koncli was started without stdin, stdout or stderr, the
+        # channel has that stream's number, and the new Python would use it as that stream.
         with suppress(OSError), socket.socket(fileno=fcntl.fcntl(channel.fileno(), fcntl.F_DUPFD, 3)) as inherited:
             settings = json.dumps([inherited.fileno(), sorted(command.ignored), sorted(blocked)])
             os.execv(python[0], [*python, os.pathsep.join(sys.path), settings, command.path, *command.argv])  # noqa: S606 - Python

@@ -1,7 +1,8 @@
-"""A program that runs below this process: started, signalled, collected, and killed with everything it started.
+"""Starts, signals and reaps a child program, and kills it together with everything that it started.
 
-The guardian of `koncli exec` supervises its command with it, and the first process of a local container its program.
-Linux offers what no descendant escapes; elsewhere each call does as much as the system allows.
+Two processes use this module: the guardian, which ends the command of `koncli exec` before its lease ends, and the
+first process of a local container. On Linux no descendant escapes, because these processes adopt orphans and find all
+descendants in /proc. Elsewhere each call does as much as the system allows.
 
 The first process of a container imports this module before its program starts, so it imports little itself.
 """
@@ -45,9 +46,11 @@ class Program:
         self.ignored = ignored
         self.new_session = new_session
         self.pid = 0
+        """0 until `start` has forked."""
         self.status: int | None = None
         """The wait status, once the program has ended."""
         self.stopped = False
+        """True while the program is suspended, as by Ctrl-Z."""
         self.on_stop: Callable[[bool], None] = lambda stopped: None  # noqa: ARG005
         """Called with True when the program stops, and with False when it continues or ends."""
         self.has_children = False
@@ -68,7 +71,9 @@ class Program:
     def start(self, env: Mapping[str, str]) -> None:
         """Fork and execute. Raises OSError if the program cannot be executed."""
         parent = os.getpid()
+        # The child writes to this pipe only if exec fails. A successful exec closes it, so the read returns nothing.
         failed_read, failed_write = os.pipe()
+        # Until the child has reset its handlers, a signal would run this process's handler there.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         self.pid = os.fork()
         if self.pid == 0:
@@ -79,11 +84,11 @@ class Program:
         os.close(failed_read)
         self.has_children = True
         if failure:
-            number, _, why = failure.decode().partition(" ")
-            raise OSError(int(number), why)
+            error_number, _, reason = failure.decode().partition(" ")
+            raise OSError(int(error_number), reason)
 
-    def _execute(self, env: Mapping[str, str], parent: int, failed: int, mask: Iterable[int]) -> NoReturn:
-        """In the fork: become the program, or write the errno and its meaning to `failed`."""
+    def _execute(self, env: Mapping[str, str], parent: int, failure_pipe: int, mask: Iterable[int]) -> NoReturn:
+        """In the fork: become the program, or write the errno and its meaning to `failure_pipe`."""
         try:
             signal.set_wakeup_fd(-1)
             for signum in signal.valid_signals() - self.ignored - {signal.SIGKILL, signal.SIGSTOP}:
@@ -95,9 +100,9 @@ class Program:
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
             os.execvpe(self.path, self.argv, env)  # noqa: S606 - the user's program, not a shell
         except OSError as error:
-            os.write(failed, f"{error.errno or errno.EINVAL} {error.strerror}".encode())
+            os.write(failure_pipe, f"{error.errno or errno.EINVAL} {error.strerror}".encode())
         except ValueError as error:  # a NUL in an argument or a variable
-            os.write(failed, f"{errno.EINVAL} {error}".encode())
+            os.write(failure_pipe, f"{errno.EINVAL} {error}".encode())
         os._exit(127)
 
     def collect(self) -> bool:
@@ -106,6 +111,7 @@ class Program:
         return self.has_children
 
     def _note(self, pid: int, status: int) -> None:
+        """Record a wait status, if it is the program's own and not that of an adopted orphan."""
         if pid != self.pid:
             return
         stopped = os.WIFSTOPPED(status)
@@ -121,7 +127,7 @@ class Program:
             send(self.pid, signum)
 
     def below(self) -> list[int]:
-        """Return the processes that still run, of the program and everything it started; only itself without /proc."""
+        """Return the living processes of the program and of all that it started; without /proc only the program."""
         if LINUX:
             return descendants(os.getpid())
         return [self.pid] if self.pid and self.status is None else []
@@ -160,7 +166,7 @@ def read_signals(pipe: int) -> bytes:
 
 
 def _prctl(option: int, value: int | bytes) -> None:
-    """Set a property of this process; elsewhere than on Linux the protection that it gives is missing."""
+    """Set a property of this process with prctl(2). Does nothing on other systems, which lack that protection."""
     if LINUX:
         import ctypes
 
@@ -216,26 +222,28 @@ def is_in_own_group(pid: int) -> bool:
 
 
 def descendants(root: int) -> list[int]:
-    """Return all living processes below one, parents before their children; none where there is no /proc."""
+    """Return all living descendants of `root`, parents before their children; none where there is no /proc."""
     children: dict[int, list[int]] = {}
     for name in os.listdir("/proc") if LINUX else ():  # noqa: PTH208 - pathlib is slow to import
         if not name.isdigit():
             continue
         try:
             with open(f"/proc/{name}/stat", "rb") as stat:  # noqa: PTH123 - as above
+                # The fields follow the process's name, which is in parentheses and may contain any character.
                 fields = stat.read().rpartition(b")")[2].split()
             state, parent, threads = fields[0], fields[1], fields[17]
         except (OSError, IndexError):  # it has just ended
             continue
-        # A process looks like a zombie as soon as its first thread has ended.
+        # Skip zombies (Z) and dead processes (X). But a process looks like a zombie as soon as its first thread has
+        # ended, while its other threads run on.
         if state not in b"ZX" or int(threads) > 1:
             children.setdefault(int(parent), []).append(int(name))
-    found: list[int] = []
-    level = [root]
-    while level:
-        level = [child for parent in level for child in children.get(parent, ())]
-        found += level
-    return found
+    pids: list[int] = []
+    generation = [root]
+    while generation:
+        generation = [child for parent in generation for child in children.get(parent, ())]
+        pids += generation
+    return pids
 
 
 def reap(note: Callable[[int, int], None] = lambda pid, status: None) -> bool:  # noqa: ARG005
@@ -255,22 +263,22 @@ def kill_all(below: Callable[[], list[int]], collect: Callable[[], bool] = reap)
 
     `below` lists them. `collect` reaps those that have ended and returns whether children are left.
     """
-    limit = time.monotonic() + KILL_TIMEOUT
+    deadline = time.monotonic() + KILL_TIMEOUT
     while True:
-        found = below()
-        for pid in found:
+        pids = below()
+        for pid in pids:
             send(pid, signal.SIGKILL)
         if not collect():
             return 0
-        if time.monotonic() > limit:
-            return len(found)
+        if time.monotonic() > deadline:
+            return len(pids)
         time.sleep(0.005)  # noqa: TID251 - for the kernel to end them; each end makes new orphans
 
 
 def release_pipes() -> None:
     """Close stdin and stdout here, so that the programs at their other ends notice when the command closes them."""
-    nothing = os.open(os.devnull, os.O_RDWR)
+    devnull = os.open(os.devnull, os.O_RDWR)
     for number, stream in ((0, sys.stdin), (1, sys.stdout)):
         if stream is not None:  # else another file may have this number
-            os.dup2(nothing, number)
-    os.close(nothing)
+            os.dup2(devnull, number)
+    os.close(devnull)

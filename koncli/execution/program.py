@@ -1,4 +1,4 @@
-"""Find the program of a command as a shell does, and the errors if it cannot be run."""
+"""Finds the program of a command as a shell does, and defines the errors for a program that cannot be run."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class CommandNotRunnableError(KonductorError):
 
 
 def find_program(name: str, env: Mapping[str, str]) -> str:
-    """Return the path of the program; raises one of the two errors above."""
+    """Return the path of the program. Raises `CommandNotFoundError` or `CommandNotRunnableError`."""
     if not name:
         raise CommandNotFoundError("the command is empty")
     if "/" in name:
@@ -37,22 +37,22 @@ def find_program(name: str, env: Mapping[str, str]) -> str:
     else:
         folders = env.get("PATH", os.defpath).split(os.pathsep)
         candidates = [os.path.join(folder or ".", name) for folder in folders]  # noqa: PTH118 - pathlib is slow to import
-    refused = ""
+    first_problem = ""
     for path in candidates:
         if os.path.isdir(path):  # noqa: PTH112
-            refused = refused or f"{path} is a directory"
+            first_problem = first_problem or f"{path} is a directory"
         elif os.access(path, os.X_OK):
             return path
         elif os.path.exists(path):  # noqa: PTH110
-            refused = refused or f"{path} is not executable"
-    if refused:
-        raise CommandNotRunnableError(refused)
+            first_problem = first_problem or f"{path} is not executable"
+    if first_problem:
+        raise CommandNotRunnableError(first_problem)
     hint = "is the path right?" if "/" in name else "put its folder on the PATH, or write its whole path"
     raise CommandNotFoundError(f"command {quoted(name)} not found", hint=hint)
 
 
 def not_started(path: str, number: int) -> KonductorError:
-    """Return the error for a program that exists and could not be executed, for this errno."""
+    """Return the error for a program that was found, but whose exec failed with the errno `number`."""
     if number == errno.ENOENT:
         return CommandNotFoundError(f"{path} cannot be run: it, or the interpreter that it names, does not exist")
     return CommandNotRunnableError(f"{path} cannot be run: {os.strerror(number)}")

@@ -1,4 +1,8 @@
-"""The end of the leases after the command's end: released, or the run of a once completed or failed."""
+"""Ends the leases (granted locks and permits) of a command after the command has ended.
+
+`koncli exec` releases them. `koncli once run` holds one lease, called the *run*: the right to do the work of a Once,
+which must succeed only once. It completes or fails that run.
+"""
 
 from __future__ import annotations
 
@@ -32,6 +36,7 @@ class FinalCall(ABC):
         self.leases = leases
         self.label = ", ".join(lease.ref for lease in leases)
         self.outcome: str | KonductorError = "no answer in time"
+        """`RELEASED` once Redis has answered the call; otherwise the reason why the leases may still be held."""
         self.gone: list[str] = []
         """The objects whose lease had ended before the call."""
         self._gives_up_at = inf
@@ -46,8 +51,8 @@ class FinalCall(ABC):
     @property
     def what_was_lost(self) -> str:
         """The objects whose leases are known to be lost, or all of them."""
-        lost = [each.ref for each in self.leases if each.lost.is_set() or each.ref in self.gone]
-        return ", ".join(lost) or self.label
+        lost_refs = [lease.ref for lease in self.leases if lease.lost.is_set() or lease.ref in self.gone]
+        return ", ".join(lost_refs) or self.label
 
     @property
     def hangs(self) -> bool:
@@ -63,9 +68,10 @@ class FinalCall(ABC):
         return max(TIMEOUT, call_timeout, driver.servers.failover_timeout)
 
     def perform(self) -> None:
-        """Make the call; print a message if it fails and leases are still held."""
-        # Before the thread starts: the answer sets `expires_in` to 0 before the thread has noted the outcome.
-        seconds = max(MIN_TIMEOUT, min(self.timeout, self._longest(), 3600.0))
+        """Make the call, and wait a limited time for it. Print a message if it fails and leases are still held."""
+        # Compute the wait before the thread starts. Redis' answer sets `expires_in` to 0 before the thread has set
+        # `outcome`, so a later computation could cut the wait short.
+        seconds = max(MIN_TIMEOUT, min(self.timeout, self._seconds_until_last_expiry(), 3600.0))
         self._gives_up_at = boottime() + seconds
         try:
             self._thread.start()
@@ -73,17 +79,20 @@ class FinalCall(ABC):
             self._run()
         else:
             self._thread.join(seconds)
-        left = self._longest()
-        if self.outcome != RELEASED and not self.lost and left > 1:
-            ends = "release it by hand" if left == inf else f"the lease ends by itself in {left:.0f}s"
-            message(f"{self.label}: could not be released ({self.outcome}); {ends}")
+        seconds_left = self._seconds_until_last_expiry()
+        if self.outcome != RELEASED and not self.lost and seconds_left > 1:
+            advice = "release it by hand" if seconds_left == inf else f"the lease ends by itself in {seconds_left:.0f}s"
+            message(f"{self.label}: could not be released ({self.outcome}); {advice}")
 
-    def _longest(self) -> float:
+    def _seconds_until_last_expiry(self) -> float:
         """Return the seconds until the last of the leases ends."""
         return max(lease.expires_in for lease in self.leases)
 
     def _retry(self) -> None:
-        """After a call without an answer, keep releasing until koncli gives up. Its exit ends the library's retry."""
+        """After a call without an answer, keep releasing until koncli gives up.
+
+        The library would retry in the background, but koncli's exit would end that.
+        """
         answers = []
         for lease in self.leases:
             if retry := lease._retry:  # noqa: SLF001 - our own
@@ -103,10 +112,11 @@ class Release(FinalCall):
     """Releases all leases."""
 
     def note_result(self, ended: Ended) -> None:
-        """Let the release record how the command has ended."""
+        """Set the result (succeeded, failed or stopped, and the exit code) that the release records in Redis."""
         if ended.failed:  # it never started, and has no exit code
             result = Result(FAILED)
         elif ended.winner or ended.overdue or ended.lost or ended.interrupted:
+            # It was ended from outside: for a newer holder, for `maxHold`, by the loss of a lease, or by Ctrl-C.
             result = Result(STOPPED, ended.code)
         else:
             result = Result(FAILED if ended.code else SUCCEEDED, ended.code)
@@ -120,7 +130,7 @@ class Release(FinalCall):
             self.outcome = error
             self._retry()
             return
-        self.gone = [each.ref for each, how in zip(self.leases, outcomes, strict=True) if how.was_lost]
+        self.gone = [lease.ref for lease, outcome in zip(self.leases, outcomes, strict=True) if outcome.was_lost]
         self.outcome = RELEASED
 
 
@@ -131,7 +141,9 @@ class Completion(FinalCall):
         super().__init__(Leases([run], run.lost))
         self.run = run
         self.result = result
+        """The text to store as the Once's result. Without it, the text says how the command ended."""
         self.ended: Ended | None = None
+        """How the command ended. None until the caller sets it, and so if the command was never run to its end."""
 
     @property
     def succeeded(self) -> bool:
@@ -140,7 +152,7 @@ class Completion(FinalCall):
 
     @property
     def timeout(self) -> float:
-        """Seconds to wait for an answer: after a success all that is left of the lease, or it would run again."""
+        """Seconds to wait for an answer. After a success, the rest of the lease: unrecorded work would run again."""
         return self.run.expires_in if self.succeeded else super().timeout
 
     def check(self) -> None:

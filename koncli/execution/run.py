@@ -1,6 +1,8 @@
-"""Run a command under leases: `koncli exec` and `koncli once run`.
+"""Runs a command under leases (granted locks and permits): `koncli exec` and `koncli once run`.
 
-The guardian is started first: it must not share threads and connections, and starts while redis-py is imported.
+The steps are: fork the guardian, acquire, run the command, release, and exit as the command did. The *guardian* is the
+process that ends the command before its leases end. It is forked first, because it must not share threads and
+connections, and so that it starts while redis-py is imported.
 """
 
 from __future__ import annotations
@@ -31,8 +33,10 @@ if TYPE_CHECKING:
     from konductor_core.handles._sync.leases import Leases
 
 GRACE_MS = 10_000
+"""The default time between TERM and KILL. A third of the TTL is used if that is shorter."""
 
 H = TypeVar("H")
+"""What an acquisition returns: the leases, or the run (the lease) of a Once."""
 F = TypeVar("F", bound="FinalCall")
 
 
@@ -47,15 +51,15 @@ def run_holding(
     timeout: str | None,
     **ask: Any,  # noqa: ANN401 - the other options have the names of acquire_all's parameters
 ) -> NoReturn:
-    """Run the command while holding all of `amounts`, and exit as it did."""
+    """Run the command while holding all of `amounts` (object → number of permits), and exit as it did."""
     label = ", ".join(sorted(amounts))
-    path = _check(app, command, grace, ttl)
+    path = _check_and_find_program(app, command, grace, ttl)
     with Supervisor.of(path, command, lambda text: message(f"{label}: {text}")) as supervisor:
         from koncli.execution.release import Release
 
         ask |= {"amounts": amounts, "ttl": ttl, "timeout": app.limit(timeout)}
         try:
-            release = _begin(label, supervisor, partial(app.client().acquire_all, **ask), Release)
+            release = _acquire(label, supervisor, partial(app.client().acquire_all, **ask), Release)
         except (Denied, Superseded) as error:
             if conflict_exit_code is None:
                 raise
@@ -86,13 +90,13 @@ def run_once(
     """Run the command of a once, and exit as it did. Raises `AlreadyDone` if another process has completed it."""
     ref = app.target(Kind.ONCE, name)
     label = ref.id
-    path = _check(app, command, grace, ttl)
+    path = _check_and_find_program(app, command, grace, ttl)
     with Supervisor.of(path, command, lambda text: message(f"{label}: {text}")) as supervisor:
         from koncli.execution.release import Completion
 
         ask |= {"ttl": ttl, "timeout": app.limit(timeout)}
         begin = partial(app.client().once(**app.named(ref)).begin, **ask)
-        completion = _begin(label, supervisor, begin, partial(Completion, result=result))
+        completion = _acquire(label, supervisor, begin, partial(Completion, result=result))
         leases = completion.leases
         try:
             variables = variables_of(app, leases, ask["holder"])
@@ -104,17 +108,18 @@ def run_once(
     _exit_as(app, completion.ended, completion, path)
 
 
-def _check(app: App, command: tuple[str, ...], grace: str | None, ttl: str | None) -> str:
+def _check_and_find_program(app: App, command: tuple[str, ...], grace: str | None, ttl: str | None) -> str:
     """Return the path of the program. Raises `InvalidInput` for a grace that leaves no time to renew."""
     if grace is not None and ttl is not None and 0 < to_ms(ttl) < 2 * to_ms(grace):
         raise InvalidInput(f"--grace {grace} is more than half of --ttl {ttl}: no time would be left to renew")
     return find_program(command[0], app.env)
 
 
-def _begin(label: str, supervisor: Supervisor, acquire: Callable[..., H], end: Callable[[H], F]) -> F:
-    """Acquire, and return the call that ends what is held. A signal that comes before that ends it, too.
+def _acquire(label: str, supervisor: Supervisor, acquire: Callable[..., H], end: Callable[[H], F]) -> F:
+    """Call `acquire`, and return the `FinalCall` that `end` makes for releasing what is now held.
 
-    On a terminal, Ctrl-C ends koncli by the signal itself.
+    If a signal or an error comes between the grant and the return, the leases are released here. On a terminal, Ctrl-C
+    ends koncli by the signal itself.
     """
     held: H | None = None
     try:
@@ -131,15 +136,15 @@ def _begin(label: str, supervisor: Supervisor, acquire: Callable[..., H], end: C
 
 
 def grace_of(grace: str | None, leases: Leases, label: str) -> float:
-    """Return the seconds between TERM and KILL."""
+    """Return the seconds between TERM and KILL: `--grace`, cut to half of the TTL, or else the default."""
     ttl_ms = leases.ttl_ms
     if grace is None:
         return min(GRACE_MS, ttl_ms / 3 if ttl_ms else GRACE_MS) / 1000
-    wanted = to_ms(grace)
-    if ttl_ms and wanted > ttl_ms / 2:
+    grace_ms = to_ms(grace)
+    if ttl_ms and grace_ms > ttl_ms / 2:
         message(f"{label}: its TTL is {to_text(ttl_ms)}, so --grace is cut to half of that")
-        wanted = ttl_ms // 2
-    return wanted / 1000
+        grace_ms = ttl_ms // 2
+    return grace_ms / 1000
 
 
 def variables_of(app: App, leases: Leases, given_holder: str | None) -> dict[str, str]:
@@ -154,7 +159,7 @@ def variables_of(app: App, leases: Leases, given_holder: str | None) -> dict[str
         "KONDUCTOR_HOLDER": leases[0].holder,
         # Outside pods, `explain` finds deadlocks of commands through the outermost holder.
         "KONDUCTOR_WITHIN": app.env.get("KONDUCTOR_WITHIN") or leases[0].holder,
-        # The holder differs each time; an arrival must stay the same when the command runs again.
+        # The name under which a barrier counts the command. Unlike the holder, it must stay the same in a retry.
         "KONDUCTOR_ARRIVAL_ID": app.arrival_id,
         "KONDUCTOR_NAMESPACE": app.settings.namespace,
         "KONDUCTOR_LEASE_TTL": to_text(leases.ttl_ms),
@@ -168,24 +173,25 @@ def variables_of(app: App, leases: Leases, given_holder: str | None) -> dict[str
     if app.flags.redis_url is not None:
         variables["KONDUCTOR_REDIS_URL"] = app.flags.redis_url
     elif app.cluster and app.cluster.has_redis:
-        # The user may choose another context meanwhile.
+        # Pin the context: the user may choose another one while the command runs.
         variables |= {"KONDUCTOR_CONTEXT": app.cluster.context, "KONDUCTOR_REDIS_URL": ""}
         if app.flags.kubeconfig:
             variables["KUBECONFIG"] = os.path.abspath(app.flags.kubeconfig)  # noqa: PTH100 - pathlib is slow to import
-    if app.settings.run:
+    if app.settings.run:  # the name of one execution of a pipeline, such as tonight's date
         variables["KONDUCTOR_RUN"] = app.settings.run
-    if named := [lease for lease in leases if lease.slots]:
-        variables["KONDUCTOR_SLOT"] = " ".join(slot for lease in named for slot in lease.slots)
-        variables["KONDUCTOR_SLOTS"] = " ".join(f"{lease.ref}={','.join(lease.slots)}" for lease in named)
-    held: dict[str, list[str]] = {}
+    if leases_with_slots := [lease for lease in leases if lease.slots]:
+        variables["KONDUCTOR_SLOT"] = " ".join(slot for lease in leases_with_slots for slot in lease.slots)
+        variables["KONDUCTOR_SLOTS"] = " ".join(f"{lease.ref}={','.join(lease.slots)}" for lease in leases_with_slots)
+    # One variable for each kind, such as KONDUCTOR_LEASE_MUTEX=db, and for the permits and modes.
+    values_by_suffix: dict[str, list[str]] = {}
     for lease in leases:
         key, _, name = lease.ref.partition("/")
-        held.setdefault(key.upper(), []).append(name)
+        values_by_suffix.setdefault(key.upper(), []).append(name)
         if key == Kind.SEMAPHORE.key:
-            held.setdefault("PERMITS", []).append(str(lease.permits))
+            values_by_suffix.setdefault("PERMITS", []).append(str(lease.permits))
         elif key == Kind.RWMUTEX.key:
-            held.setdefault("MODE", []).append(mode_of(lease.permits))
-    return variables | {f"KONDUCTOR_LEASE_{what}": " ".join(values) for what, values in held.items()}
+            values_by_suffix.setdefault("MODE", []).append(mode_of(lease.permits))
+    return variables | {f"KONDUCTOR_LEASE_{suffix}": " ".join(values) for suffix, values in values_by_suffix.items()}
 
 
 def _exit_as(app: App, ended: Ended, final: FinalCall, path: str) -> NoReturn:

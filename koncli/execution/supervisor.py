@@ -1,4 +1,9 @@
-"""The supervisor: koncli's own process while a command runs. It watches the leases and reports to the guardian."""
+"""The supervisor: koncli's own process while a command runs under leases (granted locks and permits).
+
+A thread of the library renews the leases. The supervisor watches them, and reports each renewal, a loss and its own
+signals to the *guardian*: its child process, which starts the command and ends it before the leases end. If the
+guardian itself is killed or stopped, the supervisor kills the command.
+"""
 
 from __future__ import annotations
 
@@ -26,20 +31,27 @@ if TYPE_CHECKING:
 LONGEST_SLEEP = 5.0
 """Seconds between two checks of the lease's end, at most; with a TTL of less than a minute, a twelfth of it."""
 RIVAL_SLEEP = 0.25
-"""The same for a holder that may be asked to stop."""
+"""Seconds between two checks, at most, if a newer holder or `maxHold` may ask the command to stop."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """The end of the command. `left` of its processes still run. With `failed`, an errno, it never started."""
+    """How the command has ended. The defaults describe an end by SIGKILL."""
 
     code: int = 128 + signal.SIGKILL
+    """The exit code; 128 + n for signal n."""
     signal: int | None = signal.SIGKILL
+    """The signal that ended the command, if one did."""
     killed: bool = False
+    """True if the guardian or the supervisor sent KILL to all processes of the command."""
     stopped: bool = False
+    """True if the command was suspended, as by Ctrl-Z, when it was killed."""
     lost: bool = False
+    """True if the command was ended because a lease was lost, or was not renewed in time."""
     left: int = 0
+    """How many of the command's processes still run."""
     failed: int = 0
+    """The errno if the command could not be executed, else 0."""
     interrupted: bool = False
     """True if koncli itself got an interrupt from a terminal."""
     winner: str = ""
@@ -58,21 +70,25 @@ class Ended:
 
 
 class Supervisor:
-    """One command, which its guardian starts when `run` is called. Make it with `of`, before any thread."""
+    """Runs one command through a guardian. Create it with `of`, which forks, before any thread is started."""
 
     def __init__(self, channel: Channel, guardian: int, say: Callable[[str], None]) -> None:
         self._channel = channel
         self._guardian = guardian
+        """The guardian's PID; 0 after `close`."""
         self._say = say
         self._wake, self._waker = processes.nonblocking_pipe()
         self._terminal = Terminal()
         self._ended: Ended | None = None
         self._end_of_lease = float("inf")
+        """When the first of the leases ends, by the boot clock, as last reported to the guardian."""
         self._interrupted = False
         self._late = False
+        """True while a renewal is late, so that the user is told only once."""
         self._grace = self._unwatched_until = 0.0
         self._lost = False
         self._stopped_too_long = False
+        """True if koncli was suspended, and continued only after the end of the lease."""
         self._winner = ""
         self._overdue: Lease | None = None
 
@@ -83,6 +99,7 @@ class Supervisor:
         processes.adopt_orphans()
         ignored = frozenset(signum for signum in FORWARDED if signal.getsignal(signum) is signal.SIG_IGN)
         ours, theirs = map(Channel, socket.socketpair())
+        # The guardian unblocks these signals once it has handlers for them. Before that, Ctrl-C would end it.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, FORWARDED)
         try:
             pid = os.fork()
@@ -110,13 +127,13 @@ class Supervisor:
         A command that a newer holder replaces may take any time to end, unless `kill_replaced`.
         """
         ttl = leases.ttl_ms / 1000
-        longest = min(LONGEST_SLEEP, ttl / 12) if ttl else LONGEST_SLEEP
+        longest_sleep = min(LONGEST_SLEEP, ttl / 12) if ttl else LONGEST_SLEEP
         self._grace, self._unwatched_until = grace, boottime() + HEARTBEAT / 1000
-        self._listen()
+        self._catch_signals()
         self._channel.send(
             {
                 "start": dict(variables),
-                "until": self._until(leases),
+                "until": self._update_end_of_lease(leases),
                 "grace": grace,
                 "margin": min(1.0, max(0.02, ttl / 20)),
                 "terminal": self._terminal.present,
@@ -125,10 +142,10 @@ class Supervisor:
         while self._ended is None:
             self._check(leases)
             self._give_way(leases, kill=kill_replaced)
-            pause = min(longest, RIVAL_SLEEP) if any(lease.may_be_stopped for lease in leases) else longest
+            pause = min(longest_sleep, RIVAL_SLEEP) if any(lease.may_be_stopped for lease in leases) else longest_sleep
             ready, _, _ = select.select([self._channel.fileno(), self._wake], [], [], pause)
             if self._channel.fileno() in ready:
-                self._hear(leases)
+                self._receive_reports(leases)
             self._pass_on_signals()  # also after the end: Ctrl-C may have ended the command before it woke us
         signal.set_wakeup_fd(-1)
         if self._ended.lost:
@@ -152,25 +169,29 @@ class Supervisor:
 
     # ---- signals
 
-    def _listen(self) -> None:
-        """From now on signals are only passed on: none interrupts what follows the command."""
+    def _catch_signals(self) -> None:
+        """Catch the forwarded signals from now on, so that none interrupts the release that follows the command."""
         handled = [signum for signum in FORWARDED if signal.getsignal(signum) is not signal.SIG_IGN]
         processes.write_signals_to(self._waker, handled)
         # Writing to a terminal from the background must not stop koncli.
         signal.signal(signal.SIGTTOU, signal.SIG_IGN)
 
     def _pass_on_signals(self) -> None:
+        """Report to the guardian the signals that koncli has got since the last call."""
         for signum in processes.read_signals(self._wake):
             self._interrupted |= signum == signal.SIGINT and self._terminal.present
             if signum == signal.SIGCONT:
                 self._stopped_too_long = boottime() > self._end_of_lease
-            if signum:
+            if signum:  # 0 is no signal, but the wake-up of `note_loss`
                 self._channel.send({"signal": signum})
 
     # ---- the leases: the one that ends first counts for all
 
-    def _until(self, leases: Leases) -> float | None:
-        """Return their end by the boot clock, rather too early; None without one."""
+    def _update_end_of_lease(self, leases: Leases) -> float | None:
+        """Record and return when the first lease ends, by the boot clock; None if the leases have no end.
+
+        The clock is read first, so the result errs on the early side.
+        """
         now = boottime()
         left = leases.expires_in
         if left > 0:
@@ -179,21 +200,22 @@ class Supervisor:
 
     def _check(self, leases: Leases) -> None:
         """Report a renewal or a loss to the guardian, and an overdue renewal to the user."""
-        left = leases.expires_in
-        if left <= 0 and not self._lost:
+        seconds_left = leases.expires_in
+        if seconds_left <= 0 and not self._lost:
             self._lost = True
             self._channel.send({"lost": True})
         if self._ended is None and boottime() > self._end_of_lease:
             self._take_over()  # the guardian would have killed the command by now: it must have been stopped itself
-        if left <= 0 or left == float("inf"):
+        if seconds_left <= 0 or seconds_left == float("inf"):
             return
-        self._channel.send({"until": self._until(leases)})
-        late = self._grace < left < leases.ttl_ms / 1000 / 2
-        if late and not self._late:
-            self._say(f"the lease could not be renewed yet, {left:.0f}s left; retrying")
-        elif self._late and left > leases.ttl_ms / 1000 / 2:
+        self._channel.send({"until": self._update_end_of_lease(leases)})
+        # With less than half of the TTL left, a renewal is late. Within the grace, the guardian reports the end.
+        is_late = self._grace < seconds_left < leases.ttl_ms / 1000 / 2
+        if is_late and not self._late:
+            self._say(f"the lease could not be renewed yet, {seconds_left:.0f}s left; retrying")
+        elif self._late and seconds_left > leases.ttl_ms / 1000 / 2:
             self._say("the lease is renewed again")
-        self._late = late
+        self._late = is_late
 
     def _give_way(self, leases: Leases, *, kill: bool) -> None:
         """End the command for a newer request or `maxHold`. The leases last until all its processes have ended."""
@@ -209,25 +231,26 @@ class Supervisor:
 
     # ---- the guardian
 
-    def _hear(self, leases: Leases) -> None:
+    def _receive_reports(self, leases: Leases) -> None:
         for message in self._channel.receive():
-            self._obey(message, leases)
+            self._handle_report(message, leases)
         if not self._channel.open and self._ended is None:
             self._take_over()  # the guardian was killed, and the command with it
 
     def _take_over(self) -> None:
-        """Kill everything below, including the guardian, which no longer works."""
+        """Kill all descendants of koncli, including the guardian, which no longer works."""
         left = processes.kill_all(lambda: processes.descendants(os.getpid()))
         lost = self._lost or boottime() > self._end_of_lease
         self._ended = Ended(killed=True, stopped=self._stopped_too_long, left=left, lost=lost)
 
-    def _obey(self, message: Message, leases: Leases) -> None:
+    def _handle_report(self, message: Message, leases: Leases) -> None:
+        """Act on one message of the guardian. `Channel` lists them."""
         if "started" in message:
             processes.release_pipes()
         elif "failed" in message:
             self._ended = Ended(code=127, signal=None, failed=message["failed"])
         elif "ending" in message:
-            self._say(f"{_loss(leases)}: ending the command, and killing it in {message['ending']:.1f}s")
+            self._say(f"{_describe_loss(leases)}: ending the command, and killing it in {message['ending']:.1f}s")
         elif "ended" in message and self._ended is None:
             if not message["replaced"]:  # the command had finished before the order came
                 self._winner, self._overdue = "", None
@@ -241,7 +264,7 @@ class Supervisor:
             )
 
 
-def _loss(leases: Leases) -> str:
+def _describe_loss(leases: Leases) -> str:
     """Return in words which lease is lost, or ends first and cannot be renewed."""
     first = min(leases, key=lambda lease: lease.expires_in)
     why = "is lost" if first.lost.is_set() else "cannot be renewed in time"
@@ -249,7 +272,7 @@ def _loss(leases: Leases) -> str:
 
 
 class Terminal:
-    """The controlling terminal, if there is one, with its present modes."""
+    """The controlling terminal, if there is one, and the modes that it had before the command started."""
 
     def __init__(self) -> None:
         import termios
@@ -265,7 +288,7 @@ class Terminal:
 
     @property
     def present(self) -> bool:
-        """True if there is one: a shell may watch koncli stop and continue then."""
+        """True if koncli has a controlling terminal. A shell may then watch koncli stop and continue."""
         return self._fd >= 0
 
     def restore(self) -> None:

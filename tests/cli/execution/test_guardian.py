@@ -89,8 +89,8 @@ def signals_sent(monkeypatch, messages, *, is_koncli_alive=True, is_stopped=Fals
         os.close(descriptor)
     for message in ({"start": {}, "until": 30, "grace": 5, "margin": 1, "terminal": False}, *messages):
         watching._obey(message)
-    watching._act()
+    watching._enforce_deadlines()
     while not watching._is_over():
         now += watching._time_to_sleep()
-        watching._act()
+        watching._enforce_deadlines()
     return sent
