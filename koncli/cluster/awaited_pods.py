@@ -1,6 +1,8 @@
-"""Adds what only the cluster knows of awaited Jobs, workloads and Services to a snapshot, with the user's own kubectl.
+"""Adds details from the cluster to a snapshot (a namespace's state, as read from Redis), with the user's own kubectl.
 
-That is the pods behind them and, for one that does not exist, the other names of its kind.
+If a pod waits for the Job `migrate`, Redis does not show why that Job is stuck. So this module lists the pods behind
+awaited Jobs, workloads and Services. For one that does not exist, it lists the other names of its kind, which may show
+a misspelling.
 """
 
 from __future__ import annotations
@@ -25,58 +27,67 @@ if TYPE_CHECKING:
 
 __all__ = ["PodReader"]
 
-NAMESPACES_READ: Final = 5
-NAME_LISTS_READ: Final = 5
-FRESH_FOR: Final = 10.0
+MAX_NAMESPACES_READ: Final = 5
+MAX_NAME_LISTS_READ: Final = 5
+CACHE_SECONDS: Final = 10.0
 """Seconds for which `top` and the web UI use the same lists."""
 
 
 class PodReader:
-    """Reads only a cluster in which Redis was found. Any other cluster would show other pods of the same names."""
+    """Lists and caches the pods and names that `add_pods` adds to a snapshot.
+
+    It reads only a cluster in which Redis was found. Any other cluster would show other pods of the same names.
+    """
 
     def __init__(self, cluster: Cluster | None) -> None:
         self._cluster = cluster
-        self._lists: dict[str, tuple[float, NamespacePods | None]] = {}
+        self._pods: dict[str, tuple[float, NamespacePods | None]] = {}
+        """Namespace → when it was listed, and its pods."""
         self._names: dict[tuple[str, str], tuple[float, tuple[str, ...]]] = {}
+        """(namespace, kind) → when it was listed, and the names."""
 
     def add_pods(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
         """Return the snapshot with its `awaited_pods` and `cluster_names`, as far as the user may list them."""
         if self._cluster is None or not self._cluster.has_redis:
             return snapshot
+        # The snapshot's own namespace comes first, so that the limit never cuts it off.
         targets = sorted(targets_with_pods(snapshot), key=lambda target: target.namespace != snapshot.namespace)
-        behind: dict[ObjectRef, tuple[AwaitedPod, ...]] = {}
-        for namespace in [*dict.fromkeys(target.namespace for target in targets)][:NAMESPACES_READ]:
+        pods_by_target: dict[ObjectRef, tuple[AwaitedPod, ...]] = {}
+        for namespace in [*dict.fromkeys(target.namespace for target in targets)][:MAX_NAMESPACES_READ]:
             with suppress(InvalidInput):  # any pod may have written that name to Redis
                 if pods := self._pods_of(self._cluster, check_namespace(namespace)):
-                    behind |= {target: pods.behind(target) for target in targets if target.namespace == namespace}
+                    pods_by_target |= {
+                        target: pods.behind(target) for target in targets if target.namespace == namespace
+                    }
         names = {}
         scopes = dict.fromkeys((target.namespace, target.kind) for target in absent_targets(snapshot))
-        for namespace, kind in [*scopes][:NAME_LISTS_READ]:
+        for namespace, kind in [*scopes][:MAX_NAME_LISTS_READ]:
             with suppress(InvalidInput):
                 names[namespace, kind] = self._names_of(self._cluster, check_namespace(namespace), kind)
-        return replace(snapshot, awaited_pods=behind, cluster_names=names)
+        return replace(snapshot, awaited_pods=pods_by_target, cluster_names=names)
 
     def _names_of(self, cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:
         scope = namespace, kind
-        if scope not in self._names or time.monotonic() > self._names[scope][0] + FRESH_FOR:
+        if scope not in self._names or time.monotonic() > self._names[scope][0] + CACHE_SECONDS:
             names = _read_names(cluster, namespace, kind)
             self._names[scope] = time.monotonic(), names
         return self._names[scope][1]
 
     def _pods_of(self, cluster: Cluster, namespace: str) -> NamespacePods | None:
-        if namespace not in self._lists or time.monotonic() > self._lists[namespace][0] + FRESH_FOR:
-            pods = _read(cluster, namespace)
-            self._lists[namespace] = time.monotonic(), pods
-        return self._lists[namespace][1]
+        if namespace not in self._pods or time.monotonic() > self._pods[namespace][0] + CACHE_SECONDS:
+            pods = _read_pods(cluster, namespace)
+            self._pods[namespace] = time.monotonic(), pods
+        return self._pods[namespace][1]
 
 
 def _read_names(cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:
-    """Return the names of one kind that a manifest can wait for. The Jobs of a CronJob have a new name each time."""
+    """Return the names of a kind's resources, except the Jobs of CronJobs: those have a new name each time."""
     resources = map(KubeObject, cluster.get(namespace, f"{kind.lower()}s").get("items", ()))
     return tuple(resource.name for resource in resources if resource.controller.get("kind") != "CronJob")
 
 
-def _read(cluster: Cluster, namespace: str) -> NamespacePods | None:
+def _read_pods(cluster: Cluster, namespace: str) -> NamespacePods | None:
+    """Return a namespace's pods that have not succeeded, with its Services and pod warnings; None if that fails."""
     pods = cluster.get(namespace, "pods", "--field-selector=status.phase!=Succeeded")
     if not pods:  # refused, which is not the same as an empty list
         return None

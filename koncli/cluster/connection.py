@@ -1,6 +1,7 @@
 """Redis in the cluster of a kubeconfig's context, found and reached through kubectl.
 
-kubectl reads the Secret of a namespace, and forwards a port to the Redis that it names. So every way to log in works.
+The controller gives each namespace that uses Konductor a Secret with the URL of Redis. kubectl reads that Secret, and
+forwards a local port to that Redis. So every way to log in that kubectl supports works.
 Each call names the context: another program may change the current one while koncli runs.
 """
 
@@ -39,19 +40,24 @@ if TYPE_CHECKING:
 
 __all__ = ["Claim", "Cluster", "Deployment", "find_cluster"]
 
-_ERRORS: Final = ("Error from server", "error: ", "Unable to connect to the server", "The connection to the server")
+_KUBECTL_ERROR_PREFIXES: Final = (
+    "Error from server",
+    "error: ",
+    "Unable to connect to the server",
+    "The connection to the server",
+)
 """The beginnings of kubectl's own errors. Login programs print theirs before them."""
-_SERVERS: Final = tuple(f"{REDIS_SERVICE}-{number}" for number in range(3))
+_REDIS_PODS: Final = tuple(f"{REDIS_SERVICE}-{number}" for number in range(3))
 """The pods of the chart's Redis. With three of them, each has a Service of its name."""
 _REMEDIES: Final = (
     (
         f'secrets "{CONNECTION_SECRET}" is forbidden',
         f"the ClusterRole {CONNECTION_SECRET}, bound in that namespace, grants this",
     ),
-    *((f'"{each}" is forbidden', f"the Role {REDIS_SERVICE}-portforward grants this") for each in _SERVERS),
+    *((f'"{pod}" is forbidden', f"the Role {REDIS_SERVICE}-portforward grants this") for pod in _REDIS_PODS),
     ("forbidden", "an administrator of the cluster can grant this"),
 )
-"""By a part of an error about missing rights."""
+"""Pairs of a part of kubectl's error about missing rights, and its remedy. The first match counts."""
 
 
 def find_cluster(flags: Flags, settings: Settings, env: Mapping[str, str]) -> Cluster | None:
@@ -67,8 +73,8 @@ def find_cluster(flags: Flags, settings: Settings, env: Mapping[str, str]) -> Cl
         raise InvalidInput(f"kubeconfig has no context {wanted}", hint=hint)
     if context is None:
         return None
-    told = "".join(f" --{name} {value}" for name, value in options.items() if value)
-    return Cluster(context.name, env, settings.connect_timeout_ms, options=told, is_named=is_named)
+    shown_options = "".join(f" --{name} {value}" for name, value in options.items() if value)
+    return Cluster(context.name, env, settings.connect_timeout_ms, options=shown_options, is_named=is_named)
 
 
 class Located(NamedTuple):
@@ -96,10 +102,11 @@ class Claim(NamedTuple):
 
 
 class Cluster:
-    """The cluster of one context, and the `Route` of connections to Redis in it.
+    """The cluster of one kubeconfig context. It is also the `Route` of connections to Redis: it forwards their ports.
 
-    `options` are the user's for the same cluster, for commands in messages. If the context `is_named` by the user,
-    Redis must be there; else the default one is used without it.
+    `options` are the user's `--context` and `--kubeconfig`, for the kubectl commands that messages suggest. `is_named`
+    says that the user chose the context. Redis must then be in this cluster; otherwise a namespace without a Secret
+    uses the default Redis URL.
     """
 
     def __init__(
@@ -109,17 +116,19 @@ class Cluster:
         self.has_redis = False
         """True once Redis was found by a Secret of the cluster."""
         self.lacks_secret = False
-        """True once a namespace was found to have none."""
+        """True once a namespace was found to have no connection Secret."""
         self.remedy = ""
-        """The remedy if that Redis, or else the default one, cannot be reached."""
+        """What to suggest if Redis (the cluster's, or else the default one) cannot be reached."""
         self.shown_kubectl = f"kubectl{options}"
         """The beginning of a command for this cluster, in a message."""
-        self._system = SYSTEM_NAMESPACE
+        self._system_namespace = SYSTEM_NAMESPACE
+        """The namespace in which the controller is expected."""
         self._is_named = is_named
         self._env = env
         self._timeout = timeout_ms / 1000
         self._kubectl = ("kubectl", f"--context={context}", f"--request-timeout={timeout_ms}ms")
         self._forwards: dict[tuple[str, int], Forward] = {}
+        """The port-forwards, by the host and port in the cluster."""
 
     def connect(self, settings: Settings, shown: str) -> Located:
         """Return the settings with the Redis of their namespace.
@@ -130,34 +139,36 @@ class Cluster:
         try:
             content = self._read_secret(namespace)
             if content is None:
-                return self._without(settings)
-            found = self._with(settings, content)
+                return self._without_secret(settings)
+            connected = self._with_secret(settings, content)
             self.has_redis = True
-            if (hosts := found.redis.hosts) and (inside := self._namespace_of(*hosts[0])):
-                found = found._replace(route=self, url_from=f"{found.url_from}, through kubectl port-forward")
-                self.remedy = f"is it running? see {self.shown_kubectl} -n {inside} get pods"
+            if (hosts := connected.redis.hosts) and (redis_namespace := self._start_forward(*hosts[0])):
+                connected = connected._replace(
+                    route=self, url_from=f"{connected.url_from}, through kubectl port-forward"
+                )
+                self.remedy = f"is it running? see {self.shown_kubectl} -n {redis_namespace} get pods"
                 if hosts[0][0].startswith(REDIS_SERVICE):  # the chart's Redis, which runs beside the controller
-                    self._system = inside
+                    self._system_namespace = redis_namespace
         except KubectlError as error:
             raise self._failure(str(error), f"{self.shown_kubectl} -n {namespace} get {shown} -o yaml") from None
-        return Located(found, f"context {self.context}, namespace {namespace}")
+        return Located(connected, f"context {self.context}, namespace {namespace}")
 
     def namespaces(self) -> list[str] | None:
         """Return the namespaces with Konductor's label or objects, or None if the user may list neither."""
-        labelled = ("namespaces", f"--selector={ENABLED_LABEL} in ({','.join(TRUE)})", "--output=name")
-        used = ("konductor", "--all-namespaces", "--output=jsonpath={.items[*].metadata.namespace}")
+        by_label = ("namespaces", f"--selector={ENABLED_LABEL} in ({','.join(TRUE)})", "--output=name")
+        by_objects = ("konductor", "--all-namespaces", "--output=jsonpath={.items[*].metadata.namespace}")
         answers = []
-        for arguments in (labelled, used):
+        for arguments in (by_label, by_objects):
             with suppress(KubectlError):
                 answers.append(output_of((*self._kubectl, "get", *arguments), self._env))
-        return sorted({word.rpartition("/")[2] for each in answers for word in each.split()}) if answers else None
+        return sorted({word.rpartition("/")[2] for answer in answers for word in answer.split()}) if answers else None
 
     def deployments(self) -> list[Deployment] | None:
         """Return the controller and the webhook, as far as they are installed; None if the user may not see that."""
         query = ("deployments", "--selector=app.kubernetes.io/name=konductor")
-        bodies = self.get(self._system, *query, "--all-namespaces").get("items")
-        if bodies is None:
-            bodies = self.get(self._system, *query).get("items")
+        bodies = self.get(self._system_namespace, *query, "--all-namespaces").get("items")
+        if bodies is None:  # the user may not list all namespaces, but perhaps the installation's own
+            bodies = self.get(self._system_namespace, *query).get("items")
             if not bodies:  # they may be in another namespace
                 return None
         return [
@@ -169,7 +180,7 @@ class Cluster:
         ]
 
     def unbound_claims(self) -> list[Claim]:
-        """Return the claims of Redis that have no volume; nothing if the user may not see them."""
+        """Return the PersistentVolumeClaims of Redis that have no volume; none if the user may not see them."""
         query = ("persistentvolumeclaims", "--all-namespaces", "--selector=app.kubernetes.io/name=konductor")
         return [
             Claim(body["metadata"]["namespace"], body["metadata"]["name"], body["spec"].get("storageClassName") or "")
@@ -178,7 +189,7 @@ class Cluster:
         ]
 
     def get(self, namespace: str, *words: str) -> dict[str, Any]:
-        """Return what `kubectl get` finds; nothing if that is missing, or the user may not see it."""
+        """Return the JSON of `kubectl get WORDS`; {} if kubectl fails, as for a missing or forbidden resource."""
         try:
             return dict(
                 json.loads(output_of((*self._kubectl, "get", "-n", namespace, "-o", "json", *words), self._env))
@@ -187,30 +198,30 @@ class Cluster:
             return {}
 
     def installation(self) -> str:
-        """Return the ID of this cluster, or nothing if the user may not read it."""
+        """Return the ID of this cluster, which is the uid of `ID_NAMESPACE`; "" if the user may not read it."""
         try:
-            return str(self._read(f"/api/v1/namespaces/{ID_NAMESPACE}")["metadata"]["uid"])
+            return str(self._get_raw(f"/api/v1/namespaces/{ID_NAMESPACE}")["metadata"]["uid"])
         except (KubectlError, ValueError, KeyError):
             return ""
 
     def refusal(self) -> str:
-        """Return the latest report of a controller that may not use its Redis; nothing if the user sees none."""
+        """Return the latest Event message of a controller that may not use its Redis; "" if the user sees none."""
         try:
-            events = self._read(f"/api/v1/events?fieldSelector=reason%3D{FOREIGN_REDIS}")["items"]
+            events = self._get_raw(f"/api/v1/events?fieldSelector=reason%3D{FOREIGN_REDIS}")["items"]
         except (KubectlError, ValueError, KeyError):
             return ""
         return max(((event.get("lastTimestamp") or "", event["message"]) for event in events), default=("", ""))[1]
 
-    def _read(self, path: str) -> Any:  # noqa: ANN401 - JSON
+    def _get_raw(self, path: str) -> Any:  # noqa: ANN401 - JSON
         return json.loads(output_of((*self._kubectl, "get", "--raw", path), self._env))
 
-    def _namespace_of(self, host: str, port: int) -> str:
-        """Start the forward to a host in the cluster and return its namespace, or nothing for another host.
+    def _start_forward(self, host: str, port: int) -> str:
+        """Start the forward to a host in the cluster and return its namespace; return "" for any other host.
 
-        Raises `KubectlError` if the user may not. Other failures may pass, as when the pod restarts: the first
-        connection tries again.
+        Raises `KubectlError` if the user may not forward the port. Other failures are ignored, because they may be
+        transient, as when the pod restarts: the first connection tries again.
         """
-        target = _target(host)
+        target = _forward_target(host)
         if target is None:
             return ""
         try:
@@ -224,7 +235,7 @@ class Cluster:
         """Return the local end of a port-forward for a host in the cluster, and another host as it is."""
         forward = self._forwards.get((host, port))
         if forward is None:
-            target = _target(host) or self._pod_at(host)
+            target = _forward_target(host) or self._pod_at(host)
             if target is None:
                 return host, port
             command = (*self._kubectl, "port-forward", "--address=127.0.0.1", "-n", *target, f":{port}")
@@ -232,7 +243,7 @@ class Cluster:
         return "127.0.0.1", forward.port()
 
     def renew(self, host: str, port: int) -> bool:
-        """End a forward that leads nowhere, for the next connection to start it again."""
+        """End a forward that got no answer, so that its next use starts it again; return whether it was ended."""
         forward = self._forwards.get((host, port))
         return forward is not None and forward.renew()
 
@@ -242,9 +253,17 @@ class Cluster:
             forward.close()
 
     def _pod_at(self, address: str) -> tuple[str, str] | None:
-        """Return the pod with an IP address that a Sentinel or cluster node has named; None for any other host."""
-        seed = next(iter(self._forwards), None)
-        if seed is None or not _is_address(address) or (target := _target(seed[0])) is None:
+        """Return the namespace and pod with an IP address that a Sentinel or cluster node has named, else None.
+
+        The pod is looked for in the namespace of the first forward. Raises `KubectlError` if no pod there has the
+        address.
+        """
+        first_forward = next(iter(self._forwards), None)
+        if (
+            first_forward is None
+            or not _is_ip_address(address)
+            or (target := _forward_target(first_forward[0])) is None
+        ):
             return None
         selector = f"--field-selector=status.podIP={address}"
         command = (*self._kubectl, "get", "pods", "-n", target[0], selector, "-o", "name")
@@ -253,8 +272,11 @@ class Cluster:
             raise KubectlError(f"no pod of namespace {target[0]} has the address {address}")
         return target[0], pod
 
-    def _without(self, settings: Settings) -> Located:
-        """Return the settings as they are. Raises `Unavailable` if the user has named the context."""
+    def _without_secret(self, settings: Settings) -> Located:
+        """Return the settings for the default Redis URL, because the namespace has no Secret.
+
+        Raises `Unavailable` if the user has named the context, or Redis was found in this cluster before.
+        """
         namespace, self.lacks_secret = settings.namespace, True
         missing = f"context {self.context} has no Secret {CONNECTION_SECRET} in namespace {namespace}"
         remedy = f"run {self.shown_kubectl} label namespace {namespace} {ENABLED_LABEL}=true"
@@ -263,7 +285,7 @@ class Cluster:
         self.remedy = f"{missing}: choose another with -n, or {remedy}"
         return Located(settings._replace(url_from=f"the default: {missing}"), f"{settings.redis.display}: {missing}")
 
-    def _with(self, settings: Settings, content: Mapping[str, str]) -> Settings:
+    def _with_secret(self, settings: Settings, content: Mapping[str, str]) -> Settings:
         """Return the settings with the connection of a Secret. It replaces all that is set about Redis.
 
         Raises `Unavailable` for a Secret without a valid connection.
@@ -310,47 +332,50 @@ class Cluster:
         except (ValueError, AttributeError, TypeError):
             raise KubectlError("the API server's answer is no Secret") from None
 
-    def _failure(self, text: str, get: str) -> Unavailable:
-        """Return the error for what kubectl printed. The command `get` shows what the user asked for."""
+    def _failure(self, text: str, get_command: str) -> Unavailable:
+        """Return the error for the `text` that kubectl printed, and show what a login program printed before it.
+
+        `get_command` is a kubectl command that shows the objects that the user asked for.
+        """
         lines = text.strip().splitlines() or ["kubectl has failed without a message"]
-        first = next((number for number, line in enumerate(lines) if line.startswith(_ERRORS)), 0)
-        for line in lines[:first]:
+        error_index = next((number for number, line in enumerate(lines) if line.startswith(_KUBECTL_ERROR_PREFIXES)), 0)
+        for line in lines[:error_index]:
             message(line)
-        cause = lines[first].removeprefix("error: ")
+        cause = lines[error_index].removeprefix("error: ")
         remedy = next((remedy for part, remedy in _REMEDIES if part in cause), None)
         if remedy:
-            hint = f"{remedy}; {get} shows the same status"
+            hint = f"{remedy}; {get_command} shows the same status"
         else:
             hint = "kubectl must work with this context; --redis-url or KONDUCTOR_REDIS_URL name another Redis"
         return Unavailable(f"context {self.context}: {cause}", hint=hint)
 
 
-def _target(host: str) -> tuple[str, str] | None:
-    """Return the namespace and the pod or Service of a host's name in a cluster, or None for any other host.
+def _forward_target(host: str) -> tuple[str, str] | None:
+    """Return the namespace and the pod or Service of a host name in a cluster, or None for any other host.
 
-    Such names are `service.namespace.svc` and `pod.service.namespace.svc`, perhaps with the cluster's domain. A
-    `service.namespace` is one if it has no address here.
+    Such names are `service.namespace.svc` and `pod.service.namespace.svc`, perhaps with the cluster's domain. A name of
+    two labels counts as `service.namespace` if it does not resolve on this machine.
     """
     labels = host.split(".")
     if labels[3:4] == ["svc"]:
         return labels[2], f"pod/{labels[0]}"
-    if labels[2:3] != ["svc"] and (len(labels) != 2 or _has_address(host)):
+    if labels[2:3] != ["svc"] and (len(labels) != 2 or _resolves_locally(host)):
         return None
     name, namespace = labels[:2]
     # The chart's Role allows its pods only, and to find the pods of a Service takes more rights.
-    if name in _SERVERS:
+    if name in _REDIS_PODS:
         return namespace, f"pod/{name}"
     return namespace, f"pod/{name}-0" if name == REDIS_SERVICE else f"service/{name}"
 
 
-def _has_address(host: str) -> bool:
+def _resolves_locally(host: str) -> bool:
     try:
         return bool(socket.getaddrinfo(host, None))
     except OSError:
         return False
 
 
-def _is_address(host: str) -> bool:
+def _is_ip_address(host: str) -> bool:
     """Return whether a host is an IP address."""
     for family in (socket.AF_INET, socket.AF_INET6):
         try:

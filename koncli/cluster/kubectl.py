@@ -23,65 +23,72 @@ if TYPE_CHECKING:
 __all__ = ["Forward", "KubectlError", "output_of"]
 
 _SHELL: Final = '"$@" </dev/null & exec >/dev/null 2>&1; read -r _; trap : TERM; kill 0; wait'
+"""Starts kubectl in the background, waits until its own input closes, and then sends TERM to its process group."""
 _READY: Final = re.compile(r"^Forwarding from 127\.0\.0\.1:([0-9]+) ", re.MULTILINE)
-SHOW_AFTER: Final = 1.0
-"""Seconds for which kubectl must run on after a message before that is shown: a login program may wait for the user."""
-MIN_AGE: Final = 5.0
-"""Seconds for which a new forward is not replaced."""
+SHOW_AFTER_SECONDS: Final = 1.0
+"""How long kubectl must run on after a message before that is shown: a login program may wait for the user."""
+MIN_AGE_SECONDS: Final = 5.0
+"""How long a new forward is safe from being replaced by `Forward.renew`."""
 
 
 class KubectlError(OSError):
-    """kubectl has failed. The text is what it printed.
-
-    `is_late` is true if a login program printed something first, which may have taken the time of the request.
-    `messages` also has that part, and `output` is the result as far as kubectl got.
-    """
+    """kubectl has failed. The text is what it printed to stderr, without the part that the user has seen already."""
 
     is_late = False
+    """True if a login program printed something first. The login may have used up the request's timeout."""
     messages = ""
+    """All of stderr, including the part that the user has seen."""
     output = ""
+    """What kubectl wrote to stdout before it failed."""
 
 
 def output_of(command: Sequence[str], env: Mapping[str, str], *, is_quiet: bool = False) -> str:
-    """Run kubectl and return its output. If it `is_quiet`, no message is shown meanwhile. Raises `KubectlError`."""
+    """Run kubectl and return its stdout. Raises `KubectlError`.
+
+    Unless `is_quiet`, messages such as a login prompt are shown while kubectl runs.
+    """
     try:
         process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=env)  # noqa: S603 - no shell
     except OSError as error:
         raise KubectlError(f"kubectl cannot be run: {error.strerror}") from None
     with process:
         try:
-            output, errors, shown = (*process.communicate(), 0) if is_quiet else _communicate(process)
+            output, errors, shown_bytes = (*process.communicate(), 0) if is_quiet else _communicate(process)
         except BaseException:
             process.kill()
             raise
     if process.returncode:
-        failure = KubectlError(errors[shown:].decode(errors="replace"))
-        failure.is_late = shown > 0
+        failure = KubectlError(errors[shown_bytes:].decode(errors="replace"))
+        failure.is_late = shown_bytes > 0
         failure.messages, failure.output = errors.decode(errors="replace"), output.decode(errors="replace")
         raise failure
     return output.decode(errors="replace")
 
 
 def _communicate(process: subprocess.Popen[bytes]) -> tuple[bytes, bytes, int]:
-    """Return the output, the messages, and how many bytes of those were shown while the process ran.
+    """Return stdout, stderr, and how many bytes of stderr were shown to the user while the process ran.
 
-    A message is shown only if kubectl still runs a round later. Its own error comes just before it exits.
+    A message is shown only if kubectl still runs `SHOW_AFTER_SECONDS` later. That holds back kubectl's own error, which
+    comes just before it exits.
     """
-    shown = seen = 0
+    shown_bytes = seen_bytes = 0
     while True:
         try:
-            output, errors = process.communicate(timeout=SHOW_AFTER)
+            output, errors = process.communicate(timeout=SHOW_AFTER_SECONDS)
         except subprocess.TimeoutExpired as waiting:
             errors = waiting.stderr or b""
-            if seen > shown:
-                message(errors[shown:seen].decode(errors="replace").rstrip("\n"))
-            shown, seen = seen, len(errors)
+            if seen_bytes > shown_bytes:
+                message(errors[shown_bytes:seen_bytes].decode(errors="replace").rstrip("\n"))
+            shown_bytes, seen_bytes = seen_bytes, len(errors)
         else:
-            return output, errors, shown
+            return output, errors, shown_bytes
 
 
 class Forward:
-    """Runs from its first use until `close`. If it has ended, or leads nowhere, the next use starts it again."""
+    """One `kubectl port-forward`, which runs from its first use until `close`.
+
+    If kubectl has exited, or `renew` has ended it, the next use starts it again.
+    """
 
     def __init__(self, command: Sequence[str], env: Mapping[str, str], timeout: float) -> None:
         self._command = command
@@ -94,19 +101,19 @@ class Forward:
         self._is_closed = False
 
     def port(self) -> int:
-        """Return the local port. Raises `KubectlError`."""
+        """Return the local port, and start kubectl first if it does not run. Raises `KubectlError`."""
         with self._lock:
             if self._is_closed:  # the thread that listens to Sentinels may still ask
                 raise KubectlError("the port-forward was closed")
-            if not self._port or not self._runs():  # no port: an interrupt came while it started
+            if not self._port or not self._is_running():  # no port: an interrupt came while it started
                 self._end()
                 self._start()
             return self._port
 
     def renew(self) -> bool:
-        """End the forward, because a connection through it got no answer; return False if it is new."""
+        """End the forward, because a connection through it got no answer. Return False if it is too new for that."""
         with self._lock:
-            if boottime() < self._started + MIN_AGE:
+            if boottime() < self._started + MIN_AGE_SECONDS:
                 return False
             self._end()
             return True
@@ -118,6 +125,7 @@ class Forward:
             self._end()
 
     def _start(self) -> None:
+        """Start kubectl, and wait until it prints the local port that it has chosen."""
         self._shell = subprocess.Popen(  # noqa: S603 - arguments are passed on as they are
             ["/bin/sh", "-c", _SHELL, "koncli-forward", *self._command],
             stdin=subprocess.PIPE,
@@ -136,14 +144,14 @@ class Forward:
             text += more
         self._port = int(ready[1])
 
-    def _runs(self) -> bool:
+    def _is_running(self) -> bool:
         """Read what kubectl has printed, a line for each connection; return whether it still runs."""
         while more := self._read(0.0):
             pass
         return more is None
 
     def _read(self, seconds: float) -> str | None:
-        """Return what kubectl prints next, nothing if it has ended, or None after `seconds`."""
+        """Return what kubectl prints next: "" if it has ended, or None if it prints nothing within `seconds`."""
         if self._shell is None or self._shell.stdout is None:
             return ""
         if not select.select([self._shell.stdout], [], [], max(0.0, seconds))[0]:

@@ -19,16 +19,16 @@ __all__ = ["list_namespaces"]
 
 
 def list_namespaces(cluster: Cluster | None, settings: Settings) -> list[str] | None:
-    """Return those of the cluster, if there is one, else those of the server.
+    """Return the namespaces that use Konductor: from the cluster if there is one, else from the keys in Redis.
 
     Returns None if the user may not list them. Raises `Unavailable` during an outage.
     """
     if cluster:
         return cluster.namespaces()
     with Konductor(settings=settings) as client:
-        names = scan(client.driver, keys.index("*"))
-    found = set()
-    for name in names or ():
+        index_keys = scan(client.driver, keys.index("*"))
+    namespaces = set()
+    for index_key in index_keys or ():
         with suppress(InvalidInput, ValueError):  # a key of another program
-            found.add(check_namespace(keys.namespace_of(name)))
-    return None if names is None else sorted(found)
+            namespaces.add(check_namespace(keys.namespace_of(index_key)))
+    return None if index_keys is None else sorted(namespaces)

@@ -1,4 +1,4 @@
-"""What only the cluster knows of a workload: that it exists, and why a namespace without Redis has no pods."""
+"""Asks the cluster what Redis cannot show: whether a workload exists, and whether the webhook refuses its pods."""
 
 from __future__ import annotations
 
@@ -14,23 +14,26 @@ if TYPE_CHECKING:
 
 __all__ = ["is_workload", "refused_by_webhook"]
 
-WORKLOADS_READ: Final = 10
+MAX_WORKLOADS_READ: Final = 10
 
 
 def is_workload(cluster: Cluster, namespace: str, name: str) -> bool:
-    """Tell if `KIND/NAME` exists, and is a pod or has a pod template."""
+    """Return whether `name`, written as `KIND/NAME`, exists, and is a pod or has a pod template."""
     if not re.fullmatch(r"[A-Za-z][-\w.]*/[a-z0-9][-a-z0-9.]*", name, re.ASCII):
         return False
     return any(templates_in(cluster.get(namespace, name)))
 
 
 def refused_by_webhook(cluster: Cluster, namespace: str) -> tuple[Obstacle, ...]:
-    """Return the workloads that lack pods because of Konductor's webhook, as the controller would note them."""
+    """Return the workloads that lack pods because Konductor's webhook refuses them, according to their Events.
+
+    The result has the form in which the controller would record them in Redis.
+    """
     events = cluster.get(namespace, "events", f"--field-selector={EVENTS}").get("items", ())
     refusals = [refusal for refusal in latest_refusals(map(Refusal.of, events)) if refusal.webhook]
-    found = []
-    for refusal in refusals[-WORKLOADS_READ:]:
+    obstacles = []
+    for refusal in refusals[-MAX_WORKLOADS_READ:]:
         body = cluster.get(namespace, refusal.workload.id)
         if lacks_pods(refusal, body):
-            found.append(Obstacle(workload_id(refusal, body), printable(refusal.text), webhook=refusal.webhook))
-    return tuple(found)
+            obstacles.append(Obstacle(workload_id(refusal, body), printable(refusal.text), webhook=refusal.webhook))
+    return tuple(obstacles)
