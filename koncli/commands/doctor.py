@@ -1,4 +1,9 @@
-"""`koncli doctor`: checks of the Redis server, of the user's permissions, and of the installation."""
+"""`koncli doctor`: checks of the Redis server, of the user's permissions, and of the installation.
+
+The checks are in `koncli.doctor`. This module runs them, and prints their *findings* (a verdict, a message and a
+remedy) by the name of the check. The finding `owner`, which says to which cluster Redis belongs, exists only for a
+Redis that a controller has used or refused. So `"owner" in findings` means that an installation is involved.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +24,8 @@ if TYPE_CHECKING:
     from koncli.doctor.probe import Probe
 
 NOT_REACHED: Final = hidden("not checked: there is no connection", "repair the connection first")
-UNREACHABLE: Final = Unavailable.exit_code
-FAILED: Final = 6
+EXIT_UNREACHABLE: Final = Unavailable.exit_code
+EXIT_FAILED: Final = 6
 COLORS: Final[dict[Verdict, str]] = {"ok": "green", "warn": "yellow", "fail": "red", "unknown": "yellow"}
 SUMMARIES: Final[dict[Verdict, str]] = {
     "ok": "Konductor can rely on this Redis",
@@ -28,11 +33,12 @@ SUMMARIES: Final[dict[Verdict, str]] = {
     "warn": "Konductor works with this Redis; see the warnings",
     "fail": "Konductor does not work correctly with this Redis",
 }
-OF_ADMINISTRATORS: Final = frozenset({"memory", "persistence", "replicas", "controller"})
+ADMINISTRATOR_CHECKS: Final = frozenset({"memory", "persistence", "replicas", "controller"})
 """The checks that an installation does not permit to the users of its namespaces."""
 
 
 def _checks() -> dict[str, Callable[[Probe], Finding]]:
+    """Return the checks of Redis by name, in the order in which they run."""
     from koncli.doctor import clock, controller, durability, rights, server
 
     return {
@@ -74,63 +80,64 @@ def doctor(app: App) -> None:
 
     Exit codes: 0 no check fails, 5 Redis cannot be reached or refuses this user, 6 a check fails.
     """
-    found, reached = _examine_all(app)
-    verdict, summary = _conclusion(found)
-    checks = found | {"scripts": found["functions"]}  # its former name, for programs that look for it
+    findings, reached = _examine_all(app)
+    verdict, summary = _conclusion(findings)
+    checks = findings | {"scripts": findings["functions"]}  # its former name, for programs that look for it
     app.out.show(
         lambda: {"verdict": verdict, "checks": [_document(name, finding) for name, finding in checks.items()]},
-        lambda: _text(app, found, verdict, summary),
+        lambda: _text(app, findings, verdict, summary),
         [verdict],
     )
     if verdict == "fail":
-        sys.exit(FAILED if reached else UNREACHABLE)
+        sys.exit(EXIT_FAILED if reached else EXIT_UNREACHABLE)
 
 
-def _conclusion(found: dict[str, Finding]) -> tuple[Verdict, str]:
+def _conclusion(findings: dict[str, Finding]) -> tuple[Verdict, str]:
     """Return the overall verdict and its sentence. What an installation hides on purpose does not count."""
-    of_redis = {name: finding for name, finding in found.items() if name != "install"}
-    verdict = worst(of_redis.values())
+    redis_findings = {name: finding for name, finding in findings.items() if name != "install"}
+    verdict = worst(redis_findings.values())
     summary = SUMMARIES[verdict]
-    unknown = {name for name, finding in of_redis.items() if finding.verdict == "unknown"}
-    is_namespace_sound = verdict == "unknown" and "owner" in found and unknown <= OF_ADMINISTRATORS
+    unknown = {name for name, finding in redis_findings.items() if finding.verdict == "unknown"}
+    is_namespace_sound = verdict == "unknown" and "owner" in findings and unknown <= ADMINISTRATOR_CHECKS
     if is_namespace_sound:
         verdict, summary = "ok", "Redis works for this namespace"
-    if "install" not in found or verdict == "fail":
+    if "install" not in findings or verdict == "fail":
         return verdict, summary
-    install = found["install"].verdict
-    if install == "unknown":
+    install_verdict = findings["install"].verdict
+    if install_verdict == "unknown":
         return verdict, f"{summary}; the controller and the webhook were not checked"
-    if install != "ok":
-        return install, "Redis works, but a part of the installation is not ready"
+    if install_verdict != "ok":
+        return install_verdict, "Redis works, but a part of the installation is not ready"
     return verdict, "Konductor works in this namespace" if is_namespace_sound else summary
 
 
 def _examine_all(app: App) -> tuple[dict[str, Finding], bool]:
-    """Examine Redis as `_examine` does, and the installation to which that Redis belongs."""
+    """Check Redis and the installation to which it belongs; return the findings, and whether Redis was reached."""
     from koncli.doctor.installation import installation, namespace, refused, why_redis_is_down
 
-    found, reached = _examine(app)
-    vacancy = _vacancy(app) if reached and "owner" in found else ""
+    findings, reached = _examine_redis(app)
+    vacancy = _leaderless_namespace(app) if reached and "owner" in findings else ""
     cluster = app.cluster
-    if cluster is None or (reached and not cluster.has_redis):
-        if "owner" in found:  # else no controller uses this Redis
-            found["install"] = installation(None, None, vacancy)
-        return found, reached
+    if cluster is None or (reached and not cluster.has_redis):  # this Redis was not found through a cluster
+        if "owner" in findings:  # else no controller uses this Redis
+            findings["install"] = installation(None, None, vacancy)
+        return findings, reached
     deployments = cluster.deployments()
     if cluster.lacks_secret:
         if deployments:
-            found, reached = _examine(app, deployments[0].namespace)
-            found = {"namespace": namespace(app.settings.namespace), **found}
+            # This namespace has no connection Secret, so check Redis through the installation's own namespace.
+            findings, reached = _examine_redis(app, deployments[0].namespace)
+            findings = {"namespace": namespace(app.settings.namespace), **findings}
         if not reached and (report := cluster.refusal()):  # such a controller makes no Secret
-            found["owner"] = refused(report)
-    found["install"] = installation(cluster, deployments, vacancy)
+            findings["owner"] = refused(report)
+    findings["install"] = installation(cluster, deployments, vacancy)
     if not reached:
-        found = {**why_redis_is_down(cluster), **found}
-    return found, reached
+        findings = {**why_redis_is_down(cluster), **findings}
+    return findings, reached
 
 
-def _vacancy(app: App) -> str:
-    """Return the namespace of the controllers if none of them leads. The user of any namespace may read that."""
+def _leaderless_namespace(app: App) -> str:
+    """Return the controllers' namespace if none of them is the leader, else "". Any namespace's user may read that."""
     from konductor_core.flows.maintenance.election import read_vacancy
     from konductor_core.flows.reading.namespace_snapshots import read_wait_notes
 
@@ -141,61 +148,64 @@ def _vacancy(app: App) -> str:
     return ""
 
 
-def _examine(app: App, namespace: str | None = None) -> tuple[dict[str, Finding], bool]:
-    """Run all checks; return their findings, and whether the server answered until the end."""
+def _examine_redis(app: App, namespace: str | None = None) -> tuple[dict[str, Finding], bool]:
+    """Run the checks of Redis; return their findings, and whether the server answered until the end."""
     from koncli.doctor.installation import owner
     from koncli.doctor.probe import Probe, RefusedError
 
-    found: dict[str, Finding] = {}
+    findings: dict[str, Finding] = {}
     reached = True
     probe: Probe | None = None
     for name, check in _checks().items():
         if not reached:
-            found[name] = NOT_REACHED
+            findings[name] = NOT_REACHED
             continue
         try:
             probe = probe or Probe(app.client(namespace))
-            found[name] = check(probe)
+            findings[name] = check(probe)
         except KonductorError as error:
-            found[name] = bad(error.message, error.hint or "try again in a moment")
+            findings[name] = bad(error.message, error.hint or "try again in a moment")
             reached = False
         except RefusedError as error:
-            found[name] = bad(error.failure.message, error.failure.hint or "see the server's log")
+            findings[name] = bad(error.failure.message, error.failure.hint or "see the server's log")
     with suppress(KonductorError):  # the checks above report a connection that fails
         if reached and probe and (finding := owner(probe, app.cluster)):
-            found["owner"] = finding
-    return found, reached
+            findings["owner"] = finding
+    return findings, reached
 
 
 def _document(name: str, finding: Finding) -> dict[str, str]:
+    """Return a finding as it appears in JSON and YAML."""
     document = {"name": name, "verdict": finding.verdict, "message": finding.message}
     return document | ({"remedy": finding.remedy} if finding.remedy else {})
 
 
-def _hidden_on_purpose(found: dict[str, Finding]) -> list[str]:
+def _hidden_on_purpose(findings: dict[str, Finding]) -> list[str]:
     """Return the checks that were not possible because the user is an installation's user for a namespace.
 
     That is how it should be, so their remedies do not apply. A user for the controller does need those permissions.
     """
-    unknown = [name for name, finding in found.items() if finding.verdict == "unknown" and finding is not NOT_REACHED]
-    is_namespace_user = "owner" in found and "controller" in unknown
+    unknown = [
+        name for name, finding in findings.items() if finding.verdict == "unknown" and finding is not NOT_REACHED
+    ]
+    is_namespace_user = "owner" in findings and "controller" in unknown
     if not is_namespace_user:
         return []
-    return [name for name in unknown if name in OF_ADMINISTRATORS or name == "install"]
+    return [name for name in unknown if name in ADMINISTRATOR_CHECKS or name == "install"]
 
 
-def _text(app: App, found: dict[str, Finding], verdict: Verdict, summary: str) -> str:
+def _text(app: App, findings: dict[str, Finding], verdict: Verdict, summary: str) -> str:
     """Return a line for each check with its remedy below, and the overall verdict."""
-    unchecked = _hidden_on_purpose(found)
-    rows = {name: finding for name, finding in found.items() if finding is not NOT_REACHED and name not in unchecked}
+    unchecked = _hidden_on_purpose(findings)
+    rows = {name: finding for name, finding in findings.items() if finding is not NOT_REACHED and name not in unchecked}
     if unchecked:
         rows["not checked"] = Finding("unknown", f"{', '.join(unchecked)}: hidden from a namespace, as intended")
     lines = []
     for name, finding in rows.items():
-        word = app.out.paint(f"{finding.verdict:<7}", COLORS[finding.verdict])
-        lines.append(f"{word}  {name:<11}  {finding.message}")
+        painted_verdict = app.out.paint(f"{finding.verdict:<7}", COLORS[finding.verdict])
+        lines.append(f"{painted_verdict}  {name:<11}  {finding.message}")
         if finding.remedy:
             lines.append(f"{'':22}→ {finding.remedy}")
-    skipped = sum(finding is NOT_REACHED for finding in found.values())
+    skipped = sum(finding is NOT_REACHED for finding in findings.values())
     summary += f"; {skipped} checks were skipped" if skipped else ""
     return "\n".join([*lines, f"{app.out.paint(verdict, COLORS[verdict])}: {summary}"])

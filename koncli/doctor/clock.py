@@ -14,9 +14,10 @@ if TYPE_CHECKING:
     from koncli.doctor.probe import Probe
 
 SAMPLES: Final = 6
-PAUSE: Final = 0.03
+PAUSE_SECONDS: Final = 0.03
 """Seconds between two samples."""
-UNEVEN_MS: Final = 20.0
+TOLERANCE_MS: Final = 20.0
+"""By how much the progress of the two clocks may differ, beyond what the round trips explain."""
 _REMEDY: Final = "let its clock be slewed, not stepped (chrony or ntpd on the server's host)"
 
 
@@ -31,20 +32,30 @@ def clock(probe: Probe) -> Finding:
             return hidden("this user may not ask for TIME", "allow it: +time")
         received = time.monotonic()
         samples.append((int(seconds) * 1000 + int(micros) / 1000, sent * 1000, received * 1000))
-        Event().wait(PAUSE)
+        Event().wait(PAUSE_SECONDS)
     ahead = samples[-1][0] - time.time() * 1000 + (time.monotonic() * 1000 - samples[-1][2])  # noqa: TID251 - shown only
     return _judge(samples, ahead)
 
 
 def _judge(samples: list[tuple[float, float, float]], ahead_ms: float) -> Finding:
-    """Judge samples of (server, sent, received), all in milliseconds."""
+    """Return whether the server's clock went back, jumped, or ran evenly, as a finding.
+
+    A sample is the server's time, and the local times at which TIME was sent and answered, all in milliseconds.
+    `ahead_ms`, by which the server's clock is ahead of this host's, is only shown.
+    """
     for (before, *_), (after, *_) in pairwise(samples):
         if after < before:
             return bad(f"the server's clock went back by {before - after:.0f} ms", _REMEDY)
     (first, sent, received), (last, last_sent, last_received) = samples[0], samples[-1]
-    passed = last - first
-    if passed > last_received - sent + UNEVEN_MS or passed < last_sent - received - UNEVEN_MS:
-        here = last_sent - sent
-        return doubtful(f"the server's clock went {passed:.0f} ms while the local one went {here:.0f} ms", _REMEDY)
-    where = f"{abs(ahead_ms):.0f} ms {'ahead of' if ahead_ms > 0 else 'behind'} this host's"
-    return good(f"runs evenly; {where}, which does not matter")
+    server_elapsed_ms = last - first
+    if (
+        server_elapsed_ms > last_received - sent + TOLERANCE_MS
+        or server_elapsed_ms < last_sent - received - TOLERANCE_MS
+    ):
+        local_elapsed_ms = last_sent - sent
+        return doubtful(
+            f"the server's clock went {server_elapsed_ms:.0f} ms while the local one went {local_elapsed_ms:.0f} ms",
+            _REMEDY,
+        )
+    offset = f"{abs(ahead_ms):.0f} ms {'ahead of' if ahead_ms > 0 else 'behind'} this host's"
+    return good(f"runs evenly; {offset}, which does not matter")

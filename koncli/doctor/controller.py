@@ -1,4 +1,4 @@
-"""Check that the controller would work as this user: try what it needs beyond the rights of a namespace."""
+"""Checks that the controller would work as this Redis user, by trying what it needs beyond a namespace's rights."""
 
 from __future__ import annotations
 
@@ -20,43 +20,50 @@ if TYPE_CHECKING:
 REQUIRED: Final = ("EXISTS", "SCARD")
 """The commands without which the controller does not work, and which users of namespaces do not have."""
 SUBSCRIPTION: Final = administration.Trial("PSUBSCRIBE", (keys.ALL_NUDGES,), "changes are noticed late")
+"""The subscription by which the controller hears of changes in all namespaces, and the effect of lacking it."""
 FOREIGN_KEY: Final = keys.index("_doctor")
 """A key of a namespace that cannot exist. Only a user of all namespaces may read it."""
 
 
 def controller(probe: Probe) -> Finding:
     """Try the commands, keys and channels of the controller, without effect."""
+    # A namespace's user is not meant to run the controller, so its lack of rights is no failure.
     refusals = {command: refusal for command in REQUIRED if (refusal := _refusal(probe, (command, probe.key)))}
     if sum(refusal.denied for refusal in refusals.values()) == len(REQUIRED):
         return _other_user(f"it may not run {', '.join(REQUIRED)}")
     if _refusal(probe, ("GET", FOREIGN_KEY), FOREIGN_KEY):
         return _other_user("it may not read other namespaces")
 
-    needs = list(refusals)
+    # What the controller cannot work without.
+    missing_required = list(refusals)
     for key in (keys.INSTALLATION, keys.ELECTION):
         # PERSIST takes the right to write, and changes nothing: these keys have no TTL.
         refusal = _refusal(probe, ("GET", key), key) or _refusal(probe, ("PERSIST", key), key)
         if refusal:
-            needs.append(f"access to the key {key}")
-    if needs:
+            missing_required.append(f"access to the key {key}")
+    if missing_required:
         remedy = "allow these to the controller's user; docs/external-redis.md has its ACL rule"
-        return bad(f"the controller cannot work without {', '.join(needs)}", remedy)
+        return bad(f"the controller cannot work without {', '.join(missing_required)}", remedy)
 
-    missing = [trial for trial in administration.trials(probe.key) if _refusal(probe, trial.words)]
+    # What it can work without, but worse.
+    missing_optional = [trial for trial in administration.trials(probe.key) if _refusal(probe, trial.words)]
     if not _may_subscribe(probe):
-        missing.append(SUBSCRIPTION)
-    if missing:
-        return doubtful(administration.sentence(missing), "allow these to the controller's user, if the server can")
+        missing_optional.append(SUBSCRIPTION)
+    if missing_optional:
+        return doubtful(
+            administration.sentence(missing_optional), "allow these to the controller's user, if the server can"
+        )
     return good("this user may run all administrative commands of the controller")
 
 
 def _other_user(reason: str) -> Finding:
+    """Return the finding for a user that is not meant for the controller."""
     remedy = "run koncli doctor as the controller's user; docs/external-redis.md has its ACL rule"
     return hidden(f"this is not a user for the controller: {reason}", remedy)
 
 
 def _refusal(probe: Probe, words: tuple[str, ...], key: str = "") -> RefusedError | None:
-    """Return the error if the server that has `key` lacks a command, or denies it to this user."""
+    """Send a command to the server that has `key`; return the error if the command is disabled or denied, else None."""
     try:
         probe.perform(Command(words), key)
     except RefusedError as refused:
@@ -66,6 +73,7 @@ def _refusal(probe: Probe, words: tuple[str, ...], key: str = "") -> RefusedErro
 
 
 def _may_subscribe(probe: Probe) -> bool:
+    """Return whether this user may make the controller's `SUBSCRIPTION`."""
     pool = probe.server().pool
     connection: Connection | None = None
     try:

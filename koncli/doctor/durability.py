@@ -1,4 +1,4 @@
-"""Check that grants are not forgotten: memory, disk and replicas."""
+"""Checks that Redis does not forget granted locks: its memory, its disk and its replicas."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ if TYPE_CHECKING:
     from koncli.doctor.probe import Probe
 
 NEARLY_FULL: Final = 0.9
+"""The share of `maxmemory` from which there is a warning."""
 _NO_INFO: Final = hidden("this user may not ask for INFO", f"{ASK_AN_ADMINISTRATOR}, or allow it: +info")
-_FEW: Final = "add replicas, or lower KONDUCTOR_MIN_REPLICAS"
-_APPEND: Final = "set appendonly yes and appendfsync everysec"
+_REPLICAS_REMEDY: Final = "add replicas, or lower KONDUCTOR_MIN_REPLICAS"
+_AOF_REMEDY: Final = "set appendonly yes and appendfsync everysec"
 
 
 def memory(probe: Probe) -> Finding:
@@ -23,10 +24,11 @@ def memory(probe: Probe) -> Finding:
     if info is None or "maxmemory_policy" not in info:
         return _NO_INFO
     limit, used, policy = int(info.get("maxmemory", 0)), int(info.get("used_memory", 0)), info["maxmemory_policy"]
-    shown = f"{used / limit:.0%} of maxmemory {_megabytes(limit)} used" if limit else "maxmemory 0, which is no limit"
-    message = f"maxmemory-policy {policy}; {shown}"
+    usage = f"{used / limit:.0%} of maxmemory {_megabytes(limit)} used" if limit else "maxmemory 0, which is no limit"
+    message = f"maxmemory-policy {policy}; {usage}"
     if policy != "noeviction":
         remedy = "set maxmemory-policy noeviction: any other may evict a lease or a barrier that is in use"
+        # With maxmemory 0, Redis evicts nothing whatever its policy, so that is only a warning.
         return bad(message, remedy) if eviction(info) else doubtful(message, remedy)
     if limit and used >= limit:
         return bad(message, "raise maxmemory or free memory: until then nothing is granted")
@@ -47,16 +49,16 @@ def persistence(probe: Probe) -> Finding:
     if info.get("rdb_last_bgsave_status") == "err":
         return bad("the last snapshot (RDB) could not be written", "see the server's log and its disk")
     if info["aof_enabled"] == "1":
-        return _appending(info, probe.config("appendfsync"))
+        return _check_aof(info, probe.config("appendfsync"))
     save = probe.config("save")
     if save:
-        return doubtful(f"snapshots only (save {save}): a restart forgets what came after the last", _APPEND)
+        return doubtful(f"snapshots only (save {save}): a restart forgets what came after the last", _AOF_REMEDY)
     if save is None:
-        return doubtful("AOF is off, and this user may not see whether there are snapshots (RDB)", _APPEND)
-    return doubtful("neither AOF nor snapshots: a restart forgets everything", _APPEND)
+        return doubtful("AOF is off, and this user may not see whether there are snapshots (RDB)", _AOF_REMEDY)
+    return doubtful("neither AOF nor snapshots: a restart forgets everything", _AOF_REMEDY)
 
 
-def _appending(info: dict[str, str], fsync: str | None) -> Finding:
+def _check_aof(info: dict[str, str], fsync: str | None) -> Finding:
     if info.get("aof_last_write_status") == "err":
         return bad("the append-only file (AOF) cannot be written", "see the server's log and its disk")
     message = "AOF" + (f", appendfsync {fsync}" if fsync else "")
@@ -69,26 +71,26 @@ def replicas(probe: Probe) -> Finding:
     """Compare the connected replicas with those that must acknowledge each grant."""
     wanted, info = probe.settings.min_replicas, probe.info
     if info is None or "connected_slaves" not in info:
-        return _acknowledged(probe, wanted) if wanted else _NO_INFO
-    following = [
+        return _check_replicas_by_write(probe, wanted) if wanted else _NO_INFO
+    online_replicas = [
         value
         for name, value in info.items()
         if name.startswith("slave") and name[5:].isdigit() and "state=online" in value
     ]
-    message = f"{len(following)} online; KONDUCTOR_MIN_REPLICAS is {wanted}"
-    if len(following) < wanted:
-        return bad(f"{message}: nothing is granted", _FEW)
-    if probe.url.topology in {"sentinel", "cluster"} and not following:
+    message = f"{len(online_replicas)} online; KONDUCTOR_MIN_REPLICAS is {wanted}"
+    if len(online_replicas) < wanted:
+        return bad(f"{message}: nothing is granted", _REPLICAS_REMEDY)
+    if probe.url.topology in {"sentinel", "cluster"} and not online_replicas:
         return doubtful(f"{message}: there is no replica to fail over to", "add a replica")
     return good(message)
 
 
-def _acknowledged(probe: Probe, wanted: int) -> Finding:
+def _check_replicas_by_write(probe: Probe, wanted: int) -> Finding:
     """Count the replicas by a write, for a user without INFO."""
     probe.ask("SET", probe.key, 1, "PX", 1000)
     probe.ask("UNLINK", probe.key)
     count = int(probe.ask("WAIT", wanted, probe.server().pool.options.wait_ms))
     message = f"{count} have acknowledged a write; KONDUCTOR_MIN_REPLICAS is {wanted}"
     if count < wanted:
-        return bad(f"{message}: nothing is granted", _FEW)
+        return bad(f"{message}: nothing is granted", _REPLICAS_REMEDY)
     return good(message)

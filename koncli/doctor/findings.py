@@ -38,7 +38,7 @@ def doubtful(message: str, remedy: str) -> Finding:
 
 
 def hidden(message: str, remedy: str) -> Finding:
-    """Return that the check was not possible."""
+    """Return a finding for a check that was not possible, usually for lack of a permission."""
     return Finding("unknown", message, remedy)
 
 

@@ -1,4 +1,8 @@
-"""Checks of the installation: its claim of Redis, its Deployments, and what a namespace without a Secret lacks."""
+"""Checks the installation: that Redis belongs to it, that its Deployments are ready, and why Redis does not start.
+
+A controller writes a *marker* with its cluster's ID to Redis, so that the controller of another cluster does not use
+the same Redis.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ _WEBHOOK: Final = "konductor-webhook"
 def owner(probe: Probe, cluster: Cluster | None) -> Finding | None:
     """Check that Redis belongs to the cluster in which it was found. Without a cluster, name its installation.
 
-    Return None if no controller has claimed Redis, or this user may not see that.
+    Return None if Redis has no marker, or this user may not see that.
     """
     try:
         text = probe.ask_owner("GET", keys.INSTALLATION)
@@ -34,23 +38,29 @@ def owner(probe: Probe, cluster: Cluster | None) -> Finding | None:
         return None
     if not text:
         return None
-    mark = InstallationMarker.parse(text)
-    own = cluster.installation() if cluster and cluster.has_redis else ""
-    if refusal := mark.refusal(own or mark.installation):
+    marker = InstallationMarker.parse(text)
+    cluster_id = cluster.installation() if cluster and cluster.has_redis else ""
+    if refusal := marker.refusal(cluster_id or marker.installation):
         return bad(refusal, GUIDE)
-    if own:
-        return good(f"this Redis belongs to this cluster, installation {own}")
+    if cluster_id:
+        return good(f"this Redis belongs to this cluster, installation {cluster_id}")
     whose = f"the cluster whose namespace {ID_NAMESPACE} has this uid"
-    return good(f"this Redis belongs to installation {mark.installation}, {whose}; another's controller stays unready")
+    return good(
+        f"this Redis belongs to installation {marker.installation}, {whose}; another's controller stays unready"
+    )
 
 
 def refused(report: str) -> Finding:
-    """Repeat the Event of a controller that may not use its Redis."""
+    """Return the finding for `report`, the Event message of a controller that may not use its Redis."""
     return bad(f"the controller does not start: {report.removesuffix(f'; {GUIDE}')}", GUIDE)
 
 
 def installation(cluster: Cluster | None, deployments: Sequence[Deployment] | None, vacancy: str) -> Finding:
-    """Check the controller and the webhook. `vacancy` is their namespace if Redis shows that no controller leads."""
+    """Check the Deployments of the controller and the webhook.
+
+    `cluster` is None if a URL names Redis. `deployments` is None if the user may not list them. `vacancy` is the
+    controllers' namespace if Redis shows that none of them is the leader, else "".
+    """
     if cluster is None:
         finding = hidden(
             "the controller and the webhook were not checked: with a Redis URL, koncli contacts no cluster",
@@ -65,13 +75,13 @@ def installation(cluster: Cluster | None, deployments: Sequence[Deployment] | No
         finding = _missing(cluster, deployments) or _ready(deployments)
     if vacancy and finding.verdict != "fail":
         # Programs outside a cluster may go on using a Redis whose controller was removed.
-        verdict = bad if cluster else doubtful
-        return verdict(f"no controller is the leader; {finding.message}", f"see kubectl -n {vacancy} get pods")
+        make_finding = bad if cluster else doubtful
+        return make_finding(f"no controller is the leader; {finding.message}", f"see kubectl -n {vacancy} get pods")
     return finding
 
 
 def _missing(cluster: Cluster, deployments: Sequence[Deployment]) -> Finding | None:
-    """Report a missing Deployment. An installation may do without the webhook, but then nothing calls one."""
+    """Report a missing Deployment. The webhook may be absent, but only if no webhook configuration calls it."""
     names, remedy = {deployment.name for deployment in deployments}, "install Konductor again: docs/install.md"
     if _WEBHOOK not in names and cluster.get("default", f"mutatingwebhookconfiguration/{_WEBHOOK}"):
         return bad(f"the cluster has no Deployment {_WEBHOOK}, so annotated pods are refused", remedy)
@@ -81,18 +91,24 @@ def _missing(cluster: Cluster, deployments: Sequence[Deployment]) -> Finding | N
 
 
 def _ready(deployments: Sequence[Deployment]) -> Finding:
+    """Fail if a Deployment has no ready pod, and warn if it has fewer than it should."""
     system = deployments[0].namespace
     text = (
-        ", ".join(f"{each.name} {each.ready}/{each.wanted}" for each in deployments) + f" ready in namespace {system}"
+        ", ".join(f"{deployment.name} {deployment.ready}/{deployment.wanted}" for deployment in deployments)
+        + f" ready in namespace {system}"
     )
     remedy = f"see kubectl -n {system} get deployments,pods"
-    if not all(each.ready for each in deployments):
+    if not all(deployment.ready for deployment in deployments):
         return bad(text, f"{remedy}; if your apps cannot wait for the repair, follow docs/bypass.md")
-    return doubtful(text, remedy) if any(each.ready < each.wanted for each in deployments) else good(text)
+    return (
+        doubtful(text, remedy)
+        if any(deployment.ready < deployment.wanted for deployment in deployments)
+        else good(text)
+    )
 
 
 def namespace(name: str) -> Finding:
-    """Say how a namespace gets its connection."""
+    """Return the warning for a namespace without a connection Secret, with the ways to get one."""
     return doubtful(
         f"namespace {name} has no Secret {CONNECTION_SECRET} yet, so koncli and pods cannot use Konductor there",
         f"apply a Konductor object there, or run kubectl label namespace {name} {ENABLED_LABEL}=true",
@@ -101,17 +117,17 @@ def namespace(name: str) -> Finding:
 
 def why_redis_is_down(cluster: Cluster) -> dict[str, Finding]:
     """Return what keeps the chart's Redis from starting, by the name of the check, as far as the user may see it."""
-    found = {}
+    findings = {}
     if claims := cluster.unbound_claims():
-        found["volume"] = _unbound(claims[0])
+        findings["volume"] = _unbound(claims[0])
     bodies = cluster.get("default", *QUERY, "--all-namespaces").get("items", ())
     if finding := stuck_redis(bodies, cluster.shown_kubectl):
-        found["pod"] = finding
-    return found
+        findings["pod"] = finding
+    return findings
 
 
 def _unbound(claim: Claim) -> Finding:
-    """Say why Redis stays Pending."""
+    """Return the finding for a PersistentVolumeClaim without a volume, which keeps the Redis pod Pending."""
     text = f"Redis cannot start: its claim {claim.name} in namespace {claim.namespace} has no volume"
     if claim.storage_class:
         look = f"kubectl -n {claim.namespace} describe pvc {claim.name}"

@@ -1,4 +1,7 @@
-"""Plain commands to the server that has a namespace, sent once and without retries."""
+"""Sends the commands of doctor's checks to Redis: once and without retries, so that each failure is seen.
+
+In a Redis Cluster, they go to the server that has the namespace's keys.
+"""
 
 from __future__ import annotations
 
@@ -22,21 +25,20 @@ ASK_AN_ADMINISTRATOR: Final = "run koncli doctor as an administrator of the serv
 
 
 class RefusedError(Exception):
-    """The server answered a command with an error. `failure` is the error of Konductor for it.
-
-    `forbidden` is true if the command is denied to this user, or disabled on the server (`rename-command`).
-    `denied` is true only in the first case.
-    """
+    """The server answered a command with an error."""
 
     def __init__(self, error: ResponseError, failure: KonductorError) -> None:
         super().__init__(str(error))
         self.failure = failure
+        """The same error as a `KonductorError`, with a message for the user."""
         self.forbidden = is_unsupported(error)
+        """True if the command is denied to this user, or disabled on the server (`rename-command`)."""
         self.denied = isinstance(error, NoPermissionError)
+        """True only if the command is denied to this user."""
 
 
 class Probe:
-    """Commands to one server. Every method raises `RefusedError`, and `Unavailable` when the connection is lost."""
+    """Sends commands for the checks. A command raises `RefusedError`, or `Unavailable` if the connection is lost."""
 
     def __init__(self, client: Konductor) -> None:
         self.settings = client.settings
@@ -55,7 +57,7 @@ class Probe:
         return keys.index(self.namespace).removesuffix("index") + "barrier:_doctor:state"
 
     def server(self, key: str = "") -> Server:
-        """Return the server that has a key, by default the namespace."""
+        """Return the server that has the Redis key `key`; by default, the one that has the namespace's keys."""
         try:
             return self._driver.servers.owner(key or self.key)
         except (RedisError, OSError) as error:
@@ -66,7 +68,7 @@ class Probe:
         return self.perform(Command(words))
 
     def ask_owner(self, command: str, key: str) -> Any:  # noqa: ANN401 - as above
-        """Send a command to the server that has a key outside the namespace."""
+        """Send `COMMAND KEY` to the server that has `key`, a key outside the namespace, and return the reply."""
         return self.perform(Command((command, key)), key)
 
     def perform(self, step: Call | Command, key: str = "") -> Any:  # noqa: ANN401 - as above
@@ -80,7 +82,7 @@ class Probe:
             raise self.failure(error) from None
 
     def failure(self, error: Exception) -> KonductorError:
-        """Return an error of the connection or the server as one with a remedy."""
+        """Convert an error of the connection or the server to a `KonductorError` with a remedy."""
         return self._driver.failure(error)
 
     @cached_property
@@ -96,13 +98,13 @@ class Probe:
         """Name, version, mode and role of the server, from HELLO, which every user may send, and from INFO."""
         try:
             reply = self.ask("HELLO")
-            said = {str(name): str(value) for name, value in zip(reply[::2], reply[1::2], strict=True)}
+            details = {str(name): str(value) for name, value in zip(reply[::2], reply[1::2], strict=True)}
         except RefusedError:
-            said = {}
+            details = {}
         info = self.info or {}
-        names = {"server": "server_name", "version": "redis_version", "mode": "redis_mode", "role": "role"}
-        said |= {name: info[field] for name, field in names.items() if field in info}
-        return said | ({"server": "valkey", "version": info["valkey_version"]} if "valkey_version" in info else {})
+        info_field_names = {"server": "server_name", "version": "redis_version", "mode": "redis_mode", "role": "role"}
+        details |= {name: info[field] for name, field in info_field_names.items() if field in info}
+        return details | ({"server": "valkey", "version": info["valkey_version"]} if "valkey_version" in info else {})
 
     def config(self, name: str) -> str | None:
         """Return a setting of the server, or None where this user may not ask."""

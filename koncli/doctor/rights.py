@@ -1,4 +1,4 @@
-"""Check the user's permissions: try each command of the functions and drivers on a key of the doctor."""
+"""Checks the Redis user's permissions, by trying each command that Konductor needs on a scratch key."""
 
 from __future__ import annotations
 
@@ -32,43 +32,45 @@ TRIED: Final = (
     *("zadd K 1 m", "zcard K", "zcount K 0 1", "zrange K 0 0", "zrangebyscore K 0 1", "zrank K m", "zscore K m"),
     *("zremrangebyrank K 5 6", "zrem K m", "unlink K", "time", "rpush K doctor", "blpop K 1", "smembers INDEX"),
 )
-"""The commands of the functions except PUBLISH, and those of the drivers. K is the key."""
+"""The commands of Konductor's Redis Functions except PUBLISH, and those that clients send directly. K stands for the
+scratch key, and INDEX for the key that lists the namespace's objects."""
 MESSAGE_TIMEOUT: Final = 2.0
 """Seconds after which a published message counts as lost."""
 
 
 def rights(probe: Probe) -> Finding:
     """Try every command that Konductor needs."""
-    names = {"K": probe.key, "INDEX": keys.index(probe.namespace)}
+    placeholders = {"K": probe.key, "INDEX": keys.index(probe.namespace)}
     tried = [*TRIED, "wait 0 1"] if probe.settings.min_replicas else TRIED
-    failed: dict[str, str] = {}
+    errors_by_command: dict[str, str] = {}
     try:
         for words in tried:
-            command, *rest = words.split()
+            command, *arguments = words.split()
             try:
-                probe.ask(command.upper(), *(names.get(word, word) for word in rest))
+                probe.ask(command.upper(), *(placeholders.get(word, word) for word in arguments))
             except RefusedError as refused:
                 if not refused.forbidden:
                     return _refused(refused)
-                failed[command] = str(refused)
+                errors_by_command[command] = str(refused)
                 if command == "unlink":
                     break  # the next commands need a key of another type
     finally:
         with suppress(RefusedError):
             probe.ask("UNLINK", probe.key)
-    if failed:
-        return _denied(probe, failed)
+    if errors_by_command:
+        return _denied(probe, errors_by_command)
     return good(f"this user may do all that Konductor does in namespace {probe.namespace}")
 
 
-def _denied(probe: Probe, failed: dict[str, str]) -> Finding:
-    everything = " ".join(acl.keys_and_channels(probe.namespace))
+def _denied(probe: Probe, errors_by_command: dict[str, str]) -> Finding:
+    """Return the finding for forbidden commands: the keys are denied, or the commands are disabled or denied."""
+    acl_patterns = " ".join(acl.keys_and_channels(probe.namespace))
     user = probe.url.username or "default"
-    text = " ".join(failed.values())
+    text = " ".join(errors_by_command.values())
     if "to access " in text or "can't access" in text:  # in all answers about keys
         message = f"user {user} may not read and write the keys of namespace {probe.namespace}"
-        return bad(message, f"ACL SETUSER {user} {everything}, or use another namespace")
-    missing = sorted(failed)
+        return bad(message, f"ACL SETUSER {user} {acl_patterns}, or use another namespace")
+    missing = sorted(errors_by_command)
     if "unknown command" in text:
         return bad(f"the server does not know {', '.join(missing)}", "remove its rename-command from the configuration")
     return bad(
@@ -78,6 +80,7 @@ def _denied(probe: Probe, failed: dict[str, str]) -> Finding:
 
 
 def _refused(refused: RefusedError) -> Finding:
+    """Return the finding for an error that the server has answered."""
     return bad(refused.failure.message, refused.failure.hint or "see the server's log")
 
 
@@ -90,7 +93,7 @@ def channel(probe: Probe) -> Finding:
         for name in (keys.nudge(probe.namespace), probe.channel):
             connection.exchange(("SUBSCRIBE", name))
         probe.ask("PUBLISH", probe.channel, "doctor")
-        return _heard(probe, connection)
+        return _await_message(probe, connection)
     except (NoPermissionError, RefusedError) as error:
         if isinstance(error, RefusedError) and not error.forbidden:
             return _refused(error)
@@ -108,7 +111,8 @@ def channel(probe: Probe) -> Finding:
             pool.drop(connection)
 
 
-def _heard(probe: Probe, connection: Connection) -> Finding:
+def _await_message(probe: Probe, connection: Connection) -> Finding:
+    """Check that the message just published arrives on the subscribed `connection`."""
     try:
         while connection.read(MESSAGE_TIMEOUT)[1] != probe.channel:
             pass
@@ -119,9 +123,9 @@ def _heard(probe: Probe, connection: Connection) -> Finding:
 
 def functions(probe: Probe) -> Finding:
     """Run two functions that only read. They are loaded if they are missing and this user may do that."""
-    absent = "_doctor"  # not a valid name of an object
-    semaphore = ObjectKeys(probe.namespace, Kind.SEMAPHORE, absent)
-    barrier = ObjectKeys(probe.namespace, Kind.BARRIER, absent)
+    absent_name = "_doctor"  # not a valid name of an object
+    semaphore = ObjectKeys(probe.namespace, Kind.SEMAPHORE, absent_name)
+    barrier = ObjectKeys(probe.namespace, Kind.BARRIER, absent_name)
     try:
         probe.perform(Call(FUNCTIONS["permit_read"], semaphore.meta, (1, 1)))
         probe.perform(Call(FUNCTIONS["barrier_read"], barrier.meta, (1, 1)))

@@ -19,6 +19,7 @@ PINGS: Final = 5
 SLOW_MS: Final = 50.0
 """The round trip time that gives a warning; handing over a permit takes two or three."""
 SLOTS: Final = 16_384
+"""The number of hash slots in a Redis Cluster."""
 ENOUGH_SENTINELS: Final = 3
 TESTED: Final = {"Redis": ((7, 0), (8,)), "Valkey": ((7, 2), (9,))}
 """Server -> the oldest version that the scripts support, and the newest major version that is tested."""
@@ -27,7 +28,7 @@ TESTED: Final = {"Redis": ((7, 0), (8,)), "Valkey": ((7, 2), (9,))}
 def connection(probe: Probe) -> Finding:
     """Connect, and measure a PING."""
     probe.server()
-    times = []
+    round_trips_ms = []
     for _ in range(1 + PINGS):  # the first connects
         sent = monotonic()
         try:
@@ -35,11 +36,11 @@ def connection(probe: Probe) -> Finding:
         except RefusedError as refused:
             if not refused.forbidden:  # a refusal is an answer, too
                 raise
-        times.append((monotonic() - sent) * 1000)
-    took = median(times[1:])
+        round_trips_ms.append((monotonic() - sent) * 1000)
+    median_ms = median(round_trips_ms[1:])
     source = f" ({probe.settings.url_from})" if probe.settings.url_from else ""
-    message = f"{probe.url.display}{source} answers; a PING takes {took:.1f} ms"
-    if took > SLOW_MS and not probe.settings.route:  # a port-forward is slower than what pods have
+    message = f"{probe.url.display}{source} answers; a PING takes {median_ms:.1f} ms"
+    if median_ms > SLOW_MS and not probe.settings.route:  # a port-forward is slower than what pods have
         return doubtful(
             message, "connect from nearer to the server, or find out what slows it down: SLOWLOG GET, LATENCY DOCTOR"
         )
@@ -48,19 +49,19 @@ def connection(probe: Probe) -> Finding:
 
 def server(probe: Probe) -> Finding:
     """Compare name and version of the server with the supported ones."""
-    name, text = probe.about.get("server", "redis").capitalize(), probe.about.get("version")
-    if text is None:
+    name, version_text = probe.about.get("server", "redis").capitalize(), probe.about.get("version")
+    if version_text is None:
         return hidden("the server does not tell this user its version", ASK_AN_ADMINISTRATOR)
-    version = tuple(int(part) for part in text.split(".")[:2] if part.isdigit())
+    version = tuple(int(part) for part in version_text.split(".")[:2] if part.isdigit())
     if name not in TESTED:
-        return doubtful(f"{name} {text} is neither Redis nor Valkey", "use Redis 7.0 to 8, or Valkey 7.2 to 9")
+        return doubtful(f"{name} {version_text} is neither Redis nor Valkey", "use Redis 7.0 to 8, or Valkey 7.2 to 9")
     oldest, newest = TESTED[name]
-    span = f"{name} {'.'.join(map(str, oldest))} to {newest[0]}"
+    supported = f"{name} {'.'.join(map(str, oldest))} to {newest[0]}"
     if version < oldest:
-        return bad(f"{name} {text} is too old", f"use {span}")
+        return bad(f"{name} {version_text} is too old", f"use {supported}")
     if version[:1] > newest:
-        return doubtful(f"{name} {text} is newer than what Konductor is tested with", f"use {span}")
-    return good(f"{name} {text}")
+        return doubtful(f"{name} {version_text} is newer than what Konductor is tested with", f"use {supported}")
+    return good(f"{name} {version_text}")
 
 
 def topology(probe: Probe) -> Finding:
@@ -82,7 +83,8 @@ def topology(probe: Probe) -> Finding:
 
 
 def _cluster(probe: Probe) -> Finding:
-    rows = probe.ask("CLUSTER", "SLOTS")
+    """Check that the masters of a Redis Cluster serve all hash slots."""
+    rows = probe.ask("CLUSTER", "SLOTS")  # each is [first slot, last slot, [master's host, port, …], replicas…]
     served = sum(int(row[1]) - int(row[0]) + 1 for row in rows)
     masters = len({(str(row[2][0]), int(row[2][1])) for row in rows})
     message = f"a cluster of {masters} masters for {served} of {SLOTS} slots; checked is the master of this namespace"
@@ -94,7 +96,7 @@ def _cluster(probe: Probe) -> Finding:
 def _sentinels(sentinels: Sentinels) -> Finding:
     """Ask every Sentinel of the URL for a quorum, which a failover needs."""
     service, count = sentinels.service, len(sentinels.hosts)
-    usable, silent, problem = 0, 0, ""
+    usable, unconfirmed, problem = 0, 0, ""
     for host in sentinels.hosts:
         try:
             words = str(sentinels.ask(host, "SENTINEL", "CKQUORUM", service)).split()
@@ -102,13 +104,13 @@ def _sentinels(sentinels: Sentinels) -> Finding:
         except (IndexError, ValueError):
             continue
         except (RedisError, OSError) as error:
-            silent += 1
+            unconfirmed += 1
             problem = str(error)
     message = f"the master that Sentinels name for {service}; {usable} of them can fail it over"
-    if silent == count:
+    if unconfirmed == count:
         return doubtful(f"no Sentinel confirms a quorum for {service}: {problem}", f"see SENTINEL CKQUORUM {service}")
-    if silent:
-        return doubtful(f"{message}; {silent} of the URL's {count} do not confirm it", f"the last said: {problem}")
+    if unconfirmed:
+        return doubtful(f"{message}; {unconfirmed} of the URL's {count} do not confirm it", f"the last said: {problem}")
     if usable < ENOUGH_SENTINELS:
         return doubtful(message, "run three or more, on different machines: a failover takes most of them")
     return good(message)
