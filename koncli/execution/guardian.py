@@ -134,7 +134,7 @@ class Guardian:
         self.until = math.inf
         """When the lease ends, unless it is renewed."""
         self.grace = self.margin = 0.0
-        """Seconds between TERM and KILL, and seconds by which KILL precedes the end of the lease."""
+        """`grace`: seconds between TERM and KILL. `margin`: seconds by which KILL precedes the end of the lease."""
         self.kill_at = math.inf
         """When the command and all its descendants are killed. Set when their grace begins."""
         self.kill_command_at = math.inf
@@ -339,7 +339,8 @@ class Guardian:
     def _pass_on(self, signum: int) -> None:
         """Send a signal that koncli got to the command, unless it went to the whole group."""
         self.got_term |= signum == signal.SIGTERM
-        if boottime() - self.own_signals.pop(signum, -math.inf) > GROUP_MEMORY:
+        seconds_since_own_copy = boottime() - self.own_signals.pop(signum, -math.inf)
+        if seconds_since_own_copy > GROUP_MEMORY:
             self.command.send(signum)
 
 
@@ -348,6 +349,7 @@ def become_guardian(channel: Channel, command: Program, blocked: Iterable[int]) 
 
     If no interpreter can be executed, the fork itself is the guardian.
     """
+    # Start Python with this interpreter's isolation, and without `site` (-S): `_MAIN` sets the import path.
     isolation = ["-I"] if sys.flags.isolated else ["-P", *["-E"] * sys.flags.ignore_environment]
     python = [sys.executable, "-S", f"-Xutf8={sys.flags.utf8_mode}", *isolation, "-c", _MAIN]
     if sys.executable and not getattr(sys, "frozen", False):

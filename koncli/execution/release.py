@@ -26,6 +26,8 @@ TIMEOUT = 10.0
 """Seconds after which a release without an answer is left to the TTL, unless one call may take longer."""
 MIN_TIMEOUT = 1.0
 """Seconds for the answer even if the leases end sooner: the exit code may depend on it."""
+MAX_TIMEOUT = 3600.0
+"""Seconds for the answer at most, even if the leases have no end."""
 RELEASED = "released"
 
 
@@ -71,7 +73,7 @@ class FinalCall(ABC):
         """Make the call, and wait a limited time for it. Print a message if it fails and leases are still held."""
         # Compute the wait before the thread starts. Redis' answer sets `expires_in` to 0 before the thread has set
         # `outcome`, so a later computation could cut the wait short.
-        seconds = max(MIN_TIMEOUT, min(self.timeout, self._seconds_until_last_expiry(), 3600.0))
+        seconds = max(MIN_TIMEOUT, min(self.timeout, self._seconds_until_last_expiry(), MAX_TIMEOUT))
         self._gives_up_at = boottime() + seconds
         try:
             self._thread.start()
@@ -143,7 +145,7 @@ class Completion(FinalCall):
         self.result = result
         """The text to store as the Once's result. Without it, the text says how the command ended."""
         self.ended: Ended | None = None
-        """How the command ended. None until the caller sets it, and so if the command was never run to its end."""
+        """How the command ended. The caller sets it; it stays None if an error came first."""
 
     @property
     def succeeded(self) -> bool:

@@ -164,7 +164,7 @@ def variables_of(app: App, leases: Leases, given_holder: str | None) -> dict[str
         "KONDUCTOR_NAMESPACE": app.settings.namespace,
         "KONDUCTOR_LEASE_TTL": to_text(leases.ttl_ms),
     }
-    outer = ExecHolders.read(app.env)
+    outer = ExecHolders.read(app.env)  # the holder names that enclosing `koncli exec` calls have made up
     is_made_up = given_holder is None or given_holder in outer.names
     # In a pod, or under the user's KONDUCTOR_HOLDER, all processes are one holder. There the made-up name stays the
     # default for all objects: without it, the commands of two execs would hold a lock together.
@@ -185,11 +185,11 @@ def variables_of(app: App, leases: Leases, given_holder: str | None) -> dict[str
     # One variable for each kind, such as KONDUCTOR_LEASE_MUTEX=db, and for the permits and modes.
     values_by_suffix: dict[str, list[str]] = {}
     for lease in leases:
-        key, _, name = lease.ref.partition("/")
-        values_by_suffix.setdefault(key.upper(), []).append(name)
-        if key == Kind.SEMAPHORE.key:
+        kind, _, name = lease.ref.partition("/")
+        values_by_suffix.setdefault(kind.upper(), []).append(name)
+        if kind == Kind.SEMAPHORE.key:
             values_by_suffix.setdefault("PERMITS", []).append(str(lease.permits))
-        elif key == Kind.RWMUTEX.key:
+        elif kind == Kind.RWMUTEX.key:
             values_by_suffix.setdefault("MODE", []).append(mode_of(lease.permits))
     return variables | {f"KONDUCTOR_LEASE_{suffix}": " ".join(values) for suffix, values in values_by_suffix.items()}
 
@@ -226,8 +226,8 @@ def _exit_code(ended: Ended, final: FinalCall, path: str) -> int:
             hint="others may have held it meanwhile; what the command writes to can refuse its KONDUCTOR_TOKEN",
         )
     if ended.left:
-        processes, go = ("process", "goes") if ended.left == 1 else ("processes", "go")
-        message(f"{final.label}: released; {ended.left} {processes} that the command left behind {go} on without it")
+        noun, verb = ("process", "goes") if ended.left == 1 else ("processes", "go")
+        message(f"{final.label}: released; {ended.left} {noun} that the command left behind {verb} on without it")
     if ended.interrupted and ended.signal == signal.SIGINT:
         _die_of_interrupt()
     return ended.code

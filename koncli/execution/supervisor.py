@@ -128,14 +128,16 @@ class Supervisor:
         """
         ttl = leases.ttl_ms / 1000
         longest_sleep = min(LONGEST_SLEEP, ttl / 12) if ttl else LONGEST_SLEEP
-        self._grace, self._unwatched_until = grace, boottime() + HEARTBEAT / 1000
+        margin = min(1.0, max(0.02, ttl / 20))  # seconds by which the guardian's KILL precedes the end of the lease
+        self._grace = grace
+        self._unwatched_until = boottime() + HEARTBEAT / 1000
         self._catch_signals()
         self._channel.send(
             {
                 "start": dict(variables),
                 "until": self._update_end_of_lease(leases),
                 "grace": grace,
-                "margin": min(1.0, max(0.02, ttl / 20)),
+                "margin": margin,
                 "terminal": self._terminal.present,
             }
         )
@@ -219,12 +221,14 @@ class Supervisor:
 
     def _give_way(self, leases: Leases, *, kill: bool) -> None:
         """End the command for a newer request or `maxHold`. The leases last until all its processes have ended."""
-        is_worth_a_look = boottime() > self._unwatched_until or any(lease.may_be_stopped for lease in leases)
-        if is_worth_a_look and leases.superseded.is_set() and not self._winner and not self._overdue:
+        # Reading `superseded` or `overdue` may start a watch. Until `_unwatched_until`, one heartbeat after the start,
+        # read them only if a lease is known to be one whose holder may be asked to stop.
+        should_watch = boottime() > self._unwatched_until or any(lease.may_be_stopped for lease in leases)
+        if should_watch and leases.superseded.is_set() and not self._winner and not self._overdue:
             self._winner = leases.superseded_by
             self._say(f"superseded by {self._winner}: sending TERM to the command")
             self._channel.send({"replaced": True, "kill": kill})
-        if is_worth_a_look and leases.overdue.is_set() and not self._overdue:
+        if should_watch and leases.overdue.is_set() and not self._overdue:
             self._overdue = next(lease for lease in leases if lease.exceeded_ms)
             self._say(f"the maxHold of {self._overdue.ref} has passed: the command has {self._grace:.1f}s to end")
             self._channel.send({"replaced": True, "kill": True})
