@@ -68,16 +68,22 @@ class PodReader:
 
     def _names_of(self, cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:
         scope = namespace, kind
-        if scope not in self._names or time.monotonic() > self._names[scope][0] + CACHE_SECONDS:
-            names = _read_names(cluster, namespace, kind)
-            self._names[scope] = time.monotonic(), names
-        return self._names[scope][1]
+        if scope in self._names:
+            listed_at, names = self._names[scope]
+            if time.monotonic() <= listed_at + CACHE_SECONDS:
+                return names
+        names = _read_names(cluster, namespace, kind)
+        self._names[scope] = time.monotonic(), names
+        return names
 
     def _pods_of(self, cluster: Cluster, namespace: str) -> NamespacePods | None:
-        if namespace not in self._pods or time.monotonic() > self._pods[namespace][0] + CACHE_SECONDS:
-            pods = _read_pods(cluster, namespace)
-            self._pods[namespace] = time.monotonic(), pods
-        return self._pods[namespace][1]
+        if namespace in self._pods:
+            listed_at, pods = self._pods[namespace]
+            if time.monotonic() <= listed_at + CACHE_SECONDS:
+                return pods
+        pods = _read_pods(cluster, namespace)
+        self._pods[namespace] = time.monotonic(), pods
+        return pods
 
 
 def _read_names(cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:

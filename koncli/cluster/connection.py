@@ -142,12 +142,15 @@ class Cluster:
                 return self._without_secret(settings)
             connected = self._with_secret(settings, content)
             self.has_redis = True
-            if (hosts := connected.redis.hosts) and (redis_namespace := self._start_forward(*hosts[0])):
+            hosts = connected.redis.hosts
+            redis_namespace = self._start_forward(*hosts[0]) if hosts else ""
+            if redis_namespace:
                 connected = connected._replace(
                     route=self, url_from=f"{connected.url_from}, through kubectl port-forward"
                 )
                 self.remedy = f"is it running? see {self.shown_kubectl} -n {redis_namespace} get pods"
-                if hosts[0][0].startswith(REDIS_SERVICE):  # the chart's Redis, which runs beside the controller
+                host, _port = hosts[0]
+                if host.startswith(REDIS_SERVICE):  # the chart's Redis, which runs beside the controller
                     self._system_namespace = redis_namespace
         except KubectlError as error:
             raise self._failure(str(error), f"{self.shown_kubectl} -n {namespace} get {shown} -o yaml") from None
@@ -161,7 +164,10 @@ class Cluster:
         for arguments in (by_label, by_objects):
             with suppress(KubectlError):
                 answers.append(output_of((*self._kubectl, "get", *arguments), self._env))
-        return sorted({word.rpartition("/")[2] for answer in answers for word in answer.split()}) if answers else None
+        if not answers:
+            return None
+        words = " ".join(answers).split()  # "namespace/etl" from the first query, "etl" from the second
+        return sorted({word.rpartition("/")[2] for word in words})
 
     def deployments(self) -> list[Deployment] | None:
         """Return the controller and the webhook, as far as they are installed; None if the user may not see that."""
@@ -210,7 +216,9 @@ class Cluster:
             events = self._get_raw(f"/api/v1/events?fieldSelector=reason%3D{FOREIGN_REDIS}")["items"]
         except (KubectlError, ValueError, KeyError):
             return ""
-        return max(((event.get("lastTimestamp") or "", event["message"]) for event in events), default=("", ""))[1]
+        reports = [(event.get("lastTimestamp") or "", event["message"]) for event in events]
+        _timestamp, latest_message = max(reports, default=("", ""))
+        return latest_message
 
     def _get_raw(self, path: str) -> Any:  # noqa: ANN401 - JSON
         return json.loads(output_of((*self._kubectl, "get", "--raw", path), self._env))
@@ -255,29 +263,30 @@ class Cluster:
     def _pod_at(self, address: str) -> tuple[str, str] | None:
         """Return the namespace and pod with an IP address that a Sentinel or cluster node has named, else None.
 
-        The pod is looked for in the namespace of the first forward. Raises `KubectlError` if no pod there has the
-        address.
+        The pod is looked for in the namespace of the first forward. Raises `KubectlError` if none has the address.
         """
         first_forward = next(iter(self._forwards), None)
-        if (
-            first_forward is None
-            or not _is_ip_address(address)
-            or (target := _forward_target(first_forward[0])) is None
-        ):
+        if first_forward is None or not _is_ip_address(address):
             return None
+        first_host, _port = first_forward
+        target = _forward_target(first_host)
+        if target is None:
+            return None
+        namespace, _resource = target
         selector = f"--field-selector=status.podIP={address}"
-        command = (*self._kubectl, "get", "pods", "-n", target[0], selector, "-o", "name")
+        command = (*self._kubectl, "get", "pods", "-n", namespace, selector, "-o", "name")
         pod = output_of(command, self._env).strip()
         if not pod:
-            raise KubectlError(f"no pod of namespace {target[0]} has the address {address}")
-        return target[0], pod
+            raise KubectlError(f"no pod of namespace {namespace} has the address {address}")
+        return namespace, pod
 
     def _without_secret(self, settings: Settings) -> Located:
         """Return the settings for the default Redis URL, because the namespace has no Secret.
 
         Raises `Unavailable` if the user has named the context, or Redis was found in this cluster before.
         """
-        namespace, self.lacks_secret = settings.namespace, True
+        namespace = settings.namespace
+        self.lacks_secret = True
         missing = f"context {self.context} has no Secret {CONNECTION_SECRET} in namespace {namespace}"
         remedy = f"run {self.shown_kubectl} label namespace {namespace} {ENABLED_LABEL}=true"
         if self._is_named or self.has_redis:  # another Redis would show other objects of the same names
@@ -359,7 +368,8 @@ def _forward_target(host: str) -> tuple[str, str] | None:
     labels = host.split(".")
     if labels[3:4] == ["svc"]:
         return labels[2], f"pod/{labels[0]}"
-    if labels[2:3] != ["svc"] and (len(labels) != 2 or _resolves_locally(host)):
+    is_service = labels[2:3] == ["svc"] or (len(labels) == 2 and not _resolves_locally(host))
+    if not is_service:
         return None
     name, namespace = labels[:2]
     # The chart's Role allows its pods only, and to find the pods of a Service takes more rights.

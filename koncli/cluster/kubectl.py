@@ -53,14 +53,19 @@ def output_of(command: Sequence[str], env: Mapping[str, str], *, is_quiet: bool 
         raise KubectlError(f"kubectl cannot be run: {error.strerror}") from None
     with process:
         try:
-            output, errors, shown_bytes = (*process.communicate(), 0) if is_quiet else _communicate(process)
+            if is_quiet:
+                output, errors = process.communicate()
+                shown_bytes = 0
+            else:
+                output, errors, shown_bytes = _communicate(process)
         except BaseException:
             process.kill()
             raise
     if process.returncode:
         failure = KubectlError(errors[shown_bytes:].decode(errors="replace"))
         failure.is_late = shown_bytes > 0
-        failure.messages, failure.output = errors.decode(errors="replace"), output.decode(errors="replace")
+        failure.messages = errors.decode(errors="replace")
+        failure.output = output.decode(errors="replace")
         raise failure
     return output.decode(errors="replace")
 
