@@ -128,7 +128,9 @@ def _examine_all(app: App) -> tuple[dict[str, Finding], bool]:
             # This namespace has no connection Secret, so check Redis through the installation's own namespace.
             findings, reached = _examine_redis(app, deployments[0].namespace)
             findings = {"namespace": namespace(app.settings.namespace), **findings}
-        if not reached and (report := cluster.refusal()):  # such a controller makes no Secret
+        # A controller that may not use its Redis makes no Secret, and says why in an Event.
+        report = "" if reached else cluster.refusal()
+        if report:
             findings["owner"] = refused(report)
     findings["install"] = installation(cluster, deployments, vacancy)
     if not reached:
@@ -169,7 +171,8 @@ def _examine_redis(app: App, namespace: str | None = None) -> tuple[dict[str, Fi
         except RefusedError as error:
             findings[name] = bad(error.failure.message, error.failure.hint or "see the server's log")
     with suppress(KonductorError):  # the checks above report a connection that fails
-        if reached and probe and (finding := owner(probe, app.cluster)):
+        finding = owner(probe, app.cluster) if reached and probe else None
+        if finding:
             findings["owner"] = finding
     return findings, reached
 
@@ -207,5 +210,6 @@ def _text(app: App, findings: dict[str, Finding], verdict: Verdict, summary: str
         if finding.remedy:
             lines.append(f"{'':22}→ {finding.remedy}")
     skipped = sum(finding is NOT_REACHED for finding in findings.values())
-    summary += f"; {skipped} checks were skipped" if skipped else ""
+    if skipped:
+        summary += f"; {skipped} checks were skipped"
     return "\n".join([*lines, f"{app.out.paint(verdict, COLORS[verdict])}: {summary}"])

@@ -33,8 +33,10 @@ def clock(probe: Probe) -> Finding:
         received = time.monotonic()
         samples.append((int(seconds) * 1000 + int(micros) / 1000, sent * 1000, received * 1000))
         Event().wait(PAUSE_SECONDS)
-    ahead = samples[-1][0] - time.time() * 1000 + (time.monotonic() * 1000 - samples[-1][2])  # noqa: TID251 - shown only
-    return _judge(samples, ahead)
+    server_ms, _sent_ms, received_ms = samples[-1]
+    wall_clock_ms = time.time() * 1000  # noqa: TID251 - shown only
+    sample_age_ms = time.monotonic() * 1000 - received_ms
+    return _judge(samples, ahead_ms=server_ms - wall_clock_ms + sample_age_ms)
 
 
 def _judge(samples: list[tuple[float, float, float]], ahead_ms: float) -> Finding:
@@ -46,16 +48,15 @@ def _judge(samples: list[tuple[float, float, float]], ahead_ms: float) -> Findin
     for (before, *_), (after, *_) in pairwise(samples):
         if after < before:
             return bad(f"the server's clock went back by {before - after:.0f} ms", _REMEDY)
-    (first, sent, received), (last, last_sent, last_received) = samples[0], samples[-1]
-    server_elapsed_ms = last - first
-    if (
-        server_elapsed_ms > last_received - sent + TOLERANCE_MS
-        or server_elapsed_ms < last_sent - received - TOLERANCE_MS
-    ):
-        local_elapsed_ms = last_sent - sent
-        return doubtful(
-            f"the server's clock went {server_elapsed_ms:.0f} ms while the local one went {local_elapsed_ms:.0f} ms",
-            _REMEDY,
-        )
-    offset = f"{abs(ahead_ms):.0f} ms {'ahead of' if ahead_ms > 0 else 'behind'} this host's"
-    return good(f"runs evenly; {offset}, which does not matter")
+    first_server, first_sent, first_received = samples[0]
+    last_server, last_sent, last_received = samples[-1]
+    server_ms = last_server - first_server
+    # The server read its clock at some moment between the sending and the answer.
+    is_too_fast = server_ms > last_received - first_sent + TOLERANCE_MS
+    is_too_slow = server_ms < last_sent - first_received - TOLERANCE_MS
+    if is_too_fast or is_too_slow:
+        local_ms = last_sent - first_sent
+        message = f"the server's clock went {server_ms:.0f} ms while the local one went {local_ms:.0f} ms"
+        return doubtful(message, _REMEDY)
+    direction = "ahead of" if ahead_ms > 0 else "behind"
+    return good(f"runs evenly; {abs(ahead_ms):.0f} ms {direction} this host's, which does not matter")

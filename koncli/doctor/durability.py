@@ -23,7 +23,9 @@ def memory(probe: Probe) -> Finding:
     info = probe.info
     if info is None or "maxmemory_policy" not in info:
         return _NO_INFO
-    limit, used, policy = int(info.get("maxmemory", 0)), int(info.get("used_memory", 0)), info["maxmemory_policy"]
+    limit = int(info.get("maxmemory", 0))
+    used = int(info.get("used_memory", 0))
+    policy = info["maxmemory_policy"]
     usage = f"{used / limit:.0%} of maxmemory {_megabytes(limit)} used" if limit else "maxmemory 0, which is no limit"
     message = f"maxmemory-policy {policy}; {usage}"
     if policy != "noeviction":
@@ -69,9 +71,11 @@ def _check_aof(info: dict[str, str], fsync: str | None) -> Finding:
 
 def replicas(probe: Probe) -> Finding:
     """Compare the connected replicas with those that must acknowledge each grant."""
-    wanted, info = probe.settings.min_replicas, probe.info
+    wanted = probe.settings.min_replicas
+    info = probe.info
     if info is None or "connected_slaves" not in info:
         return _check_replicas_by_write(probe, wanted) if wanted else _NO_INFO
+    # INFO has a line for each replica, such as "slave0:ip=10.0.0.7,port=6379,state=online,…".
     online_replicas = [
         value
         for name, value in info.items()

@@ -82,7 +82,8 @@ def installation(cluster: Cluster | None, deployments: Sequence[Deployment] | No
 
 def _missing(cluster: Cluster, deployments: Sequence[Deployment]) -> Finding | None:
     """Report a missing Deployment. The webhook may be absent, but only if no webhook configuration calls it."""
-    names, remedy = {deployment.name for deployment in deployments}, "install Konductor again: docs/install.md"
+    names = {deployment.name for deployment in deployments}
+    remedy = "install Konductor again: docs/install.md"
     if _WEBHOOK not in names and cluster.get("default", f"mutatingwebhookconfiguration/{_WEBHOOK}"):
         return bad(f"the cluster has no Deployment {_WEBHOOK}, so annotated pods are refused", remedy)
     if CONTROLLER not in names:  # it may run outside the cluster
@@ -92,19 +93,15 @@ def _missing(cluster: Cluster, deployments: Sequence[Deployment]) -> Finding | N
 
 def _ready(deployments: Sequence[Deployment]) -> Finding:
     """Fail if a Deployment has no ready pod, and warn if it has fewer than it should."""
-    system = deployments[0].namespace
-    text = (
-        ", ".join(f"{deployment.name} {deployment.ready}/{deployment.wanted}" for deployment in deployments)
-        + f" ready in namespace {system}"
-    )
-    remedy = f"see kubectl -n {system} get deployments,pods"
+    system_namespace = deployments[0].namespace
+    counts = ", ".join(f"{deployment.name} {deployment.ready}/{deployment.wanted}" for deployment in deployments)
+    text = f"{counts} ready in namespace {system_namespace}"
+    remedy = f"see kubectl -n {system_namespace} get deployments,pods"
     if not all(deployment.ready for deployment in deployments):
         return bad(text, f"{remedy}; if your apps cannot wait for the repair, follow docs/bypass.md")
-    return (
-        doubtful(text, remedy)
-        if any(deployment.ready < deployment.wanted for deployment in deployments)
-        else good(text)
-    )
+    if any(deployment.ready < deployment.wanted for deployment in deployments):
+        return doubtful(text, remedy)
+    return good(text)
 
 
 def namespace(name: str) -> Finding:

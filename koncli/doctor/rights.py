@@ -97,10 +97,11 @@ def channel(probe: Probe) -> Finding:
     except (NoPermissionError, RefusedError) as error:
         if isinstance(error, RefusedError) and not error.forbidden:
             return _refused(error)
-        user, name = probe.url.username or "default", acl.keys_and_channels(probe.namespace)[1]
+        user = probe.url.username or "default"
+        channel_pattern = acl.keys_and_channels(probe.namespace)[1]
         return doubtful(
             f"user {user} may not publish and subscribe: waits at barriers poll every five seconds instead",
-            f"ACL SETUSER {user} +publish +subscribe +unsubscribe {name}",
+            f"ACL SETUSER {user} +publish +subscribe +unsubscribe {channel_pattern}",
         )
     except (RedisError, OSError) as error:
         if is_unsupported(error):

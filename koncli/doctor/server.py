@@ -49,7 +49,8 @@ def connection(probe: Probe) -> Finding:
 
 def server(probe: Probe) -> Finding:
     """Compare name and version of the server with the supported ones."""
-    name, version_text = probe.about.get("server", "redis").capitalize(), probe.about.get("version")
+    name = probe.about.get("server", "redis").capitalize()
+    version_text = probe.about.get("version")
     if version_text is None:
         return hidden("the server does not tell this user its version", ASK_AN_ADMINISTRATOR)
     version = tuple(int(part) for part in version_text.split(".")[:2] if part.isdigit())
@@ -66,7 +67,8 @@ def server(probe: Probe) -> Finding:
 
 def topology(probe: Probe) -> Finding:
     """Compare the role of the server (standalone, replica, cluster node, Sentinel) with the URL."""
-    mode, role = probe.about.get("mode"), probe.about.get("role", "master")  # a Sentinel has no role
+    mode = probe.about.get("mode")
+    role = probe.about.get("role", "master")  # a Sentinel has no role
     if mode is None:
         return hidden("the server does not tell this user its mode", ASK_AN_ADMINISTRATOR)
     if mode == "sentinel":
@@ -95,8 +97,11 @@ def _cluster(probe: Probe) -> Finding:
 
 def _sentinels(sentinels: Sentinels) -> Finding:
     """Ask every Sentinel of the URL for a quorum, which a failover needs."""
-    service, count = sentinels.service, len(sentinels.hosts)
-    usable, unconfirmed, problem = 0, 0, ""
+    service = sentinels.service
+    count = len(sentinels.hosts)
+    usable = 0  # the most Sentinels that any of them reports as usable
+    unconfirmed = 0  # how many did not answer, or answered with an error
+    problem = ""
     for host in sentinels.hosts:
         try:
             words = str(sentinels.ask(host, "SENTINEL", "CKQUORUM", service)).split()
