@@ -63,7 +63,7 @@ class Link(Model):
 
 
 class Chain:
-    """Collects the `links` of a chain, starting from `holder` or `object`. Each private method adds some links."""
+    """Collects the `links` of a chain, starting from `holder` or `object`."""
 
     def __init__(self, graph: WaitGraph) -> None:
         self.links: list[Link] = []

@@ -1,4 +1,4 @@
-"""Answers "who holds what, and who waits for what?" in one namespace. All other modules of `explain` ask here.
+"""Answers "who holds what, and who waits for what?" in one namespace.
 
 A snapshot lists holders and waiters by object. `WaitGraph` turns them into `Held` and `Wait` records, adds the pods
 that wait because of `wait-for`, and indexes the records by holder, pod and request. If `load` holds `mutex/db` and
@@ -69,7 +69,7 @@ class WaitGraph:
     def __init__(self, snapshot: NamespaceSnapshot) -> None:
         self.namespace = snapshot.namespace
         self.unread = snapshot.unread
-        """The number of objects that were beyond the limit, and were not read."""
+        """The number of objects and busy keys that were not read because of the limits. 1 for an unreadable host."""
         self.missing_controller = snapshot.missing_controller
         """The namespace of the controllers if none of them leads, else empty."""
         self.failed_waits = snapshot.failed_waits
@@ -196,7 +196,10 @@ class WaitGraph:
         return holder_by_pod | {pod: held.holder for held in self.leases() for pod in held.pods}
 
     def is_unused_key(self, ref: ObjectRef) -> bool:
-        """Return whether `ref` is a key that nothing has used yet, of a keyed object that exists."""
+        """Return whether `ref` is a key that nothing has used yet, of a keyed object that exists.
+
+        The first use of such a key creates it.
+        """
         parent = self.statuses.get(ref.parent)
         return parent is not None and parent.spec.keyed and ref not in self.statuses
 

@@ -27,7 +27,7 @@ class Absent:
         self._origins = origins
         self._arrived = counted_as(status.ref, status.arrivals)
         known = counted_as(status.ref, status.missing)
-        # The set is empty unless the barrier can name all missing arrivals. Then anyone may be missing.
+        # If the barrier cannot name all missing arrivals, others may be missing too. The empty set stands for that.
         self._missing = known if len(status.missing) >= status.remaining else set[str]()
 
     def has(self, *names: str) -> bool:

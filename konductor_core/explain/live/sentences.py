@@ -348,7 +348,8 @@ def without_room(shortage: Shortage) -> str:
 def failed(failures: Sequence[Failure], interruption: Hold | None = None) -> str:
     """Describe the failures of one Job or pod: `Job extract, index 2, failed: container main exited with code 7`.
 
-    `interruption` is the record of its hold, if that has lost a lock or was superseded.
+    `interruption` is the record of its hold, if that has lost a lock, was superseded, or another holder has had
+    the lock in between.
     """
     first = failures[0]
     indexes = sorted(

@@ -2,6 +2,9 @@
 
 A *lease* is any granted lock or permit. A *hold* is a lease that lasts until a Job ends or a barrier opens. A *guest*
 is a namespace that uses the locks of another.
+
+A `koncli exec` cannot release until its command has ended, so that command's waits and leases also count for the holder
+of the `koncli exec`, their `root`.
 """
 
 from __future__ import annotations
