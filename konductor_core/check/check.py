@@ -161,7 +161,7 @@ def _surely_finishes(search: Search) -> bool:
         return False
     if pipeline.unseen or any(workload.hosts and not workload.placed for workload in workloads):
         return False
-    # `Reach` knows nothing of work that `onConflict` skips or stops, of paused locks, or of waits that time out.
+    # The proof below does not cover work that `onConflict` skips or stops, paused locks, or waits that time out.
     if any(getattr(spec, "on_conflict", "Queue") != "Queue" for spec in pipeline.objects.values()):
         return False
     if any(step.verb == "pause" for step in steps):
