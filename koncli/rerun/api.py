@@ -167,7 +167,7 @@ class KubernetesApi:
         raise Unavailable(f"{dependent.id} changes too often for its owner to be set", hint=_REPEAT_HINT)
 
     def _uid_of(self, name: str) -> str:
-        """Return the uid of the Job with this name, or "". It lists Jobs, which the caller is known to be allowed."""
+        """Return the uid of the Job with this name, or "". It lists Jobs: the rerun has used that right already."""
         matches = self._request("get", f"{self._jobs}?fieldSelector=metadata.name%3D{name}")["items"]
         return next((job["metadata"]["uid"] for job in matches), "")
 

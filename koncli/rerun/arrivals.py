@@ -2,8 +2,8 @@
 
 Arrivals outlast the Job. The method looks each pod of the Job up among them: by the arrival ID that the manifest gives,
 by the Job's *work* (the name that all its attempts share), or by the names of the Job and its pods. For example,
-Indexed Job `extract` has failed, and its barrier has the arrivals `extract/0` and `extract/2`. If these indexes have
-succeeded, a rerun keeps them, and repeats only index 1. Does no I/O.
+Job `extract` with three indexes has failed, and its barrier has the arrivals `extract/0` and `extract/2`. If these
+indexes have succeeded, a rerun keeps them, and repeats only index 1. Does no I/O.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class JobArrivals:
         job = self._job
         if job.waits & job.arrives:  # its pods wait for each other, so all must run again
             return set()
-        # A deleted Job has no status, so only arrivals on success can show which indexes have succeeded.
+        # A Job without a uid is made from its CronJob and has no status. Only arrivals on success show what succeeded.
         arrivals_prove_success = not job.uid and job.arrive_on == "success"
         succeeded = job.indexes if arrivals_prove_success else job.complete_indexes
         return {index for index in succeeded if self._of_pod(index) is not None}
@@ -75,7 +75,7 @@ class JobArrivals:
         arrivals = self._of_all_work()
         if not arrivals:
             return False
-        if not job.uid and not job.failure:  # the Job is gone, and no failure of it is known
+        if not job.uid and not job.failure:  # it is made from its CronJob, and no failure of it is known
             return True
         if job.arrive_on == "completion":  # a failure arrives too
             return False

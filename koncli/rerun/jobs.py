@@ -90,7 +90,6 @@ class PipelineJob(KubeJob):
         self.locks: set[ObjectRef] = set()
         """The objects that its annotations acquire."""
         mutexes_by_pod = []
-        """The mutexes that the annotations of all its pods acquire."""
         for index in self._indexes_to_read():
             pod = pod_of(self, cron_job, index)
             requested = ParsedAnnotations.from_annotations(pod["metadata"]["annotations"])
@@ -116,6 +115,7 @@ class PipelineJob(KubeJob):
         self.arrives = {ref for arrival_ids in self._arrival_ids for ref in arrival_ids}
         """The objects at which it arrives. The run is not filled in as their key."""
         self.mutexes = set.intersection(*mutexes_by_pod)
+        """The mutexes that the annotations of all its pods acquire."""
 
     def _indexes_to_read(self) -> Sequence[int]:
         """Return all indexes if Konductor's annotations contain the pod's index. Otherwise one pod stands for all."""

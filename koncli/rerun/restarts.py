@@ -6,7 +6,7 @@ the steps in the hold's record with those that the plan repeats in full. Does no
 
 For example, `migrate` has succeeded, `verify` has failed, and the hold has ended. If nobody has had the lock since,
 `verify` can continue the run. If another run has had it, what `migrate` did may no longer be there, so the rerun is
-refused unless it repeats `migrate` too.
+refused unless it repeats `migrate` too, or has `--force`.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ def _whole_steps(namespace: Namespace, plan: Plan, hold: RunHold) -> set[str]:
 
 
 def _begins_with_first_step(namespace: Namespace, hold: RunHold) -> bool:
-    """Return whether an overtaken hold will begin again with its whole first step, although the plan does not start it.
+    """Return whether an overtaken hold can begin again with its whole first step, although the plan does not start it.
 
     Redis can then be left to guard the hold, because it admits the first step. So it is enough that no later step is a
     Job, and that any Job of the first step has not ended and has no complete index.
