@@ -372,7 +372,8 @@ def read_documents(
     """Read all manifests of files and folders, without subfolders. Raises `InvalidInput` if one cannot run.
 
     A manifest without a namespace is in the only namespace that the others name. If there is no such namespace, it is
-    in `flag`, the value of `-n`, or else in `default`.
+    in `flag`, the value of `-n`, or else in `default`. A namespace that shares its locks and has no workloads does not
+    count, but `flag` may choose it.
     """
     parts = [part for source, text in read_texts(map(str, paths)) for part in split_documents(text, source)]
     namespaces = Namespaces.read([part for part in parts if part.declares or _is_used(part.body)], flag, default)
