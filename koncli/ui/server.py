@@ -88,9 +88,8 @@ class Server:
         """
         app = web.Application(middlewares=[self._guard])
         app.router.add_get("/{path:.*}", self._answer)
-        disabled_logger = logging.getLogger(
-            __name__
-        )  # aiohttp would print a traceback for each request that is no HTTP
+        # aiohttp would print a traceback for each request that is no HTTP.
+        disabled_logger = logging.getLogger(__name__)
         disabled_logger.disabled = True
         self._runner = web.AppRunner(
             app, access_log=None, logger=disabled_logger, shutdown_timeout=0.1, handler_cancellation=True
