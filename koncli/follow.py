@@ -1,4 +1,4 @@
-"""Keeps a display, such as `koncli top`, current without polling Redis.
+"""Keeps a display, such as `koncli top`, current with few reads of Redis.
 
 Redis publishes a *nudge*, the kind and name of an object, whenever that object changes. A `Follower` reads an object
 again after its nudge. Some changes send no nudge, such as the expiry of a lease, so each read also tells when the next
@@ -93,13 +93,14 @@ class Follower:
     - `find` lists the objects to follow. It is called again every 25 s (`HEARTBEAT`).
     - `read` reads one object. It returns the milliseconds until the object changes without a nudge, -1 if no such
       change is due, or None if the object no longer exists.
-    - `wants` says whether to follow a further object whose nudge has come.
-    - `calm` is the least number of seconds between a read of an object and the read after its next nudge.
-    - `rest` limits the reads of unchanged objects to about one in that many seconds. With few objects, each is read
-      every 25 s.
+    - `wants` says whether to follow a further object whose nudge has come. By default, all are followed.
+    - `calm` delays the read that a nudge causes, until that many seconds after the object's last read.
+    - `rest` spaces out the reads of unchanged objects. Each is read again after `rest` seconds times the number of
+      objects, or after 25 s if that is longer.
     - `at_once` is the number of threads that read from a distant Redis.
     - `finish` does the work that concerns all objects, such as a diagnosis. It is called after objects were listed or
-      read, and otherwise every few seconds. In a busy namespace, one call covers several rounds.
+      read, and otherwise every 3 to 25 s: the longer `rest` is, or `finish` itself takes, the less often. In a busy
+      namespace, one call covers several rounds.
     """
 
     def __init__(
