@@ -102,7 +102,7 @@ class App:
         self._located: dict[str, Settings] = {}
         """The settings for each namespace, with the URL of the Redis that was found for it."""
         self.cluster: Cluster | None = None
-        """The cluster in which koncli has looked for Redis. None until then, or if the settings name a Redis."""
+        """The cluster of kubeconfig's context, once koncli has looked for Redis or for a rerun's Jobs there."""
 
     @property
     def settings(self) -> Settings:

@@ -183,7 +183,8 @@ def _review_foreign(
 def _warn_of_retries(reviews: Reviews, pipeline: Pipeline) -> None:
     """Warn of Jobs that would retry a pod which a mutex's `onConflict` has ended.
 
-    In a cluster, the webhook looks up the mutex for this warning. Here the mutex comes from the manifests.
+    In a cluster, the webhook looks up the mutex for this warning. Here the mutex comes from the manifests. No search
+    of the check gives this warning.
     """
     for workload in pipeline.workloads:
         if not _is_reviewed(workload.document):

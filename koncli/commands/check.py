@@ -68,7 +68,7 @@ def check(app: App, paths: tuple[str, ...], files: tuple[str, ...], *, strict: b
 
 
 def examine(documents: list[Document], namespace: str | None = None, *, is_whole: bool = False) -> CheckReport:
-    """Return the report on these documents. If a cluster would refuse some, it has only those refusals, and warnings.
+    """Return the report on these documents. If a cluster would refuse some, the searches do not run.
 
     `namespace` is the value of `-n`, and `is_whole` that of `--strict`.
     """

@@ -2,7 +2,8 @@
 
 The checks are in `koncli.doctor`. This module runs them, and prints their *findings* (a verdict, a message and a
 remedy) by the name of the check. The finding `owner`, which says to which cluster Redis belongs, exists only for a
-Redis that a controller has used or refused. So `"owner" in findings` means that an installation is involved.
+Redis that a controller has used or refused, and only if this user may see that. So `"owner" in findings` means that an
+installation is known to be involved.
 """
 
 from __future__ import annotations

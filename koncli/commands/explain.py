@@ -100,8 +100,8 @@ def _explain(app: App, subject: str | None) -> Explanation | Overview:
 def _without_secret(app: App, subject: str | None) -> Explanation | Overview | None:
     """Return a diagnosis from Kubernetes' Events, for a namespace whose pods the webhook refuses. Otherwise None.
 
-    A namespace gets the Secret with its Redis connection only with its first pod. If the webhook refuses that pod,
-    koncli cannot reach Redis, and only the workload's Events say why.
+    A namespace without Konductor's label or objects gets the Secret with its Redis connection with its first pod. If
+    the webhook refuses that pod, koncli cannot reach Redis, and only the workload's Events say why.
     """
     from koncli.cluster.workloads import refused_by_webhook
     from konductor_core.explain.live import explanation, overview

@@ -1,4 +1,4 @@
-"""`koncli history`: one row for each past lease (one grant to one holder) of a lock, and how busy the lock was."""
+"""`koncli history`: one row for each lease (one grant to one holder) of a lock, and how busy the lock was."""
 
 from __future__ import annotations
 

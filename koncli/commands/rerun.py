@@ -4,8 +4,9 @@ The command reads the cluster, plans, tries the plan with dry runs, prints it, a
 `koncli.rerun` implements these steps. The *chosen* Jobs are those that the command line names, directly or by their
 run.
 
-A *hold* is a lock that belongs to a whole Job or run, and is named after the barrier that ends it. A Job's *dependents*
-are the other Kubernetes objects that it owns. The Jobs that an interrupted rerun has *saved* in files still count.
+A *hold* is a lock that belongs to a whole Job or run. The command line can name a run's hold, by the barrier that ends
+it. A Job's *dependents* are the other Kubernetes objects that it owns. The Jobs that an interrupted rerun has *saved*
+in files still count.
 """
 
 from __future__ import annotations

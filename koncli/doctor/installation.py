@@ -58,8 +58,8 @@ def refused(report: str) -> Finding:
 def installation(cluster: Cluster | None, deployments: Sequence[Deployment] | None, vacancy: str) -> Finding:
     """Check the Deployments of the controller and the webhook.
 
-    `cluster` is None if a URL names Redis. `deployments` is None if the user may not list them. `vacancy` is the
-    controllers' namespace if Redis shows that none of them is the leader, else "".
+    `cluster` is None if Redis was not found through a cluster. `deployments` is None if the user may not list them.
+    `vacancy` is the controllers' namespace if Redis shows that none of them is the leader, else "".
     """
     if cluster is None:
         finding = hidden(

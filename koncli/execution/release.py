@@ -38,7 +38,7 @@ class FinalCall(ABC):
         self.leases = leases
         self.label = ", ".join(lease.ref for lease in leases)
         self.outcome: str | KonductorError = "no answer in time"
-        """`RELEASED` once Redis has answered the call; otherwise the reason why the leases may still be held."""
+        """`RELEASED` once the call has succeeded. Otherwise the reason why the leases may still be held."""
         self.gone: list[str] = []
         """The objects whose lease had ended before the call."""
         self._gives_up_at = inf
@@ -143,7 +143,7 @@ class Completion(FinalCall):
         super().__init__(Leases([run], run.lost))
         self.run = run
         self.result = result
-        """The text to store as the Once's result. Without it, the text says how the command ended."""
+        """The text to store as the Once's result after a success. Without it, the text says how the command ended."""
         self.ended: Ended | None = None
         """How the command ended. The caller sets it; it stays None if an error came first."""
 

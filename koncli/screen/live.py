@@ -91,7 +91,7 @@ def _draw(live: Live, frame: Frame, now: float) -> None:
     live.console.size = size  # not COLUMNS and LINES, which don't follow the terminal
     header = head(frame, now)
     *counts, where = header[0]
-    header[0] = (*counts, Span("  q ends", DIM), where)  # Redis' address is last, so only it gets cut
+    header[0] = (*counts, Span("  q ends", DIM), where)  # Redis' address is last, so it is cut first
     lines = page(header, sections(frame, now), size.width, size.height)
     live.update(Group(*(as_text(line) for line in lines)), refresh=True)
 
