@@ -125,7 +125,7 @@ class _Arguments:
         rest = iter(words)
         for word in rest:
             if word == "--":
-                # Before the name of a command, it ends only the options of the group.
+                # After a whole command, as in `koncli exec --`, the rest is plain. In `koncli -- exec`, it is not.
                 if len(self.plain) > 1 or _WITHOUT_VERB.intersection(self.plain):
                     break
             elif word.startswith("--"):
@@ -233,6 +233,7 @@ def _acquire(
     *,
     is_unconditional: bool,
 ) -> PodStep:
+    """Return the step that acquires objects such as `semaphore/db=2` at once, with the call's timeout."""
     return PodStep(
         "acquire", _amounts(texts, namespace), PROGRAM, is_unconditional, arguments.timeout_ms(default_timeout_ms)
     )
@@ -276,7 +277,8 @@ def _steps_of_verb(
     elif verb in _OPENING_VERBS:
         yield PodStep("open", {ref: 0}, name, is_unconditional)
     elif verb in _STEP_OF_VERB:
-        # A call for a limited time or for one slot neither stops all grants for good, nor ends such a pause.
+        # A call for a limited time or for one slot neither stops all grants for good, nor ends such a pause. So it
+        # becomes a `delay`, which the search for pauses that are never resumed ignores.
         is_partial = arguments.get("--for") or arguments.get("--slot")
         yield PodStep("delay" if is_partial else _STEP_OF_VERB[verb], {ref: 0}, name, is_unconditional)
     elif verb in _ACQUIRING_VERBS and ref.kind in LEASED:

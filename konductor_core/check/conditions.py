@@ -98,7 +98,7 @@ def doubtful(search: Search) -> None:
         if wanted.ref in search.explained or (wanted.waiter, wanted.ref) in pipeline.selections.cron_jobs:
             continue
         if wanted.waiter.kind != Kind.GATE and kind_doubt(wanted.condition):
-            continue  # the webhook's review has the remedy
+            continue  # the webhook's review already warns of this condition's kind, with the remedy
         if why := _outside_help_needed(pipeline, wanted, used):
             pipeline.warn(
                 wanted.document, wanted.anchors[-1], [f"{wanted.waiter.id} waits for {wanted.name}, but {why}"]
@@ -112,7 +112,7 @@ def contradictory(search: Search) -> None:
     """Warn of two conditions of one pod or gate that cannot be met at the same time."""
     earlier: dict[tuple[int, ObjectRef], list[Condition]] = defaultdict(list)
     for wanted in _conditions(search.pipeline):
-        # The waiter's name would not do: two hooks may share a name, as do the templates of a custom resource.
+        # Tell waiters apart by document, not by name: two hooks may share a name, as do a custom resource's templates.
         others = earlier[id(wanted.document), wanted.ref]
         for other in others:
             if exclude_each_other(other, wanted.condition):
@@ -127,7 +127,7 @@ def contradictory(search: Search) -> None:
 
 
 def _conditions(pipeline: Pipeline) -> Iterator[_PlacedCondition]:
-    """Yield the conditions of all gates and of all `wait-for`. The keys of a gate would only repeat the gate's."""
+    """Yield the conditions of all gates and of all `wait-for`. Skip a gate's keys, which repeat its conditions."""
     for gate, spec in pipeline.objects.items():
         if not isinstance(spec, GateSpec) or gate.key:
             continue

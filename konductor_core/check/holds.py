@@ -86,7 +86,8 @@ def held_across_waits(search: Search) -> Iterator[Finding]:
         first_member = next(iter(members))
         held = {ref: permits for _, step in members.values() for ref, permits in step.objects.items()}
 
-        # Spend a trial only if the barrier can open at all, and an arrival depends on another user of the locks.
+        # The number of trials is limited. So make one only if the barrier can open at all, and an arrival depends on a
+        # user of the locks that is no member.
         arriving = {index for index, _ in pipeline.sources.get(barrier, ())}
         outsiders = (index for ref in held for index in acquirers[ref] if index not in members)
         needs_outsider = any(

@@ -1,7 +1,8 @@
 """Answers which waits never end: those for missing objects, for too few arrivals, and in a circle.
 
 A *latch* is an object that opens: a barrier, gate, wait group or Once. A *step* is one thing that a pod does with an
-object. A search adds the objects that it reports to `search.explained`, and later searches leave them out.
+object. A search adds the objects that it reports to `search.explained`, and later searches leave them out. A *key* is
+one of the independent copies of a keyed object. An *opaque* program has unknown steps, and so may use any object.
 
 - Missing objects: each name in a step or a gate is looked up in the manifests.
 - Too few arrivals: they are counted as if no pod ever had to wait. A barrier with `expected: 3`, where only a Job with
@@ -131,7 +132,10 @@ def _is_missing(pipeline: Pipeline, ref: ObjectRef, known: set[ObjectRef], names
 
 
 def _describe_undefined(ref: ObjectRef, home: str, known: set[ObjectRef], generated: set[ObjectRef]) -> str:
-    """Return the end of a finding about a missing object: its name as seen from namespace `home`, and a remedy."""
+    """Return the end of a finding about a missing object: `mutex/x, which no manifest defines: add its manifest`.
+
+    Names are given as seen from the namespace `home`. `generated` has the workloads with only a `generateName`.
+    """
     if ref._replace(name=f"{ref.name}-") in generated:
         return f"{ref.relative_to(home)}, but {generated_name(ref)}"
     if advice := kind_advice(ref):
@@ -185,7 +189,7 @@ def too_few_arrivals(search: Search) -> Iterator[Finding]:
         brought = f"{count} can arrive: {names}" if count else "none of these manifests arrives there"
         may_get_unseen_arrivals = not count and bool(pipeline.opaque)
         certain = ref in awaited and not may_get_unseen_arrivals
-        wrong_key = _unused_key(pipeline, ref, certain=certain) if ref.key and not count else None
+        wrong_key = _wait_for_wrong_key(pipeline, ref, certain=certain) if ref.key and not count else None
         if wrong_key:
             yield wrong_key
             continue
@@ -197,8 +201,11 @@ def too_few_arrivals(search: Search) -> Iterator[Finding]:
         )
 
 
-def _unused_key(pipeline: Pipeline, ref: ObjectRef, *, certain: bool) -> Finding | None:
-    """Return a finding at the first wait for a key, if all arrivals are at other keys: the barrier is not at fault."""
+def _wait_for_wrong_key(pipeline: Pipeline, ref: ObjectRef, *, certain: bool) -> Finding | None:
+    """Return a finding at the first wait for a key, if all arrivals are at other keys of its barrier. Else None.
+
+    If a pod waits for `barrier/b/eu`, and all arrive at `barrier/b/us`, the mistake is in the key, not in `expected`.
+    """
     used_keys = sorted(key.id for key, sources in pipeline.sources.items() if sources and key.parent == ref.parent)
     if not used_keys or ref.id in used_keys:
         return None
@@ -251,7 +258,10 @@ def cycles(search: Search) -> Iterator[Finding]:
 
 
 def _namespace_limit_remedy(pipeline: Pipeline, workload: Workload, step_index: int) -> str:
-    """Return the end of a finding if a `maxPerNamespace` keeps some of the pods from getting to a step. Else ""."""
+    """Return `and holds semaphore/s, which has 2 for each namespace: raise maxPerNamespace`, to end a finding.
+
+    Return "" unless such a limit keeps some of the pods from getting to the step.
+    """
     for step in workload.steps[:step_index]:
         for ref, permits in step.acquired.items():
             limit = cap(pipeline, ref)

@@ -131,8 +131,8 @@ def _deleting_setting(job: Workload, deployer: Deployer) -> str:
 
 def _warn_of_deletion(pipeline: Pipeline, waiter: Workload, job: Workload) -> None:
     """Warn of a Job that is deleted, unless its remembered success counts for all later pods of the waiter."""
-    setting = _deleting_setting(job, ARGO_CD)  # which also follows the policy of Helm
-    has_revisions = waiter.ref.kind in WITH_REVISIONS
+    setting = _deleting_setting(job, ARGO_CD)  # Argo CD follows Helm's delete policy too, so this covers both tools
+    has_revisions = waiter.ref.kind in WITH_REVISIONS  # a success is remembered for each version of the pod template
     is_task = waiter.ref.kind in {"Job", "Pod"}
     is_waiting_by_then = is_task and not waiter.document.spec.get("suspend")
     if not setting or is_waiting_by_then:
@@ -165,7 +165,7 @@ def _in_next_release(deployer: Deployer, wait: JobWait) -> Iterator[str]:
                     f"{waits}, a hook that {deployer.name} does not create during {deployer.update}, so the pods of "
                     f"the next run wait for ever: take it out of {Annotation.WAIT_FOR} before then"
                 )
-        # A hook that comes first has been replaced by the time the new pods look at it.
+        # Warn only of a hook that comes after the waiter. An earlier one is replaced before the new pods look at it.
         elif phase and phase.hook and phase.rank > waiter_phase.rank and _is_kept_under_its_name(deployer, wait, job):
             yield (
                 f"{waits}, a {phase.hook} hook that {deployer.name} keeps, so new pods start on the last release's "
@@ -186,7 +186,8 @@ def _warn_of_reinstall(pipeline: Pipeline, wait: JobWait) -> None:
     """
     waiter = wait.waiter
     waiter_phase = HELM.phase(waiter.document, "install")
-    # A hook that waits for a later hook hangs, and has a warning for that. A CronJob has no pod until its next time.
+    # Skip a hook: if it waits for a later hook, it hangs, and gets another warning. Skip a CronJob: it has no pod until
+    # its next scheduled time.
     if waiter_phase is None or waiter_phase.hook or waiter.ref.kind == "CronJob":
         return
     for job in wait.jobs:

@@ -10,6 +10,10 @@ it reports to `search.explained`, and later searches leave them out. There are t
 - Look for a cycle in the order of acquires. One pod takes `mutex/x` and then `mutex/y`, and another does the reverse.
 
 The module also finds waits that `activeDeadlineSeconds` cuts short.
+
+A lock's `capacity` is the number of permits that can be held at once, its `cap` is its `maxPerNamespace`, and its
+`share` is what one namespace can hold. A workload's `ready` is the number of steps that a pod must do: those before its
+app starts if it is endless, else all. Its `needed` is the number of ready pods with which it is available.
 """
 
 from __future__ import annotations
@@ -76,7 +80,7 @@ def never_resumed(search: Search) -> Iterator[Finding]:
     acquired = {ref for workload in workloads for _, _, ref, _ in _acquires(workload)}
     acquired |= {ref.parent for ref in acquired}  # a pause of a keyed object stops all its keys
     for workload, step in steps:
-        if step.ref in acquired and step.ref not in resumed:
+        if step.ref in acquired and step.ref not in resumed:  # so this step is a pause
             text = f"{workload.ref.id} pauses {workload.name_of(step.ref)}, and no pod resumes it: add --for"
             yield finding(workload.document, ("pause",), text, certain=False)
 
@@ -361,7 +365,7 @@ def cut_short(search: Search) -> Iterator[Finding]:
             for step in workload.steps[: workload.ready]
             if step.blocks and step.is_unconditional and step.timeout_ms
         ]
-        # A pod's deadline does not run during `wait-for`, and that timeout ends few waits.
+        # Leave out `wait-for`: a pod's deadline does not run during it, and its timeout ends only a CronJob's pod.
         waits = [step for step in waits if not step.condition]
         total = sum(step.timeout_ms or 0 for step in waits)
         if workload.deadline_ms is not None and total > workload.deadline_ms:

@@ -63,7 +63,8 @@ def _stuck(search: Search, deployer: Deployer, operation: str) -> Iterator[tuple
             if late != named.parent:
                 text += f", which needs {waiter.name_of(late)}"
             text += f", {_reason(deployer, operation, waiter, late, phases.get(late))}"
-            # The waiters of one phase have one remedy, whether they name the late resource or need it indirectly.
+            # Warnings with an equal `cause` are printed once. The waiters of one phase share one, because the remedy is
+            # the same whether they name the late resource or need it indirectly.
             waiter_phase = deployer.phase(waiter.document, operation)
             cause = late, waiter_phase.hook if waiter_phase else None
             yield index, CheckWarning(waiter.document, step.anchors_for(named)[0], text, cause=cause)
@@ -99,7 +100,8 @@ def _waiters_by_absent(pipeline: Pipeline, deployer: Deployer, operation: str) -
     waiters_by_absent: dict[frozenset[ObjectRef], list[int]] = defaultdict(list)
     for (phase, relies_on_release), waiters in groups.items():
         later = {ref for ref, other in phases.items() if phase.blocks and other.rank > phase.rank}
-        # An earlier release has left its resources. Its hooks count only for a hook that no installation runs.
+        # Ordinary resources that an earlier operation has created exist already. Its hooks are assumed to exist only
+        # for a waiter that no installation runs, such as a `pre-upgrade` hook.
         later -= {ref for ref, other in earlier_phases.items() if relies_on_release or not other.hook}
         deleted = _deleted(pipeline, deployer) - phases.keys() if phase.follows_deletion else set()
         if absent := (never_created | later | deleted) - created_by_commands:
@@ -159,6 +161,7 @@ def _reason(
             creator, remedy = f"{creator} with --wait", f"leave out --wait, or {remedy}"
         return f"which is a {late_phase.hook} hook, so {creator} may create it {after}: {remedy}"
     remedy = f"take the hook annotation off {waiter_id}"
-    if late.kind in {*Kind, "Job"}:  # a server that is a hook would no longer be upgraded or deleted
+    # Do not suggest making a hook of anything else, such as a Deployment: it would no longer be upgraded or deleted.
+    if late.kind in {*Kind, "Job"}:
         remedy += f", or make {name} a {waiter_phase.hook} hook with a lower {deployer.level}"
     return f"which {deployer.name} creates {after}, because that is a {waiter_phase.hook} hook: {remedy}"

@@ -1,7 +1,9 @@
 """Answers how far each workload can get: how many of its steps its pods can do, and which latches can open.
 
 A *step* is one thing that a pod does with an object, such as a wait, an acquire or an arrival. A *latch* is an object
-that opens: a barrier, gate, wait group or Once. Workloads are identified by their index in `Pipeline.workloads`.
+that opens: a barrier, gate, wait group or Once. Workloads are identified by their index in `Pipeline.workloads`. An
+*endless* workload, such as a Deployment, has pods that never end. A workload's `ready` is the number of steps that a
+pod must do: those before its app starts if it is endless, else all. An *opaque* program has unknown steps.
 
 The method is a fixed point. Each workload does steps until one would block. Each latch opens if the steps so far allow
 it, and the workloads that wait for it go on. This repeats until nothing changes. Steps are only ever added, so the
@@ -211,7 +213,9 @@ class Reach:
             return step.ref in self.assumptions.opened or self._is_met(step.condition, step.ref)
         if step.verb == "wait":
             return step.ref in self.opened
-        if step.verb == "arrive" and not step.on:  # the pod waits for a missing object, and then fails
+        # Without `on`, the pod arrives by itself, rather than the controller at the pod's end. If the object is
+        # missing, the pod waits for it, and then fails.
+        if step.verb == "arrive" and not step.on:
             return self._exists(step.ref) or step.ref in self.opened
         if step.verb == "acquire":
             return all(
@@ -255,7 +259,7 @@ class Reach:
             if workload.renewed and workload.steps[done].timeout_ms is not None and not self.assumptions.certain:
                 count = COUNT_MAX  # pods that time out are replaced, and the new ones arrive, too
         if self.assumptions.certain and workload.pods == COUNT_MAX:
-            count = min(count, 1)  # their number is unknown
+            count = min(count, 1)  # the number of pods is unknown, as for a DaemonSet, so rely on one at most
         if limit := self.assumptions.passing.get(index):
             limited_step, most_pods = limit
             if step_index >= limited_step:
@@ -289,7 +293,7 @@ class Reach:
             count = self.pods(index, step_index)
             if not count and step.on == "completion" and self._can_fail(index) and not self.assumptions.certain:
                 count = COUNT_MAX  # with `arrive-on: completion`, a failure arrives too
-            if count and step.arrival == "*":  # only the pods know their IDs
+            if count and step.arrival == "*":  # only the pods know their arrival IDs, so any number may be distinct
                 count = 0 if self.assumptions.certain else COUNT_MAX
             if count and step.arrival not in {"", "*"}:
                 given_ids.add(step.arrival)
@@ -366,7 +370,8 @@ class Reach:
             return state == FINISHED and self.is_up(index)
         if state in {FINISHED, "Failed"} and workload.deadline_ms is not None:
             return True
-        return self.done[index] >= len(workload.conditions)  # the conditions of `wait-for` are the first steps
+        # The conditions of `wait-for` are the first steps, so this tells whether the pod gets past all of them.
+        return self.done[index] >= len(workload.conditions)
 
     def _has_ready_pods(self, condition: Condition, ref: ObjectRef) -> bool:
         """Return whether a workload or Service can have as many ready or succeeded pods as a condition asks for."""

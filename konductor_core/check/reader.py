@@ -152,6 +152,7 @@ def _add(pipeline: Pipeline, document: Document, namespace: str) -> None:
 
 
 def _workload(pipeline: Pipeline, ref: ObjectRef, document: Document, pod_template: PodTemplate) -> Workload:
+    """Return the workload of one pod template, with the steps of its annotations and commands in their order."""
     template, maker = pod_template.body, pod_template.maker
     spec = mapping_in(template, "spec")
     requested = _parse_annotations(pipeline, ref, document, pod_template)
@@ -161,10 +162,11 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, document: Document, pod_templa
         plan, ref.namespace, lambda init: _commands(pipeline, [init], ref.namespace, are_init=True)
     )
     in_app = _commands(pipeline, items_in(spec, "containers"), ref.namespace)
-    if len(items_in(spec, "containers")) > 1:  # they run side by side: no wait keeps another from arriving
+    # Containers run side by side, so a wait in one does not delay an arrival in another. Put the blocking steps last.
+    if len(items_in(spec, "containers")) > 1:
         in_app.sort(key=lambda step: step.blocks)
     if requested.releases_when_ready:
-        # An app that waits for others may become ready only after that wait.
+        # If the app itself waits or acquires, it may become ready only after that. Then this early release is not sure.
         before_app.append(release(requested, ref.namespace, is_unconditional=not any(step.blocks for step in in_app)))
     if requested.api:  # the app can use any object through the sidecar's API
         pipeline.note_opaque()
@@ -199,7 +201,7 @@ def _parse_annotations(
     metadata = mapping_in(template.body, "metadata")
     labels, annotations = mapping_in(metadata, "labels"), mapping_in(metadata, "annotations")
     names = dict.fromkeys(JOB_NAME_LABELS, ref.name)
-    if "$(" in str(annotations.get(Annotation.ARRIVAL_ID)):  # it may differ from pod to pod
+    if "$(" in str(annotations.get(Annotation.ARRIVAL_ID)):  # it may differ from pod to pod; `*` stands for that
         annotations = {**annotations, Annotation.ARRIVAL_ID: "*"}
     wait_for = str(annotations.get(Annotation.WAIT_FOR, ""))
     try:
@@ -210,7 +212,7 @@ def _parse_annotations(
         pipeline.note_opaque(*map(str, annotations.values()))
         if wait_for:
             pipeline.has_unread_conditions = True
-        # If the pods lack the value too, the webhook's review reports that.
+        # Warn only if the pods will have the values. If they lack one too, the webhook's review reports that.
         if wait_for and not missing_values(labels, annotations, ref.kind, template.maker):
             text = f"cannot judge what {ref.id} waits for: only its pods have the values of its variables"
             pipeline.warn(document, Annotation.WAIT_FOR, [text])
@@ -229,7 +231,7 @@ def _commands(
     for container in containers:
         words = [str(word) for field in ("command", "args") for word in list_in(container, field)]
         if are_init and is_sidecar(container):
-            # A native sidecar runs beside the app, so the app does not wait for its releases.
+            # A native sidecar runs beside the app, so its releases need not come before the app starts. Leave them out.
             steps += [step for step in steps_of(words, namespace, is_unconditional=False) if step.verb != "release"]
         else:
             steps += steps_of(words, namespace)

@@ -99,8 +99,9 @@ def planned(
         objects = {reference_of(condition, namespace): 0}
         timeout_ms = requested.conditions_timeout_ms
         steps.append(PodStep("wait", objects, Annotation.WAIT_FOR, timeout_ms=timeout_ms, condition=condition))
-    # The controller's request for a pod behind its scheduling gate is a step only if it is bound to the pod. A parked
-    # request may lose its permits to others, so then only the acquire of the init container is sure.
+    # The controller may acquire for a pod that is behind its scheduling gate. That is a step only if the lease is
+    # *bound* to the pod, which then needs no sidecar. A *parked* lease waits for the pod's init container to take it
+    # over, and may be lost to others before that, so then only the acquire of the init container is sure.
     controller_acquire = [LeaseStep.ACQUIRE] if plan.custody is Custody.BOUND else []
     for step in (*plan.scheduling_gate.waits, *controller_acquire, *plan.init):
         if isinstance(step, AwaitedLatch):

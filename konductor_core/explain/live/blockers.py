@@ -9,7 +9,13 @@ the roots. For example, `report` waits for a mutex whose holder `load` waits at 
 A *hold* is a lock that belongs to a whole Job or pipeline run, whose Jobs are its *steps*. A *guest* namespace uses the
 locks of a *host*. A *latch* is an object that opens, such as a barrier, and a *participant* is a Job, index or pod that
 it counts. *Superseded* work was skipped or cancelled because of a mutex's `onConflict`. An *obstacle* keeps a pod from
-being created or started. A *key* is one of the independent copies of a keyed object.
+being created or started. A *key* is one of the independent copies of a keyed object, and is *unused* until its first
+use creates it.
+
+A *lease* is any granted lock or permit, and a `Held` record describes one. *Work* is a Job, an index of a Job, or a
+pod. The *actor* of a wait or lease is its pod, if that is known, and its `root`, which is no `Root`, is the holder of
+the `koncli exec` inside which it runs. A pod's *origin* is the controller's record of it. A condition of `wait-for` has
+the *outlook* `pending` if its object may yet meet it, and `absent` or `failed` if someone must create or replace that.
 """
 
 from __future__ import annotations
@@ -163,7 +169,7 @@ class Blockers:
         webhook_refusals = [obstacle for obstacle in home.obstacles.values() if obstacle.webhook]
         self._expired = ExpiredWaits(home)
         expired = [victim for victim in self._expired.victims.values() if not self._expired.is_past(victim)]
-        crashed = [Closed(ref) for ref in home.crashed_runners]
+        crashed = [Closed(ref) for ref in home.crashed_runners]  # each Once whose last runner cannot start again
         self.add([*home.waits(), *waits_in_hosts, *failed, *holds, *broken, *crashed, *webhook_refusals, *expired])
 
     def _index(self, graph: WaitGraph) -> None:
@@ -202,7 +208,8 @@ class Blockers:
                 added.append(node)
                 self._link(node, dict.fromkeys(self._needs_of(node)))
                 todo += self.needs[node]
-                if isinstance(node, Closed):  # a past failure counts only if something leads to it
+                # The pods of a failed run that a later run has outdated are added only if a search reaches its object.
+                if isinstance(node, Closed):
                     todo += [work for work in self._past_victims if work.ref == node.ref]
         for node in added:
             if isinstance(node, Closed):
@@ -232,10 +239,12 @@ class Blockers:
             self._link(lock, [root])
 
     def _is_unused_key(self, root: Root) -> bool:
+        """Return whether a root is only that nothing has used a key yet."""
         closed = self.evidence[root][0]
         return isinstance(closed, Closed) and self.graphs[closed.ref.namespace].is_unused_key(closed.ref)
 
     def _link(self, node: Node, needed: Iterable[Node]) -> None:
+        """Add edges from a node to the nodes that it needs, to both `needs` and `blocks`."""
         self.needs.setdefault(node, []).extend(needed)
         for other in needed:
             self.blocks[other].append(node)
@@ -307,6 +316,7 @@ class Blockers:
         if wait.condition:
             return self._of_unmet(wait.ref, wait.condition)
         graph = self.graphs[wait.ref.namespace]
+        # One request may ask for several objects. A part `is_passed` if the cap of its namespace keeps it back.
         parts = [part for part in graph.together(wait) if _is_blocked(graph, part)] or [wait]
         return [Closed(part.ref, part.namespace if graph.is_passed(part) else None) for part in parts]
 
@@ -314,9 +324,10 @@ class Blockers:
         """Return what keeps a condition of `wait-for` from being met. If nothing more is known, that is the root."""
         graph = self.graphs[target.namespace]
         check = condition.check
+        # `PENDING_STATES` are those such as Open or Unlocked, which an object reaches when it stops being closed.
         if target in graph.statuses and check.state in PENDING_STATES and self._is_closed(target):
             return [Closed(target)]
-        if refused := graph.refused_for(target):
+        if refused := graph.refused_for(target):  # a workload that the target needs cannot create its pods
             return [self._obstacle_root(graph.namespace, obstacle) for obstacle in refused]
         for work in condition.jobs or (target.name,):
             if target.kind == "Job" and condition.outlook == "failed" and (reports := graph.failures_of(work)):
@@ -361,7 +372,8 @@ class Blockers:
             awaited = [target for target in awaited if not is_superseded(self.status(target))]
             interrupted_hold = self.graphs[ref.namespace].interruption_of(failure)
             if interrupted_hold and interrupted_hold.state != "waiting":
-                # A busy lock is not the cause then: a free lock would have refused the pod, too.
+                # The pod's hold had lost its lock, so the pod would have failed even if the lock had been free.
+                # Therefore drop the locks, and keep only latches as possible causes.
                 awaited = [target for target in awaited if Kind(target.kind).opens]
         if awaited:
             return [Closed(target) for target in awaited]
@@ -580,7 +592,8 @@ class Blockers:
             yield from blockers
             if not blockers:
                 yield self._root_at("running", closed, participant.shown)
-                # Another pod of its Job may have arrived at its start, and keep this one's place on the node.
+                # Also report the first obstacle of the Job's other pods. Such a pod may have arrived when it started,
+                # and now take up the place on the node that this participant needs.
                 workload = status.namespace, graph.origins.of(participant.shown).name
                 yield from (self._obstacle_root(*sibling) for sibling in self._obstacles.get(workload, ())[:1])
 
@@ -651,6 +664,7 @@ def _root_type(condition: Unmet) -> RootType:
 
 
 def _root_type_without_work(status: BarrierStatus | WaitGroupStatus) -> RootType:
+    """Return the type of root for a barrier or wait group at which no participant explains the wait."""
     return "stopped" if status.phase == "Failed" else "unknown"
 
 

@@ -7,6 +7,10 @@ and its remedies are to read the log of `extract` and to run that Job again.
 
 `koncli explain`, `koncli top`, the web UI and the Events of long waits all show these causes. *Superseded* work was
 skipped or cancelled because of a mutex's `onConflict`. A *host* is a namespace that shares its locks with this one.
+
+A root's *evidence* is what `blockers` has found out about it, such as a failure or a lease. A wait's *actor* is its
+pod, if that is known. A pod's *origin* is the controller's record of it, and the origin's `group` is the name of its
+CronJob, or else of its workload. A *hold* is a lock that belongs to a whole Job or pipeline run.
 """
 
 from __future__ import annotations
@@ -204,7 +208,7 @@ class Diagnosis:
         since_ms = min((wait.since_ms for wait in waits), default=0)
         failed = [work.failure for work in blocks[root] if isinstance(work, FailedWork) and work.failure]
         failed_ms = min((failure.at_ms for failure in failed), default=0)
-        # Superseded work comes last, so that no number of losers displaces a cause.
+        # Superseded work comes last. Otherwise, many skipped Jobs could push the other causes beyond `CAUSES_MOST`.
         return root.type == "superseded", _TYPES_WORST_FIRST.index(root.type), since_ms, failed_ms
 
     def _cause(self, root: Root) -> Cause:
@@ -213,7 +217,8 @@ class Diagnosis:
         home = self._graph.namespace
         graph = blockers.graphs.get(root.namespace, self._graph)
         evidence: list[Any] = [*dict.fromkeys(blockers.evidence[root])]
-        evidence.sort(key=_is_refusal)  # the first evidence decides the text and the remedies
+        # The first evidence decides the text and the remedies, so put the failures that say least at the end.
+        evidence.sort(key=_has_failed_in_own_container)
 
         # Walk back from the root to everything that it blocks.
         behind = distances([root], blockers.blocks)
@@ -321,7 +326,7 @@ def _first_deadline_ms(statuses: Iterable[Status]) -> int | None:
     return min((at_ms for at_ms in deadlines_ms if at_ms), default=None)
 
 
-def _is_refusal(evidence: object) -> bool:
+def _has_failed_in_own_container(evidence: object) -> bool:
     """Return whether a pod has failed in one of Konductor's containers. Any other failure of its Job says more."""
     return isinstance(evidence, FailedWork) and bool(evidence.failure and is_own_container(evidence.failure.container))
 
@@ -371,7 +376,7 @@ def _describe_holders(graph: WaitGraph, lock: Closed, leases: list[Any]) -> str:
 
 
 def _describe_object(graph: WaitGraph, root: Root, first: Closed, others: list[Any]) -> str:
-    """Return the sentence of a cause that is the state of an object.
+    """Describe a cause that is the state of an object: `load has not finished, so barrier/b is not open yet`.
 
     `others` is the rest of the evidence: the names of participants for `running`, and the leases for `held`.
     """
@@ -390,7 +395,7 @@ def _describe_object(graph: WaitGraph, root: Root, first: Closed, others: list[A
         absent = [participant.shown for participant in barrier.missing if participant.id not in victims]
         if barrier.phase == "Failed" and victims and absent:
             return f"{ref.id} has failed: {barrier.reason}; still missing: {sentences.named(absent)}"
-    if root.type == "unknown" and ref in graph.statuses:  # the deadline has a line of its own
+    if root.type == "unknown" and ref in graph.statuses:  # without the deadline, which `Cause.blocked` shows
         return sentences.headline(graph, ref, ref.id, with_deadline=False) + sentences.lacking(graph.statuses[ref])
     is_of_all_keys = root.name == ref.parent.id  # a pause may apply to all keys of a keyed object
     return sentences.headline(graph, ref, root.name if is_of_all_keys else ref.id, with_deadline=True)

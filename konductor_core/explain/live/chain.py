@@ -8,7 +8,8 @@ arrivals, and on to their own waits. Each holder and object is followed once, so
         load has waited for barrier/extracted for 4m: 1 of 2 have arrived
 
 A *hold* is a lock that belongs to a whole Job or pipeline run. An *obstacle* keeps a pod from being created or started.
-A *cap* is a semaphore's `maxPerNamespace`.
+A *cap* is a semaphore's `maxPerNamespace`. A *lease* is any granted lock or permit, and its *actor* is the pod that
+holds it, if that is known. The *steps* of a hold are the Jobs or pods of its run.
 """
 
 from __future__ import annotations
@@ -74,6 +75,7 @@ class Chain:
         """What was described already: names, objects, obstacles, conditions, and tuples for a part of an object."""
 
     def _add(self, depth: int, kind: LinkType, text: str, **about: Any) -> None:  # noqa: ANN401 - of a Link
+        """Append a link. At `LINKS_MOST`, append one note that the chain is longer, and then nothing more."""
         if len(self.links) < LINKS_MOST:
             self.links.append(Link(depth=depth, type=kind, text=text, **about))
         elif len(self.links) == LINKS_MOST:
@@ -141,7 +143,8 @@ class Chain:
             depth += 1
         for part in parts:
             is_reason_known = part.place is None and part.ref == described
-            if part.condition and not self._first_visit(part.condition):  # all replicas of an app have the same reason
+            # All replicas of an app wait for the same condition, so give its state only for the first.
+            if part.condition and not self._first_visit(part.condition):
                 is_reason_known = True
             text = sentences.waiting(self._graph, part, with_reason=not is_reason_known)
             self._add(depth, "wait", text, holder=part.holder, object=part.ref.id, since_ms=part.since_ms)
@@ -154,7 +157,7 @@ class Chain:
     def _waiter_ahead(self, wait: Wait, depth: int) -> None:
         """Name the waiter at the head of the queue, if it blocks this one."""
         for first in self._graph.ahead_of(wait):
-            # A wait at the cap of its namespace would not end without the waiters of other namespaces either.
+            # If its namespace's cap keeps this wait back, skip the waiters of other namespaces: they are not the cause.
             if wait.place and (first.namespace == wait.namespace or not self._graph.is_passed(wait)):
                 text = sentences.ahead(self._graph, first, wait.place.priority)
                 self._add(depth, "ahead", text, holder=first.holder, object=first.ref.id, since_ms=first.since_ms)

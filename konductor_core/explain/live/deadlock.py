@@ -14,6 +14,9 @@ A deadlock of leases and places in queues is *certain*. It is only *likely* if i
 - A waiter is the arrival that a barrier misses, or the wait group's member of the same name.
 - A *hold*, which is a lock that a pipeline keeps until a barrier opens, counts as a waiter at that barrier.
 - Nothing but the waiting pods could free a ResourceQuota or a node.
+
+A *lease* is any granted lock or permit. A *latch* is an object that opens, such as a barrier or a gate. A *cap* is a
+semaphore's `maxPerNamespace`.
 """
 
 from __future__ import annotations
@@ -256,6 +259,8 @@ class Reduction:
                 kept -= own_permits
                 kept_by_namespace[wait.namespace] -= own_permits
             elif not lets_pass(status, wait.since_ms):
+                # This waiter stays deadlocked, and blocks all that queue behind it. If its cap keeps it back, it blocks
+                # only the waiters of its own namespace.
                 if not self.graph.is_passed(wait):
                     return
                 stopped_namespaces.add(wait.namespace)
@@ -286,9 +291,11 @@ class Reduction:
         return holders
 
     def _blocks(self, wait: Wait, actor: str) -> bool:
+        """Return whether an actor is deadlocked, and is not the one that waits."""
         return actor in self._deadlocked and actor != self.actor(wait)
 
     def _blocking_holders(self, wait: Wait, ref: ObjectRef) -> list[Step]:
+        """Return a step for each lease of `ref` that another, deadlocked actor holds."""
         return [
             Step(wait, self.actor(held), "holds", ref, held)
             for held in self.graph.held[ref]
@@ -324,7 +331,7 @@ class Reduction:
         if cache_key not in self._missing_cache:
             if isinstance(status, BarrierStatus) and status.phase == "Waiting" and wait not in self._hold_waits:
                 self._missing_cache[cache_key] = self._missing_arrivals(status, wait.ref)
-            else:  # others queue behind a hold as a matter of course, so only known participants count
+            else:  # count only known participants: it is normal for unrelated pods to queue behind a hold
                 self._missing_cache[cache_key] = self.graph.waits_of_outstanding(status)
         for other in self._missing_cache[cache_key]:
             if self._blocks(wait, self.actor(other)):

@@ -6,7 +6,8 @@ there is one, and the root causes. For a name that neither holds nor waits, it r
 arrival at a barrier or a failed wait.
 
 A *hold* is a lock that belongs to a whole Job or pipeline run. A *key* is one of the independent copies of a keyed
-object.
+object. A pod's *origin* is the controller's record of it, with its Job and its result. An *obstacle* keeps a pod from
+being created or started. A name's *parts* are the barriers and wait groups that count it.
 """
 
 from __future__ import annotations
@@ -194,7 +195,7 @@ def explain(snapshot: NamespaceSnapshot, what: str) -> Explanation:
     graph = WaitGraph(snapshot)
     owners = {owner for pod in graph.origins.pods for owner in graph.origins.owners(pod)}
     if what in graph.names() and what not in owners:
-        return explain_in(graph, what)
+        return explain_in(graph, what)  # the exact name of a holder or pod wins, even if it reads like `job/load`
     what = _known_id(graph, what, owners)
     name = bare_name(what)
     is_only_awaited = _named_by_condition(graph, what) and name not in graph.names()
@@ -321,7 +322,7 @@ class _Subject:
             self.failed += (held for held in graph.held_by(holder) if held.lease.hold)
             self._note_failed_runs(holder)
         self.failed += (FailedWork(at, failure.shown, failure) for at, failure in graph.failures_of(what))
-        for once, pod in graph.crashed_runners.items():
+        for once, pod in graph.crashed_runners.items():  # the pod failed while it ran the Once, and cannot start again
             if graph.origins.is_called(pod, what):
                 self.failed.append(Closed(once))
         refused = [obstacle for obstacle in graph.obstacles.values() if obstacle.is_workload and what in obstacle.names]
@@ -358,7 +359,11 @@ class _Subject:
                 self.failed += leases
 
     def _note_former_conditions(self, what: str) -> None:
-        """Note a `wait-for` that keeps no pod waiting. Only Kubernetes knows whether the pod has started or failed."""
+        """Note the `wait-for` of a pod that waits no more, and any awaited Job whose failure may have ended that wait.
+
+        Unless the pod is recorded as having failed in its wait, only Kubernetes knows what happened, so the note points
+        there.
+        """
         graph = self.graph
         pods = [pod for pod in graph.awaits if graph.origins.is_called(pod, what)]
         if pods:
@@ -407,7 +412,7 @@ class _Subject:
             self.chain.note(idle(job), what)
         if not (parts or unable_to_start):
             self._note_former_conditions(what)
-        # The commands for a guest's Job would need its own namespace.
+        # A guest's failed Job is not noted, because the suggested commands would name the wrong namespace.
         guest, _ = split_guest(what)
         if not (parts or unable_to_start or failed_waits or self.chain.links or guest):
             self._note_failed_job(what, f"job/{what}")

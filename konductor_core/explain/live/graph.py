@@ -9,6 +9,10 @@ A *guest* namespace uses the locks of a *host*, where its pod `load` is called `
 index or pod that a barrier or wait group counts. A pod's *origin* is what the controller has recorded about it, such as
 its Job. *Superseded* work was skipped or cancelled because of a mutex's `onConflict`. A *key* is one of the independent
 copies of a keyed object, and a *cap* is a semaphore's `maxPerNamespace`.
+
+A wait or lease has three names. Its `holder` is the name under which it was asked for. Its `root` is the holder of the
+`koncli exec` inside which it runs, or else the holder. Its `actor` is its pod, if that is known, or else the root. An
+*obstacle* keeps a pod from being created or started. A *shortage* is the lack of a node or quota for a hold's next pod.
 """
 
 from __future__ import annotations
@@ -134,7 +138,7 @@ class WaitGraph:
 
     def _shortages_of_idle_holds(self, shortages: Sequence[Shortage]) -> dict[str, Shortage]:
         """Return the first shortage of each hold that has a lease, and no member with a node."""
-        # With `wait-mode: schedule`, a pod is a member before it has a node.
+        # With `wait-mode: schedule`, a pod joins the lease before it has a node. Such a member does no work yet.
         unscheduled = {(shortage.holder, shortage.name) for shortage in shortages}
         by_holder: dict[str, Shortage] = {}
         for shortage in shortages:
@@ -247,6 +251,7 @@ class WaitGraph:
         return records
 
     def _add_status(self, ref: ObjectRef, status: Status) -> None:
+        """Record the leases, waits and cap that one object's status lists."""
         if isinstance(status, PermitStatus):
             self.held[ref] = [
                 Held(ref, lease, any(user.uid in self._unknown_pods for user in lease.users))
@@ -278,7 +283,8 @@ class WaitGraph:
     def _add_awaited(self, awaited: WaitNotes) -> None:
         """Add the waits that no status lists: those for objects that do not exist, and those of `wait-for`."""
         for ref, queue in awaited.waiters.items():
-            if ref not in self.statuses:  # else it was created or deleted between two reads
+            # An object that was created or deleted between two reads is in both. Its status counts then.
+            if ref not in self.statuses:
                 self._add_waiters(ref, queue)
         for ref, listeners in awaited.listeners.items():
             if ref not in self.statuses:
@@ -376,7 +382,8 @@ class WaitGraph:
         """Return the holders and waiters that may be the arrivals that a barrier misses, except its own waiters."""
         others = {wait.root for wait in self.waits()} | {held.root for held in self.leases()}
         others -= {wait.root for wait in self.waiting_for(barrier.ref)}
-        for hold in self.holds:  # a hold stands for its run, which is no arrival at the barrier that ends it
+        # Leave out the holds that this barrier ends: their steps arrive there, but the hold itself never does.
+        for hold in self.holds:
             if (end := HoldEnd.of(hold.holder, self.namespace)) and end.ref.parent == barrier.ref.parent:
                 others.discard(hold.holder)
         return sorted(filter(Absent(barrier, self.origins).has, others))
@@ -432,7 +439,7 @@ class WaitGraph:
         status = self.statuses.get(ref)
         needed_ids = {ref.id}
         if condition := self.condition_on(ref):
-            if condition.outlook != "pending":
+            if condition.outlook != "pending":  # the object is absent or has failed, so more pods would not help
                 return []
             needed_ids.update(f"job/{job}" for job in condition.jobs)
         elif status is None or status.phase not in {"Waiting", "Idle", "Pending"}:
@@ -493,7 +500,10 @@ class WaitGraph:
                 yield from (Participation(ref, participant, has_arrived=True) for participant in status.arrivals)
 
     def parts_of(self, name: str) -> list[Participation]:
-        """Return where a name is a participant, once for each object. A pod also has its Job's outstanding arrivals."""
+        """Return the barriers and wait groups at which a name is a participant, with one entry for each object.
+
+        A pod also matches a missing or failed participant that has its Job's name or its arrival ID.
+        """
         part_by_object: dict[ObjectRef, Participation] = {}
         origin = self.origins.of(name)
         for part in self.parts():

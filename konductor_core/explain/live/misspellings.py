@@ -1,4 +1,8 @@
-"""Suggests the workload or Service that a condition may have meant: `job/import` for `job/imprt`. Does no I/O."""
+"""Suggests the workload or Service that a condition may have meant: `job/import` for `job/imprt`. Does no I/O.
+
+The candidates are the names that were read from the cluster, and those in the pods' *origins*: the controller's records
+of which Job or other workload each pod belongs to.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ def suggestion_for(graph: WaitGraph, target: ObjectRef) -> str:
         for origin in graph.origins.pods.values():
             if not origin.gone_ms:
                 names |= _workloads_of(origin, target.kind)
-        # The Job `load-2` that waits for `job/load-1` has not meant itself.
+        # Do not suggest a waiter's own name: the Job `load-2` that waits for `job/load-1` has not meant itself.
         for wait in graph.waiting_for(target):
             names -= {wait.pod, *_workloads_of(graph.origins.of(wait.pod), target.kind)}
     candidates = [name for name in sorted(names - {target.name}) if not is_other_version(target, name)]
@@ -50,10 +54,13 @@ def suggestion_for(graph: WaitGraph, target: ObjectRef) -> str:
 
 
 def _workloads_of(origin: Origin, kind: str) -> set[str]:
-    """Return the names of a pod's workloads of one kind. No manifest can name the Job of a CronJob."""
+    """Return the names of a pod's workloads of one kind, as candidates for a suggestion.
+
+    The Job of a CronJob, such as `nightly-29953290`, is left out, because no manifest can know that name in advance.
+    """
     prefix = f"{kind.lower()}/"
     names = {owner.removeprefix(prefix) for owner in origin.owners if owner.startswith(prefix)}
-    is_of_cron_job = origin.group != origin.name
+    is_of_cron_job = origin.group != origin.name  # `group` is the name without a CronJob's scheduled time
     if origin.kind == kind and not is_of_cron_job:
         names.add(origin.name)
     return names

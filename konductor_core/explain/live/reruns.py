@@ -48,7 +48,10 @@ class RerunTarget:
 
 
 def may_run_again(work: RerunTarget) -> Verdict:
-    """Return how work can run again. Superseded work cannot: `onConflict` dates a rerun as its first attempt."""
+    """Return how work can run again.
+
+    Superseded work cannot. `onConflict` gives a rerun the time of its first attempt, so the rerun would lose again.
+    """
     if work.was_superseded or any(record.state == "superseded" for record in work.records):
         return "superseded"
     for lock in work.locks:

@@ -3,6 +3,10 @@
 A *lease* is any granted lock or permit. A *hold* is a lease of a whole Job or pipeline run. A *guest* is a namespace
 that uses the locks of another, and a *cap* is a semaphore's `maxPerNamespace`. *Superseded* work was skipped or
 cancelled because of a mutex's `onConflict`. A *participant* is a Job, index or pod that a barrier or wait group counts.
+
+A *holder* is the name under which a lease is held or asked for. Its *actor* is its pod, if that is known. A *key* is
+one of the independent copies of a keyed object, such as `orders` in `mutex/table/orders`. An *unused key* has no
+status, because only its first use creates it. A *run* is one execution of a pipeline, or of the work of a Once.
 """
 
 from __future__ import annotations
@@ -96,7 +100,7 @@ def _are(number: int) -> str:
 
 
 def amount(kind: str, permits: int, mode: str, slots: Sequence[str] = ()) -> str:
-    """Describe an amount: permits, slots, or to read or write; empty for kinds with one permit."""
+    """Describe an amount: `2 permits`, `slot db-1`, or `to read`. Return "" for kinds with one permit."""
     if slots:
         noun = "slots" if len(slots) > 1 else "slot"
         return f"{noun} {named(slots)}"
@@ -128,7 +132,7 @@ def by_namespace(status: PermitStatus, most: int = NAMES_SHOWN) -> str:
 
 
 def waiting(graph: WaitGraph, wait: Wait, *, with_reason: bool = True) -> str:
-    """Describe a wait: its holder, object, duration and reason."""
+    """Describe a wait: `report has waited for mutex/db for 2m: it is next`."""
     age = about(max(0, graph.now_ms - wait.since_ms))
     why = f": {reason(graph, wait)}" if with_reason else ""
     others = len(wait.place.followers) if wait.place else 0
@@ -137,7 +141,7 @@ def waiting(graph: WaitGraph, wait: Wait, *, with_reason: bool = True) -> str:
 
 
 def reason(graph: WaitGraph, wait: Wait) -> str:
-    """Describe the state of what is waited for and, in a queue, the place there."""
+    """Return why a wait goes on: `it is next` in a queue, else a state such as `it is not Complete (Running)`."""
     if wait.condition:
         return f"it {not_met(wait.condition)}"
     is_queued = wait.place is not None and wait.ref in graph.statuses
@@ -145,7 +149,7 @@ def reason(graph: WaitGraph, wait: Wait) -> str:
 
 
 def _queued_request(graph: WaitGraph, wait: Wait) -> str:
-    """Describe a request in a queue: what it wants, what is free, and its place."""
+    """Describe a request in a queue: `it wants 2 permits, 1 of 3 is free; it is next`."""
     place = wait.place
     status = graph.statuses[wait.ref]
     if place is None or not isinstance(status, PermitStatus):
@@ -171,7 +175,8 @@ def _queued_request(graph: WaitGraph, wait: Wait) -> str:
 
 
 def _place_in_queue(graph: WaitGraph, wait: Wait, place: Waiter, status: PermitStatus) -> str:
-
+    """Describe a waiter's turn: `it is next`, or `it is number 3 of 5 in the queue, with priority 10`."""
+    # Waiters whose namespace has used up its cap are passed over, so number 3 is next if that is true of 1 and 2.
     next_position = graph.caps[wait.ref].next if wait.ref in graph.caps else 1
     if place.position == next_position:
         turn = "it is to run it next" if wait.ref.kind == Kind.ONCE else "it is next"
@@ -185,7 +190,7 @@ def _place_in_queue(graph: WaitGraph, wait: Wait, place: Waiter, status: PermitS
 
 
 def _at_cap(graph: WaitGraph, wait: Wait) -> str:
-    """Describe what a waiter's namespace uses of its cap, and by which holders."""
+    """Describe a waiter's cap: `namespace team-a is at its cap, with 2 of 2 permits held by a and b`."""
     cap = graph.caps[wait.ref]
     status = cast("SemaphoreStatus", graph.statuses[wait.ref])
     used = cap.used[wait.namespace]
@@ -211,7 +216,15 @@ def _rate_limit(status: SemaphoreStatus) -> str:
 
 
 def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
-    """Describe a waiter ahead in the queue, and why one with this `priority` cannot pass it."""
+    """Describe a waiter ahead in the queue, and why a later request with this `priority` cannot pass it.
+
+    For example:
+    `big is ahead in the queue, waiting for 5m; the queue is first in, first out, so no request may pass it`. `wait`
+    must be one that the later request cannot pass, as `WaitGraph.ahead_of` yields them.
+
+    A higher priority passes a waiter, and under the policy `Backfill` a smaller request does too, but only until the
+    waiter has waited for the lock's `maxBypass`. `terms(status)` is the lock's spec, which has both settings.
+    """
     place = wait.place
     status = graph.statuses.get(wait.ref)
     if place is None or not isinstance(status, PermitStatus):
@@ -224,8 +237,10 @@ def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
     no_request = "no request of its namespace" if graph.is_passed(wait) else "no request"
     if priority > place.priority:
         max_bypass_ms = terms(status).max_bypass_ms
-        was_raised = graph.now_ms - wait.since_ms < max_bypass_ms
-        limit = "the maxBypass that applied when it came" if was_raised else f"maxBypass ({about(max_bypass_ms)})"
+        # A request keeps the maxBypass with which it queued. If the present one has not passed yet, the limit was
+        # raised since, and its present value would mislead.
+        was_limit_raised = graph.now_ms - wait.since_ms < max_bypass_ms
+        limit = "the maxBypass that applied when it came" if was_limit_raised else f"maxBypass ({about(max_bypass_ms)})"
         return f"{text}; priority {priority} does not pass it, because it has waited longer than {limit}"
     if terms(status).policy == "Backfill":
         return f"{text}; that is longer than {about(terms(status).max_bypass_ms)}, so {no_request} may pass it any more"
@@ -233,7 +248,7 @@ def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
 
 
 def holding(graph: WaitGraph, held: Held) -> str:
-    """Describe a lease: holder, amount, object, start and end."""
+    """Describe a lease: `load has held mutex/db for 5m; the lease expires in 20s, unless it is renewed`."""
     lease = held.lease
     share = amount(held.ref.kind, lease.permits, lease.mode, lease.slots)
     what = f"{share} of {held.ref.id}" if held.ref.kind == Kind.SEMAPHORE else f"{held.ref.id} {share}".rstrip()
@@ -254,7 +269,7 @@ def holding(graph: WaitGraph, held: Held) -> str:
 
 
 def _end_of_lease(graph: WaitGraph, held: Held) -> str:
-    """Describe when or how a lease will end."""
+    """Describe when or how a lease will end: `the lease expires in 20s, and was renewed so far`."""
     lease = held.lease
     if gone := graph.vanished(held):
         return f"its pod is gone, and {_free_again(graph, gone)}"
@@ -271,7 +286,7 @@ def _end_of_lease(graph: WaitGraph, held: Held) -> str:
 
 
 def vanished(graph: WaitGraph, gone: Vanished) -> str:
-    """Describe a holder whose pod is gone, and when its lease ends."""
+    """Describe a holder whose pod is gone: `load has mutex/db, but its pod vanished 5s ago: the lease ends …`."""
     held = gone.held
     ago = about(max(0, graph.now_ms - gone.gone_ms))
     return f"{held.holder} has {held.ref.id}, but its pod vanished {ago} ago: {_free_again(graph, gone)}"
@@ -280,7 +295,7 @@ def vanished(graph: WaitGraph, gone: Vanished) -> str:
 def _free_again(graph: WaitGraph, gone: Vanished) -> str:
     """Describe when the lease of a deleted pod ends."""
     lease = gone.held.lease
-    if lease.grace_ms and is_bound(gone.held):
+    if lease.grace_ms and is_bound(gone.held):  # it has no TTL, and the controller releases it after the pod's end
         left_ms = gone.gone_ms + lease.grace_ms - graph.now_ms
         when = f"in {about(left_ms)}" if left_ms > 0 else "in a moment"
         return f"the lease ends {when}, after the grace period in which the pod may still be shutting down"
@@ -301,7 +316,7 @@ def _without_ttl(held: Held) -> str:
 
 
 def hindered(obstacle: Obstacle) -> str:
-    """Describe why a pod cannot start, or a Job cannot create its pods."""
+    """Describe why a pod cannot start, or a Job cannot create its pods: `job/load cannot create its pods: …`."""
     if obstacle.node:
         return f"{obstacle.who} is on node {obstacle.node}, which is not ready: it may be dead, or cut off and at work"
     cause = {
@@ -314,7 +329,7 @@ def hindered(obstacle: Obstacle) -> str:
 
 
 def idle(work: SuspendedJob | FinishedPod) -> str:
-    """Describe why a Job or a holder does no work."""
+    """Describe a suspended Job, or a pod that keeps its leases although its main container has ended."""
     if isinstance(work, SuspendedJob):
         return f"job/{work.name} is suspended, and starts no pod until a user or a queue such as Kueue resumes it"
     running = f"{named(work.helpers)} {_are(len(work.helpers))} running"
@@ -330,7 +345,7 @@ def recorded(hold: Hold) -> str:
 
 
 def replacing(hold: Hold, pod: HoldPod) -> str:
-    """Describe the wait of a pod for an earlier attempt at its work."""
+    """Describe a pod that replaces another in a hold: `b waits for mutex/db until a, which it replaces, has ended`."""
     same_work = [other for other in hold.pods if (other.step, other.index) == (pod.step, pod.index)]
     earlier = [other.name for other in same_work if other.state == "joined"]
     who = f"{earlier[0]}, which it replaces," if len(earlier) == 1 else "an earlier pod of its hold"
@@ -338,7 +353,7 @@ def replacing(hold: Hold, pod: HoldPod) -> str:
 
 
 def without_room(shortage: Shortage) -> str:
-    """Describe why the next pod of a hold does not come."""
+    """Describe why the next pod of a hold does not start: `pod test-1 cannot be scheduled: …`."""
     why = f": {shortage.text}" if shortage.text else ""
     if shortage.is_quota:
         return f"a quota refuses the pods of job/{shortage.name}{why}"
@@ -371,12 +386,16 @@ def failed(failures: Sequence[Failure], interruption: Hold | None = None) -> str
 
 
 def last_pod(pod: LastPod) -> str:
-    """Describe the bad end of a Job's last pod. The Job may have retries left."""
+    """Describe how a Job's last pod ended: `the last pod of job/report has failed in its wait for job/load`.
+
+    The sentence blames only the pod, because the Job may have retries left.
+    """
     who = f"the last pod of job/{pod.origin.name}"
     if pod.expired_waits:
         subjects = []
         for wait in pod.expired_waits:
-            # The subject is still the selector only if none of its Jobs was unfinished or had failed.
+            # For a selector such as `job[app=etl]`, `subject` names a selected Job that was unfinished or had failed.
+            # If it names the selector instead, there was no such Job, so the pod has waited for more Jobs to exist.
             lacked_jobs = is_selector(wait.subject.removeprefix("job"))
             subjects.append(f"{wait.subject} (too few Jobs matched)" if lacked_jobs else wait.subject)
         return f"{who} has failed in its wait for {named(subjects)}"
@@ -389,7 +408,11 @@ def superseded(objects: Sequence[str]) -> str:
 
 
 def lacking(status: Status) -> str:
-    """Return a clause on what a gate or barrier lacks, for use when no known Job or pod is about to provide it."""
+    """Return a clause on what a gate or barrier lacks, for use when no known Job or pod is about to provide it.
+
+    A gate gets `; it needs job/load Complete: Running` for each of its first three unmet conditions. A barrier's clause
+    follows `2 are missing`, so its "them" means the missing arrivals. Other kinds get "".
+    """
     if isinstance(status, GateStatus):
         needs = ""
         for check in unmet(status)[:3]:
@@ -418,7 +441,7 @@ def not_waiting(name: str) -> str:
 
 
 def taking_part(part: Participation) -> str:
-    """Describe the part that a pod has in a barrier or a wait group."""
+    """Describe a pod's part in a barrier or a wait group: `it has arrived at barrier/extracted`."""
     if isinstance(part.who, Failure):
         return f"it is missing at {part.ref.id}, because {part.who.summary}"
     if part.ref.kind == Kind.WAITGROUP:
@@ -479,21 +502,28 @@ def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911,
 
 
 def _verdict(gate: GateStatus) -> str:
-    """Describe that a gate is open or has failed, and since when. A newer state replaces the reason of a failure."""
+    """Describe a gate that is open or has failed, and since when: `is open (decided 5m ago)`.
+
+    If a failed gate's conditions have changed since the failure, their present state is given instead of the failure's
+    reason: `timed out 5m ago, and stays failed until a reset; now job/load: Complete`.
+    """
     verdict = "is open" if gate.phase == "Open" else f"has failed: {gate.reason}"
     if gate.decided_ms is None:
         return verdict
     when = f"{about(max(0, gate.now_ms - gate.decided_ms))} ago"
     if gate.is_outdated:
         when += ", under earlier conditions"
-    if present := present_state(gate):
+    if present := present_state(gate):  # empty unless the gate has failed, and a condition has changed since
         ended = "timed out" if gate.failed_ms == gate.deadline_ms else "failed"
         return f"{ended} {when}, and stays failed until a reset; now {present}"
     return f"{verdict} (decided {when})"
 
 
 def _progress(status: Status | None, *, with_deadline: bool) -> str:
-    """Describe an object's state in a whole clause, such as `1 of 2 conditions met`. None stands for an unused key."""
+    """Describe an object's state in a whole clause, such as `1 of 2 conditions met`.
+
+    `status` is None for a key that nothing has used yet.
+    """
     end = ""
     if with_deadline and isinstance(status, BarrierStatus | GateStatus) and status.deadline_ms is not None:
         end = f"; it fails in {about(max(0, status.deadline_ms - status.now_ms))}"
@@ -518,7 +548,10 @@ def _progress(status: Status | None, *, with_deadline: bool) -> str:
 
 
 def _failure_clauses(status: Status | None) -> str:
-    """Return the clauses that name failed participants, unless the reason of the object's own failure does."""
+    """Return clauses on failed participants, such as `; also failed: a and b`, or on the failed runs of a Once.
+
+    The first participant is left out if the reason of the object's own failure already names it (`blames`).
+    """
     if isinstance(status, OnceStatus) and status.failures and status.phase != "Done":
         return f"; {counted(status.failures, 'run')} failed, the last by {status.failed_by}: {status.reason}"
     if not isinstance(status, BarrierStatus | WaitGroupStatus) or not status.failures:
@@ -536,7 +569,10 @@ def _phase_in_words(phase: str) -> str:
 
 
 def _barrier(status: BarrierStatus) -> str:
-    """Describe who has arrived at a barrier and who is missing. If all missing are named, the arrivals are not."""
+    """Describe a barrier's arrivals: `1 of 2 have arrived, 1 is missing: load`.
+
+    Those that have arrived are named only if some of the missing ones cannot be named.
+    """
     are_all_missing_named = len(status.missing) >= status.remaining
     arrivals = ""
     if status.arrived and not are_all_missing_named:
@@ -550,6 +586,7 @@ def _barrier(status: BarrierStatus) -> str:
 
 
 def _waitgroup(status: WaitGroupStatus) -> str:
+    """Describe a wait group's members: `2 of 3 members are not done: load and 1 without a name`."""
     names = named([member.shown for member in status.members], status.members_total) if status.members_total else ""
     unnamed = f"{status.anonymous} without a name" if status.anonymous else ""
     who = " and ".join(part for part in (names, unnamed) if part)
@@ -557,21 +594,29 @@ def _waitgroup(status: WaitGroupStatus) -> str:
 
 
 def deadlocked(deadlock: Deadlock, subject: str = "") -> str:
-    """Describe a deadlock; `subject` may wait behind it."""
+    """Describe a deadlock: `deadlock: a waits for mutex/y, which b holds; b waits for mutex/x, which a holds`.
+
+    `subject` is the name that was asked about. It is mentioned only if it waits behind the cycle, and is no part of it.
+    """
     word = "deadlock" if deadlock.certain else "likely a deadlock"
     behind = "" if deadlock.inside else f"{subject} waits behind others: "
-    return f"{word}: {behind}{'; '.join(_step(step) for step in deadlock.steps)}"
+    return f"{word}: {behind}{'; '.join(_deadlock_step(step) for step in deadlock.steps)}"
 
 
-def _step(step: Step) -> str:
-    """Describe a step of a deadlock."""
+def _deadlock_step(step: Step) -> str:
+    """Describe one wait of a deadlock, and who blocks it: `a waits for mutex/y, which b holds`.
+
+    `step.wait.ref` is the object that is waited for, and `step.ref` the one at which the wait is blocked. They differ
+    if the first is a gate, and the second is in its conditions:
+    `a waits for gate/g, which needs mutex/y, which b holds`.
+    """
     head = f"{step.wait.root} waits for {step.wait.ref.id}"
     if step.shortage:
         why = without_room(step.shortage)
         return f"{head}, which {step.blocker} holds, and takes up the room that this hold needs ({why})"
     if step.how == "quota" and step.ref.kind not in set(Kind):
         return f"{head}, and the waiting pods fill the quota that {step.blocker} needs for its pods ({step.detail})"
-    if step.ref.kind in WITH_PODS:
+    if step.ref.kind in WITH_PODS:  # a workload or a Service, of which the blocker is a pod
         return f"{head}, which needs {step.blocker} to start"
     if step.ref != step.wait.ref:
         head += f", which needs {step.ref.id}"

@@ -150,5 +150,5 @@ def is_bound(held: Held) -> bool:
 
     The controller cannot do that for a pod of another cluster.
     """
-    # A shared lease keeps its grace period after the bound pod has left, and then expires again.
+    # `grace_ms` alone does not show it: a shared lease keeps that field after such a pod has left, but has a TTL again.
     return bool(held.lease.grace_ms) and held.lease.expires_ms is None and not held.is_of_unknown_pod

@@ -6,7 +6,8 @@ lock, `b` waited until `a` released it, and `b` holds it still. Redis keeps only
 that began before those are taken from the object's present status.
 
 A *lease* is any granted lock or permit. A *latch* is an object that opens, such as a barrier, and a *participant* is a
-Job or pod that it counts. *Superseded* work was skipped or cancelled because of a mutex's `onConflict`.
+Job or pod that it counts. *Superseded* work was skipped or cancelled because of a mutex's `onConflict`. A *key* is one
+of the independent copies of a keyed object. A *bar* is an activity as the timeline draws it.
 """
 
 from __future__ import annotations
@@ -227,7 +228,9 @@ class Replay:
         if holder := event.holder:
             lease = self._held.pop(holder, None)
             survivor = self._survivors.pop(holder, None)
-            if lease is None and survivor is not None:
+            if (
+                lease is None and survivor is not None
+            ):  # the lease has outlived a deletion of its object: extend its bar
                 self.activities[survivor] = replace(self.activities[survivor], end_ms=event.at_ms, outcome=event.type)
             elif lease or (self._lacks_beginning and not self._counts_starts):
                 self._add_activity("held", holder, lease or _Begun(self._first_ms), event)
@@ -293,6 +296,7 @@ class Replay:
             self._first_arrival_ms = 0
 
     def _add_activity(self, kind: Doing, holder: str, begun: _Begun, end: Event, cause: Trigger | None = None) -> None:
+        """Record a wait or lease that the event `end` has ended."""
         end_ms = ended_at(end)
         start_ms = min(begun.start_ms, end_ms)
         outcome = "superseded" if begun.is_superseded else end.type

@@ -90,7 +90,7 @@ class _Search:
 
     def _predecessor(self, activity: Activity) -> Activity | None:
         """Return the wait or work that decided when an activity ended, or None at the beginning."""
-        if activity.kind == "worked":  # its end is rounded down to seconds
+        if activity.kind == "worked":  # Kubernetes rounds its end down, so a wait may seem to end up to a second later
             return self._last_wait(activity.actor, self._end_or_now(activity.end_ms) + SECOND)
         if activity.kind != "waited":
             return self._last_wait(activity.actor, self._end_or_now(end_of(activity)))
@@ -114,7 +114,7 @@ class _Search:
         if self._run.end_ms is None:
             ongoing = (activity for activity in activities if end_of(activity) is None)
             return min(ongoing, key=lambda activity: (activity.kind != "waited", activity.start_ms))
-        # A hold ends after its last step, so it would always be the last.
+        # Leave out holds: a hold ends after its last Job, so the path would always start there instead of at that Job.
         without_holds = [activity for activity in activities if activity.actor not in self._holds]
         return max(without_holds or activities, key=lambda activity: (end_of(activity) or 0, activity.start_ms))
 
@@ -156,7 +156,7 @@ class _Search:
         if isinstance(status, BarrierStatus):
             absent = Absent(status, self._graph.origins)
             at_barrier = {activity.actor for activity in ongoing if activity.ref == wait.ref}
-            # What waits for the next objects of a pipeline will not arrive at this one.
+            # The path so far has the later stages of the pipeline. Leave out their waiters, which will not arrive here.
             downstream = {activity.actor for activity in ongoing_waits if activity.ref in self._objects_on_path}
             blocking = {activity.actor for activity in ongoing if absent.has(activity.actor)} - at_barrier - downstream
         else:

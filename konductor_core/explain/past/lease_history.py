@@ -146,7 +146,7 @@ class LeaseHistory:
         hold = HoldEnd.of(lease.holder, self.ref.namespace)
         if hold is None or result.is_bad:
             return result
-        # A hold may be cut short between two steps, so the success of its pods is not enough.
+        # A hold may be cut short between two of its Jobs, so it has not succeeded just because its pods have.
         if lease.stop:
             return Result(STOPPED)
         has_ended_with_job = hold.uid and lease.end in {"released", "reclaimed"}
@@ -169,7 +169,8 @@ class LeaseHistory:
         """Return a pod's result if it says something about this lease, or else an empty result."""
         origin = self.origins[pod]
         ended_ms = lease.ended_ms or lease.seen_ms
-        # A program may take many leases before it crashes, and a later pod may have the same name.
+        # Only a pod's last lease gets its result, as a program may finish many leases before it crashes. A pod that was
+        # created after the lease's end is another one with the same name.
         if self._last_leases[pod, lease.key] is not lease or origin.created_ms > ended_ms + CLOCKS_DIFFER_MS:
             return Result()
         if self.ref._replace(key=lease.key).id in origin.released_early:
@@ -257,7 +258,8 @@ def _leases(statuses: Sequence[PermitStatus], events: Iterable[Event]) -> list[P
         for held in status.holders:
             if (status.key, held.token) not in ended_leases:
                 leases[log.adopt(status.key, held)] = None
-    # A lease with no recorded end that no status lists is still held only if the status is too old or too short.
+    # Some leases have no recorded end, and no status lists them. Count such a lease as held if the status may have
+    # missed it: the status was read before the grant, or lists only some holders. Otherwise its end stays unknown.
     by_key = {status.key: status for status in statuses}
     for lease in log.open.values():
         status = by_key.get(lease.key, statuses[0])

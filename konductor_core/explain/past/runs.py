@@ -81,9 +81,9 @@ def end_of(each: Activity) -> int | None:
 
 
 def of_jobs(found: Sequence[Activity], origins: Origins) -> Sequence[Activity]:
-    """Return the activities without the locks of Deployments, which hold and wait all the time, and so end no run.
+    """Return the activities without the leases and lock waits of Deployments. If nothing would be left, return all.
 
-    If nothing would be left, return all.
+    A Deployment holds and waits for as long as it exists, so a run that included those activities would never end.
     """
     return [
         activity

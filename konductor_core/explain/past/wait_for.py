@@ -29,7 +29,7 @@ def activities_of_conditions(graph: WaitGraph) -> list[Activity]:
     work = [
         _work(graph.namespace, pod, origin)
         for pod, origin in graph.origins.pods.items()
-        # Replicas work all the time, and end no run.
+        # Only Jobs count. A Deployment's pod never finishes, so its work would keep a pipeline's run from ending.
         if origin.kind == "Job" and origin.started_ms and (origin.awaits or origin.name in awaited)
     ]
     return [*waits, *work]
@@ -57,16 +57,20 @@ def _present_waits(graph: WaitGraph) -> Iterator[Activity]:
 
 
 def _work(namespace: str, pod: str, origin: Origin) -> Activity:
-    # Kubernetes rounds times down to seconds, so an app may seem to start before its wait has ended.
+    """Return the time in which a pod's app has run, from the end of its last wait at the earliest."""
+    # Kubernetes rounds times down to seconds, so `started_ms` alone may lie before the end of the pod's wait.
     start_ms = max([origin.started_ms, *(wait.until_ms for wait in origin.waited)])
     end_ms = None if origin.is_live else max(start_ms, origin.ended_ms)
     return Activity(pod, ObjectRef("Pod", namespace, pod), "worked", start_ms, end_ms, origin.result.state)
 
 
 def _ref_of(target: str, namespace: str) -> ObjectRef:
-    """Parse the target of a condition, such as `job/load` or `job[app=etl]`, into a reference with that `id`.
+    """Parse the target of an ended wait into a reference whose `id` is that text, so that the timeline can show it.
 
-    As in the wait graph, another namespace becomes part of the kind: `team-b/job`.
+    barrier/ready   → the reference of that Konductor object
+    job/load        → kind `job`, name `load`
+    job[app=etl]    → kind `job`, name `[app=etl]`
+    team-b/job/load → kind `team-b/job`, name `load`, in this namespace, where the wait graph keeps such waits too
     """
     konductor_object = named_object(target, namespace)
     if konductor_object and konductor_object.namespace == namespace:

@@ -42,7 +42,8 @@ def work_of(run: Run, past: History) -> dict[str, list[WorkSpan]]:
     for activity in past.activities:
         activities[activity.actor].append(activity)
     run_end_ms = past.now_ms if run.end_ms is None else run.end_ms
-    # No controller may have seen the end of a pod. Such a pod must not stretch an old run to the present.
+    # A pod has no recorded end if it still works, or if no controller saw it end. In a run that ended longer than
+    # `PAUSE` ago, let such a pod end with the run, so that it does not stretch the run to the present.
     open_end_ms = past.now_ms if past.now_ms - run_end_ms <= PAUSE else run_end_ms
     work: dict[str, list[WorkSpan]] = defaultdict(list)
     for pod, origin in sorted(past.origins.pods.items(), key=lambda item: item[1].started_ms):
@@ -55,7 +56,7 @@ def work_of(run: Run, past: History) -> dict[str, list[WorkSpan]]:
         if pod in activities:
             belongs = bool(run_activities) and origin.created_ms <= run_end_ms  # a later pod may have the same name
         elif run_activities:
-            # Redis may still have the pods of a night whose arrivals it has forgotten.
+            # Compare the times too: an old pod whose own arrival Redis has forgotten would match a later run's arrival.
             belongs = _next_activity(activities[actor], origin) in run_activities and end_ms + PAUSE >= run.start_ms
         else:
             is_during = origin.started_ms <= run_end_ms and end_ms >= run.start_ms

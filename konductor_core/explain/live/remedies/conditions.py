@@ -96,7 +96,8 @@ def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Ite
     elif any(_is_of_app(graph, wait) for wait in graph.waiting_for(target)):
         text += ", or roll out a release that waits for another Job"
     job_rerun = rerun_of_job(graph, target) if condition.summary == "Failed" else None
-    # Only the user knows which repair fits, and the short form of a cause has room for one.
+    # Only the user knows whether to correct the Job or to rerun it. The short form of a cause shows only the first
+    # repair, so that one also mentions the rerun, as its `alternative`.
     if job_rerun and job_rerun.is_rerun and not job_rerun.risk and not graph.is_local:
         yield Remedy(text, alternative=f"; to run it again unchanged: {job_rerun.command}")
     else:
@@ -132,7 +133,7 @@ def of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
     how = f": {_IN_MANIFEST}" if any(wait.pod for wait in graph.waiting_for(ref)) else ""
     # `acquire-semaphore: semaphore/warehouse` names the key `warehouse` of a semaphore that is called `semaphore`.
     if ref.parent not in graph.statuses and (meant := behind_kind(ref)):
-        # No command creates a semaphore named `semaphore`: its permits would add to the limit of the one that is meant.
+        # Do not offer to create a semaphore named `semaphore`: its users would bypass the limit of `warehouse`.
         yield Remedy(kind_advice(ref) + how)
         if meant not in graph.statuses:
             yield Remedy(f"apply the manifest of {meant.id} too")
@@ -148,7 +149,7 @@ def of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
         yield Remedy(f"correct the {' and the '.join(wrong)}, if you meant {meant.id}{how}")
         risk = f"its users do not wait for those of {meant.id}"
     elif Kind(ref.kind).opens and not ref.key:
-        # A waiter's run is unknown until the object exists, so the command cannot choose.
+        # Whether the waiters have a run is unknown until the object exists. So warn, instead of adding `--keyed`.
         risk = "without --keyed, it opens for all runs at once"
     options = [*_REQUIRED_OPTIONS.get(ref.kind, ())]
     if ref.key:

@@ -55,7 +55,7 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
     """
     held = leases[0]
     if (held.ref.kind, held.ref.name) == (Kind.SEMAPHORE, CONTROLLER):
-        # Its standby waits on purpose, and a leader that hangs loses the permit by itself.
+        # Offer no repair: a standby controller waits on purpose, and a leader that hangs loses the permit by itself.
         yield Remedy("no action is needed: this is the leader election of Konductor's controllers", type="inspect")
         return
     namespace = held.lease.namespace or held.ref.namespace
@@ -68,7 +68,7 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
     if pods and when:
         yield Remedy(f"see what {held.holder} does", kubectl(namespace, "logs", f"pod/{pods[0]}"), "logs")
     # The repair depends on the holder: a Job's hold, a barrier's hold between two steps, pods, or another process.
-    if held.end and held.end.uid:
+    if held.end and held.end.uid:  # only a hold that a Job ends has a UID
         command = kubectl(namespace, "delete", "job", held.end.ref.name)
         yield Remedy(f"{when}end the Job, which ends its hold", command, risk="its unfinished work is lost")
     elif held.end and not pods:
@@ -96,7 +96,7 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
 def releasing_by_force(leases: Iterable[Held]) -> Iterator[Remedy]:
     """Yield the overrides that end leases without stopping their holders."""
     for held in leases:
-        if is_bound(held):  # the controller releases the lease as soon as that is safe
+        if is_bound(held):  # no force is needed: the controller releases this lease once its pod has ended
             continue
         words = ("fail", "--holder", held.holder) if held.ref.kind == Kind.ONCE else ("force-release", held.holder)
         risk = f"{held.holder} is not stopped, and may keep working beside the next holder"

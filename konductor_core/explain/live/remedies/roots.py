@@ -1,7 +1,10 @@
 """Chooses the remedies for a *root*: the cause at the bottom of some waits, such as a failed Job or a full quota.
 
 `remedies_of` picks a function by the root's type, and each `_of_…` function yields the remedies of one case. A *hold*
-is a lock that belongs to a whole Job or pipeline run. A *key* is one of the independent copies of a keyed object.
+is a lock that belongs to a whole Job or pipeline run. A *key* is one of the independent copies of a keyed object, and
+is *unused* until its first use creates it. A pod's *origin* is the controller's record of it.
+
+`kubectl` returns "" if it cannot build a safe command. `command and f"{command} …"` adds options only to a real one.
 """
 
 from __future__ import annotations
@@ -139,7 +142,8 @@ def _of_webhook(namespace: str, obstacle: Obstacle) -> Iterator[Remedy]:
         return
     command = "kubectl get deployments,pods --all-namespaces --selector=app.kubernetes.io/name=konductor"
     yield Remedy("see whether the webhook is ready again", command, "inspect")
-    # Any change of a workload makes its controller try at once. Its pod template stays, so no pod is replaced.
+    # Annotate the workload, because any change makes Kubernetes try again at once to create its pods. The pod template
+    # stays the same, so no pod is replaced.
     command = kubectl(namespace, "annotate", obstacle.who)
     text = "once the webhook is ready, make Kubernetes try again now; by itself, it may pause for minutes"
     if obstacle.who.startswith("deployment/"):  # only the newest ReplicaSet gets the annotation
@@ -155,7 +159,8 @@ def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]
         logs = kubectl(namespace, "logs", f"pod/{pod}")
         yield Remedy("read its log", logs and f"{logs} --all-containers --ignore-errors", "logs")
     if any(isinstance(node, Wait) and node.place for node in behind):
-        # Such a pod holds its locks for its start, which one container may be busy with while another is stuck.
+        # A pod that holds its locks until it is ready may run a migration in one container while another is stuck.
+        # Deleting it is risky then.
         risk = "a migration that runs in the pod is cut off" if origin and origin.awaits_readiness else ""
         yield Remedy("end the pod, which frees its permits", kubectl(namespace, "delete", "pod", pod), risk=risk)
     last_step = "replace its Job"
@@ -210,6 +215,7 @@ def making_room(shortage: Shortage) -> Iterator[Remedy]:
 
 
 def _of_deadlock(graph: WaitGraph, deadlock: Deadlock) -> Iterator[Remedy]:
+    """Yield the remedies for a deadlock: make room, raise a quota, end a holder, or change the order of the waits."""
     steps = deadlock.steps
     if steps[0].shortage:
         yield from making_room(steps[0].shortage)
@@ -236,7 +242,9 @@ def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
                 yield Remedy(f"once the reason is gone, end the pause that {pause.by} has begun", command)
         case SemaphoreStatus() if not status.spec.permits:
             yield Remedy(f"give {ref.parent.id} permits again", redefining(graph, status, "N"))
-        case OnceStatus() if pod := graph.crashed_runners.get(ref):
+        case OnceStatus() if pod := graph.crashed_runners.get(
+            ref
+        ):  # it failed while running the Once, and cannot start
             # Without --ignore-errors, kubectl fails at the containers that have not started.
             logs = kubectl(ref.namespace, "logs", f"pod/{pod}")
             yield Remedy("see why the last run has failed", f"{logs} --all-containers --ignore-errors", "logs")
