@@ -48,7 +48,7 @@ def members_of_holds(pipeline: Pipeline) -> dict[ObjectRef, dict[int, tuple[int,
     members: dict[ObjectRef, dict[int, tuple[int, PodStep]]] = defaultdict(dict)
     for index, workload in enumerate(pipeline.workloads):
         for step_index, step in enumerate(workload.steps):
-            if step.until:
+            if step.until:  # an acquire whose `hold-until` names a barrier
                 members[step.until][index] = step_index, step
     return members
 

@@ -225,7 +225,7 @@ def unopened(search: Search) -> Iterator[Finding]:
     without_waits = search.reach(opened={*pipeline.objects, *awaited_objects(pipeline)} - onces_and_groups)
     for workload in pipeline.workloads:
         for step in workload.steps:
-            if step.condition and step.condition.wanted != "Done":
+            if step.condition and step.condition.wanted != "Done":  # only `Done` asks for such an object to open
                 continue
             if step.verb == "wait" and step.ref not in without_waits.opened and step.ref not in search.explained:
                 search.explained.add(step.ref)

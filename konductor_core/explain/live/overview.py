@@ -5,7 +5,8 @@ first, then the waits that cannot end by themselves, then the longest waits. A l
 `mutex/db: 2 waiting, longest for 5m: it is locked, by load`.
 
 A *guest* namespace uses the locks of a *host*. *Superseded* work was skipped or cancelled because of a mutex's
-`onConflict`.
+`onConflict`. A condition of `wait-for` has the *outlook* `pending` if its object may yet meet it. A *past failure* is a
+failed run of a pipeline for which nothing waits, and after which a later run has succeeded.
 """
 
 from __future__ import annotations
@@ -100,7 +101,8 @@ def overview_of(graph: WaitGraph) -> Overview:
     stuck = _lines(graph)
     for host in graph.hosts:
         stuck += _lines_for_guest(host, namespace)
-    pods = {wait.pod and wait.actor for wait in graph.waits()}
+    # `actor` is the pod's name, with a prefix if it is a guest's: `@team-a/load`. A waiter without a pod adds "".
+    pods = {wait.actor if wait.pod else "" for wait in graph.waits()}
     for host in graph.hosts:
         pods |= {wait.pod for wait in host.waits() if wait.namespace == namespace}
     diagnosis = Diagnosis(graph)
@@ -149,6 +151,7 @@ def _lines(graph: WaitGraph) -> list[Stuck]:
             )
         )
     others = [ref for ref in graph.awaited if not deadlocked_waits.issuperset(graph.waiting_for(ref))]
+    # `crashed_runners` has each Once whose last run failed in a pod that now cannot start. Its phase is not Failed.
     failed_without_waiters = {*graph.failed, *graph.crashed_runners} - graph.awaited
     others += failed_without_waiters - {*graph.superseded, *past_failures(graph)}
     rows = sorted((not _is_endless(graph, ref), _oldest_wait_ms(graph, ref), ref) for ref in others)
@@ -165,19 +168,20 @@ def _is_endless(graph: WaitGraph, ref: ObjectRef) -> bool:
     match graph.statuses.get(ref):
         case None if condition := graph.condition_on(ref):
             return condition.outlook != "pending"
-        case None:
+        case None:  # the object, or its key, does not exist
             return True
         case PermitStatus() as status if is_paused(status):
             return not resumes_by_itself(status)
         case GateStatus() as gate:
+            # `total` counts its conditions, and `unattended` means that no controller evaluates them.
             return gate.phase != "Waiting" or not gate.total or gate.unattended
         case status:
             return bool(failures(status))
 
 
 def _line_of_object(graph: WaitGraph, ref: ObjectRef) -> Stuck:
-    """Return the line with an object's waiters, state and holders."""
-    waiting = graph.waiting(ref)
+    """Return the line of one object: `mutex/db: 2 waiting, longest for 5m: it is locked, by load`."""
+    waiter_count = graph.waiting(ref)
     since_ms = _oldest_wait_ms(graph, ref)
     status = graph.statuses.get(ref)
     reason = standing(graph, ref)
@@ -192,10 +196,15 @@ def _line_of_object(graph: WaitGraph, ref: ObjectRef) -> Stuck:
     if isinstance(status, PermitStatus) and namespaces:
         reason += f"; in use by namespace: {by_namespace(status)}"
     line = f"{ref.id}: {reason}"
-    if waiting:
-        longest = ", longest" if waiting > 1 else ""
+    if waiter_count:
+        longest = ", longest" if waiter_count > 1 else ""
         age = about(max(0, graph.now_ms - since_ms))
-        line = f"{ref.id}: {waiting} waiting{longest} for {age}: {reason}"
+        line = f"{ref.id}: {waiter_count} waiting{longest} for {age}: {reason}"
     return Stuck(
-        object=ref.id, failed=needs_repair(status), waiting=waiting, since_ms=since_ms, namespaces=namespaces, text=line
+        object=ref.id,
+        failed=needs_repair(status),
+        waiting=waiter_count,
+        since_ms=since_ms,
+        namespaces=namespaces,
+        text=line,
     )

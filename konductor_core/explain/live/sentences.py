@@ -51,6 +51,7 @@ __all__ = [
     "ahead",
     "amount",
     "by_namespace",
+    "counted",
     "deadlocked",
     "elsewhere",
     "failed",
@@ -252,18 +253,22 @@ def holding(graph: WaitGraph, held: Held) -> str:
     lease = held.lease
     share = amount(held.ref.kind, lease.permits, lease.mode, lease.slots)
     what = f"{share} of {held.ref.id}" if held.ref.kind == Kind.SEMAPHORE else f"{held.ref.id} {share}".rstrip()
-    where = f" (pod {lease.pod}{of_guest(lease)})" if lease.pod and not held.holder.startswith(held.actor) else ""
+    # The holder `load-x7k9q/3f2a` already shows its pod, `held.actor`. For a holder such as `nightly`, add the pod.
+    needs_pod_name = lease.pod and not held.holder.startswith(held.actor)
+    where = f" (pod {lease.pod}{of_guest(lease)})" if needs_pod_name else ""
     if held.pods:
         noun = "pods" if len(held.pods) > 1 else "pod"
         where = f" ({noun} {named(held.pods)})"
     age = about(max(0, graph.now_ms - lease.since_ms))
-    if lease.pending and lease.uid and not lease.node:
+    # A `pending` lease was granted, and its waiter has not confirmed it yet. `uid` and `node` are those of the pod.
+    is_pod_unscheduled = lease.uid and not lease.node
+    if lease.pending and is_pod_unscheduled:
         return f"{held.holder}{where} was granted {what} {age} ago, and its pod has not started yet"
     if lease.pending:
         left = about(max(0, (lease.expires_ms or 0) - graph.now_ms))
         return f"{held.holder}{where} was granted {what}, and must confirm it within {left}"
     verb = "run" if held.ref.kind == Kind.ONCE else "held"
-    if lease.due_ms and not lease.overdue_ms:
+    if lease.due_ms and not lease.overdue_ms:  # it has a maxHold, and was not asked to stop yet
         age += f" (maxHold leaves it {about(max(0, lease.due_ms - graph.now_ms))})"
     return f"{held.holder}{where} has {verb} {what} for {age}; {_end_of_lease(graph, held)}"
 
@@ -428,8 +433,10 @@ def not_met(condition: Unmet) -> str:
     state = check.message
     if check.remedy:  # the message may end with it for the pod's Event, but here it has a line of its own
         state = state.removesuffix(check.remedy).rstrip(":; ")
-    if condition.outlook == "absent":
-        return f"is {state}" if condition.summary else state
+    if condition.outlook == "absent":  # someone must create or replace the object
+        # The state of a missing object is a predicate already. That of an existing one, `not of run v2`, needs a verb.
+        exists_in_another_run = bool(condition.summary)
+        return f"is {state}" if exists_in_another_run else state
     if check.value and not is_selector(check.name):
         return f"has fewer than {check.value} {AMOUNTS.get(check.type, '')} ({state})"
     return f"is not {check.state} ({state})"
@@ -614,7 +621,10 @@ def _deadlock_step(step: Step) -> str:
     if step.shortage:
         why = without_room(step.shortage)
         return f"{head}, which {step.blocker} holds, and takes up the room that this hold needs ({why})"
-    if step.how == "quota" and step.ref.kind not in set(Kind):
+    # A quota keeps the blocker from creating pods. If the object at which the wait is blocked is a workload, the
+    # sentence ends here. If it is one of Konductor's, which the blocker would open, `endings` has the sentence.
+    is_konductor_object = step.ref.kind in set(Kind)
+    if step.how == "quota" and not is_konductor_object:
         return f"{head}, and the waiting pods fill the quota that {step.blocker} needs for its pods ({step.detail})"
     if step.ref.kind in WITH_PODS:  # a workload or a Service, of which the blocker is a pod
         return f"{head}, which needs {step.blocker} to start"

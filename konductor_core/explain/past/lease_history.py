@@ -149,6 +149,7 @@ class LeaseHistory:
         # A hold may be cut short between two of its Jobs, so it has not succeeded just because its pods have.
         if lease.stop:
             return Result(STOPPED)
+        # Only a hold that a Job ends has a UID.
         has_ended_with_job = hold.uid and lease.end in {"released", "reclaimed"}
         return result if has_ended_with_job else Result()
 

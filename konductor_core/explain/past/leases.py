@@ -97,7 +97,7 @@ class LeaseLog:
             return self._end_all(event) if event.type in {"reset", "deleted", "replaced"} else []
         if event.type == "queued":
             self._queued.setdefault(event.holder, event.at_ms)
-        elif event.type in WAIT_ENDS or (event.type == "superseded" and not event.token):
+        elif event.type in WAIT_ENDS or (event.type == "superseded" and not event.token):  # a waiter has no token
             self._queued.pop(event.holder, None)
         elif event.type == "granted":
             return [self._grant(event, event.holder)]

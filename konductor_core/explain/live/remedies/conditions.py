@@ -46,6 +46,8 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
     """Yield the steps towards a condition of `wait-for`. The pods start by themselves afterwards."""
     target = condition.subjects[0]
     pod = pod_in_the_way(graph, condition)
+    # A missing object has no `summary` of its state. An absent one with a summary is a Job of another run.
+    exists_in_another_run = condition.outlook == "absent" and bool(condition.summary)
     if condition.check.remedy:
         yield Remedy(condition.check.remedy)
     elif is_selector(target.name):
@@ -54,7 +56,7 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
         if condition.outlook == "absent":
             same_run = "if the waiting pod has a run, only Jobs of that run count"
             yield Remedy(f"apply the missing Jobs of {target.id}; {same_run}")
-    elif condition.outlook == "absent" and condition.summary:  # a Job of another run has the name
+    elif exists_in_another_run:
         # That Job may be a migration that still runs, so no command deletes it.
         yield Remedy(f"see whether {target.id} has ended, and which run is newer", describe(target), "inspect")
         text = f"if its run is over, delete {target.id}, and apply its manifest again for the run of the waiting pods"

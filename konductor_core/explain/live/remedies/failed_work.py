@@ -2,7 +2,8 @@
 
 A *run* is one execution of a pipeline. A *hold* is a lock that a run keeps across its Jobs, which are its *steps*. It
 is *overtaken* if another holder has had the lock in between. *Superseded* work has lost to another Job under a mutex's
-`onConflict`, and cannot run again. A *task* is a pod without a Job.
+`onConflict`, and cannot run again. A *task* is a pod without a Job. A hold has one *record* at each of its locks. A
+pod's *origin* is what the controller has noted about it, such as its Job. A barrier's *key* usually names a run.
 """
 
 from __future__ import annotations
@@ -69,7 +70,8 @@ def ending_waits(graph: WaitGraph, stranded: Sequence[Node]) -> Iterator[Remedy]
         command = kubectl(graph.namespace, "delete", "job", *sorted(jobs)) if all(jobs) else ""
         yield Remedy(_END_WAITERS, command and f"{command} --ignore-not-found")
     refs = [node.ref for node in stranded if isinstance(node, Closed)]
-    if not all(Kind(ref.kind).opens for ref in refs):
+    has_stranded_lock = not all(Kind(ref.kind).opens for ref in refs)  # a kind that does not open grants permits
+    if has_stranded_lock:
         for ref in refs:
             yield from (replace(giving_up(graph, end), type="repair") for end in holds_until(graph, ref))
 
@@ -174,6 +176,7 @@ def rerun(graph: WaitGraph, failed: FailedWork) -> Remedy:
 
 
 def _risk_of_rerun(status: Status | None, work: RerunTarget) -> str:
+    """Return the warning that a rerun may overwrite the results of newer work, or ""."""
     if isinstance(status, BarrierStatus | WaitGroupStatus) and status.has_later_success:
         return _AFTER_LATER_SUCCESS
     if any(hold.overtaken_by for hold in work.records):
@@ -184,7 +187,9 @@ def _risk_of_rerun(status: Status | None, work: RerunTarget) -> str:
 def _rerun_target(graph: WaitGraph, failure: Failure) -> RerunTarget:
     """Return what `may_run_again` needs to know about a failure."""
     end = HoldEnd.of(failure.hold, graph.namespace)
-    records = graph.records_of(failure.hold) if end and not end.uid else []  # a new Job has a new hold
+    # Only a hold that a Job ends has a UID. Its records do not matter, because the new Job gets a new hold.
+    is_ended_by_barrier = end and not end.uid
+    records = graph.records_of(failure.hold) if is_ended_by_barrier else []
     statuses = (status for place in (graph, *graph.hosts) for status in place.statuses.values())
     return RerunTarget(
         namespace=graph.namespace,
@@ -195,7 +200,8 @@ def _rerun_target(graph: WaitGraph, failure: Failure) -> RerunTarget:
         hold=failure.hold if records else "",
         records=records,
         steps=[failure.step],
-        whole_steps=[failure.id],  # a failed index matches no step, and its rerun skips the other indexes
+        # The rerun of one failed index skips the others, so it repeats no whole step. Its ID matches no step's name.
+        whole_steps=[failure.id],
     )
 
 

@@ -158,7 +158,8 @@ def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]
     if origin and origin.awaits_readiness and origin.started_ms:
         logs = kubectl(namespace, "logs", f"pod/{pod}")
         yield Remedy("read its log", logs and f"{logs} --all-containers --ignore-errors", "logs")
-    if any(isinstance(node, Wait) and node.place for node in behind):
+    blocks_lock_queue = any(isinstance(node, Wait) and node.place for node in behind)
+    if blocks_lock_queue:
         # A pod that holds its locks until it is ready may run a migration in one container while another is stuck.
         # Deleting it is risky then.
         risk = "a migration that runs in the pod is cut off" if origin and origin.awaits_readiness else ""
