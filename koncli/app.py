@@ -92,8 +92,8 @@ class App:
         self.flags = Flags()
         self.verb = ""
         """The name of the command that runs. Empty while a shell asks for completions."""
-        self.without_redis = ""
-        """What the user can do in place of the command while Redis is away."""
+        self.outage_hint = ""
+        """Advice on what to do instead of this command, which is added to the error's hint if Redis is unreachable."""
         self._settings: Settings | None = None
         self._out: Output | None = None
         self._holder: str | None = None
@@ -179,7 +179,10 @@ class App:
                 self._clients.pop((namespace, run)).close()
 
     def _locate(self, settings: Settings, shown: str) -> Settings:
-        """Return the settings with the URL of the cluster's Redis, unless they name a Redis themselves."""
+        """Return the settings with the URL of the cluster's Redis, unless they name a Redis themselves.
+
+        For a command that changes something, also print where it does so, such as "context prod, namespace etl".
+        """
         cluster = self.find_cluster()
         if cluster is None:
             return settings
@@ -236,8 +239,8 @@ class App:
     def handle(self, ref: ObjectRef, *, whole: bool = False, as_pod: bool = False) -> Handle:
         """Return the handle of an object of any kind. For `whole`, see `client`.
 
-        With `as_pod`, all processes of this pod or host count as one user of a lease, so that one koncli process can
-        release what another has acquired.
+        With `as_pod`, all processes of this pod or host count as one user of a lease (a granted lock or permit), so
+        that one koncli process can release what another has acquired.
         """
         kind = Kind(ref.kind)
         client = self.client(ref.namespace, f"{kind.plural}.{GROUP} {ref.name}", whole=whole)
@@ -256,7 +259,7 @@ class App:
 
     @staticmethod
     def named(ref: ObjectRef) -> dict[str, Any]:
-        """Return the arguments with which the library's client names an object."""
+        """Return the keyword arguments for a method such as `client.mutex`: `{"name": "table", "key": "orders"}`."""
         return {"name": ref.name, "key": ref.key or None}
 
     def permits(self, ref: ObjectRef, *, as_pod: bool = False) -> PermitHandle:

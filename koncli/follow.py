@@ -32,7 +32,8 @@ RETRY_SECONDS: Final = 1.0
 MIN_REREAD_MS: Final = 50
 """The shortest time until an object is read again for a change that sends no nudge."""
 FINISH_AGAIN_SECONDS: Final = 3.0
-"""The time after which `finish` is called again without a nudge. The controller's notes about pods send none."""
+"""The least time after which `finish` is called again without a nudge. That is needed because no nudge is sent when the
+controller writes to Redis what pods wait for."""
 SLOW_READ_SECONDS: Final = 0.01
 """If one read takes longer than this, Redis is far away, and the round's other objects are read in parallel."""
 PARALLEL_READS: Final = 8
@@ -157,7 +158,7 @@ class Follower:
 
     def rounds(self) -> Iterator[bool]:
         """Read in rounds until stopped, as `follow` does. Raises `Unavailable` at the first failure."""
-        listening_since = inf  # so the first None, which says that the subscription has begun, counts as early
+        listening_since = inf  # makes `is_new_connection` true for the first None, which follows the first connect
         with closing(self._client.nudges(ROUND_SECONDS)) as nudges:
             for nudge in nudges:
                 if self.stopped.is_set():
@@ -168,7 +169,7 @@ class Follower:
                 if nudge is not None:
                     self.nudged(nudge)
                 elif is_new_connection:
-                    self._all_due()
+                    self._make_all_due()
                 yield self.read_due() or nudge is not None or is_new_connection
                 listening_since = time.monotonic()
 
@@ -180,10 +181,10 @@ class Follower:
 
     def read_all(self) -> None:
         """Read every object now. Raises `Unavailable`."""
-        self._all_due()
+        self._make_all_due()
         self.read_due()
 
-    def _all_due(self) -> None:
+    def _make_all_due(self) -> None:
         """Make the list of objects, and every object, due at once."""
         self._find_at = 0.0
         self._due = dict.fromkeys(self._due, 0.0)
@@ -205,14 +206,15 @@ class Follower:
             if next_change_ms is None:  # the object is gone
                 del self._due[key]
                 continue
+            # -1 means that no change is due without a nudge.
             wait_ms = max(MIN_REREAD_MS, next_change_ms) if next_change_ms >= 0 else max_wait_ms
             self._due[key] = self._read_at[key] + min(wait_ms, max_wait_ms) / 1000
 
         if due or now >= self._finish_again_at:
             self._is_unfinished = True
-        return self._finish_round() or bool(due)
+        return self._call_finish_if_due() or bool(due)
 
-    def _finish_round(self) -> bool:
+    def _call_finish_if_due(self) -> bool:
         """Call `finish` if that is due, and return whether it was."""
         began = time.monotonic()
         if self._finish is None or not self._is_unfinished or began < self._finish_at:

@@ -1,7 +1,8 @@
 """Keeps a snapshot of a namespace up to date, for `koncli top` and the web UI.
 
 The *snapshot* is what `koncli explain` reads once: the status of each object in Redis, and the controller's notes about
-pods. A keyed object has a status of its own for each of its keys.
+pods. A keyed object has an independent copy for each *key* (`NAME/KEY`), and each copy has a status of its own. The
+type `Key` is something else: the kind and name of an object.
 """
 
 from __future__ import annotations
@@ -88,7 +89,7 @@ class LiveSnapshot:
     def _find(self) -> list[Key]:
         """Return the objects to follow, and forget those that Redis no longer lists."""
         listed = self._client.objects()
-        for key in self._objects.keys() - listed:  # Redis announces no change if it was emptied
+        for key in self._objects.keys() - listed:  # after a flush of Redis, nothing announces that these are gone
             del self._objects[key]
         followed = listed[: self._limit]
         self._beyond_limit = set(listed[len(followed) :])
@@ -107,7 +108,7 @@ class LiveSnapshot:
         except NotFound:
             self._objects.pop(key, None)
             self.unreadable.pop(ref, None)
-        except Unreadable as error:  # the others are still shown
+        except Unreadable as error:  # not raised, so that the other objects are still shown
             self._objects.pop(key, None)
             self.unreadable[ref] = error
         self._on_read(key, statuses)

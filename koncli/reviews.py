@@ -68,7 +68,9 @@ class Reviews:
         """
         texts = [warning.removeprefix("konductor: ") for warning in warnings]
         texts_of_lone_check = check_alone(workload) if texts and workload else []
-        # A label that the workload lacks too stays a warning, because another webhook may give it to the pods.
+        # The webhook warns if an annotation uses `$(label:x)` and the pod template lacks the label x. If the workload
+        # itself has x, the label is misplaced: a finding. Otherwise it stays a warning, because another webhook may
+        # give the label to the pods.
         own_labels = _labels_by_warning(document) if self.is_whole else {}
         for text in texts:
             if text in own_labels:
@@ -83,7 +85,7 @@ def reviews_of(documents: Sequence[Document], pipeline: Pipeline) -> Reviews:
     `pipeline` is what the check has read from the same documents: their objects, workloads and namespaces.
     """
     reviews = Reviews({text for *_, text in pipeline.typos}, is_whole=pipeline.is_whole)
-    gates: dict[ObjectRef, list[ObjectRef]] = {}  # `review` collects them here, to find cycles
+    gates: dict[ObjectRef, list[ObjectRef]] = {}  # `review` collects the Gates here, to find cycles among them
     defaults_by_namespace = _defaults(pipeline)
     namespaces = {id(document): ref.namespace for ref, document in pipeline.definitions}
     for document in documents:
@@ -109,7 +111,7 @@ def _review_document(
     if refusal := _refused_name(document) or verdict.refusal:
         text = f"a cluster refuses {document.id}: {refusal}"
         reviews.refusals.append(finding(place, (document.anchor_in(refusal),), text))
-    elif _is_reviewed(document):
+    elif _webhook_sees_template(document):
         reviews.warn(place, verdict.warnings, document.body if templates else None)
     else:
         reviews.warn(place, verdict.warnings)
@@ -125,6 +127,7 @@ def _labels_by_warning(document: Document) -> dict[str, str]:
 
 
 def _misplaced_label_finding(document: Document, label: str) -> Finding:
+    """Return the finding for a label that is on the workload, although `$(label:…)` needs it on the pod template."""
     text = (
         f"{document.id} has the label {label}, but its pod template does not, so every pod is refused: add the label "
         "to the pod template, or replace the variable"
@@ -146,7 +149,7 @@ def _defaults(pipeline: Pipeline) -> dict[str, Defaults]:
     return defaults
 
 
-def _is_reviewed(document: Document) -> bool:
+def _webhook_sees_template(document: Document) -> bool:
     """Return whether the webhook sees the document's pod template. Of other kinds, it sees only the pods."""
     group, _, _ = str(document.body.get("apiVersion")).rpartition("/")
     kind = str(document.body.get("kind"))
@@ -187,10 +190,11 @@ def _warn_of_retries(reviews: Reviews, pipeline: Pipeline) -> None:
     of the check gives this warning.
     """
     for workload in pipeline.workloads:
-        if not _is_reviewed(workload.document):
+        if not _webhook_sees_template(workload.document):
             continue
         for acquire in workload.requested.acquires:
-            lock = acquire.ref(workload.ref.namespace).parent  # without its key
+            lock = acquire.ref(workload.ref.namespace).parent  # `mutex/table` for its key `mutex/table/orders`
+            # Queue, the default, never ends a pod. It also stands in for other kinds, and for locks without a manifest.
             if getattr(pipeline.objects.get(lock), "on_conflict", "Queue") == "Queue":
                 continue
             if warning := superseded_warning(lock, workload.document.body):

@@ -125,8 +125,8 @@ def _improve_hint(error: Unavailable, app: App) -> None:
     has_hint_for_answer = error.answered and error.hint  # Redis has replied, and the hint is about that reply
     if app.cluster and app.cluster.remedy and error.is_transient and not has_hint_for_answer:
         error.hint = app.cluster.remedy
-    if app.without_redis and not isinstance(error, NotShared):  # NotShared is a refusal, not an outage
-        error.hint = f"{error.hint}; {app.without_redis}" if error.hint else app.without_redis
+    if app.outage_hint and not isinstance(error, NotShared):  # NotShared is a refusal, not an outage
+        error.hint = f"{error.hint}; {app.outage_hint}" if error.hint else app.outage_hint
 
 
 def complete(arguments: Sequence[str]) -> int:

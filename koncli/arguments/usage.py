@@ -99,7 +99,7 @@ class Command(_WithHelp):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Refuse the -h of `once run x psql -h db`: the help's exit code 0 would say that the command has run."""
-        if "-h" in args and not ctx.resilient_parsing:
+        if "-h" in args and not ctx.resilient_parsing:  # click sets that flag while a shell asks for completions
             values, _, given = self.make_parser(ctx).parse_args(list(args))
             command = values.get("command")
             has_command = isinstance(command, tuple) and bool(command)

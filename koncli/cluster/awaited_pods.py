@@ -54,11 +54,12 @@ class PodReader:
         targets = sorted(targets_with_pods(snapshot), key=lambda target: target.namespace != snapshot.namespace)
         pods_by_target: dict[ObjectRef, tuple[AwaitedPod, ...]] = {}
         for namespace in [*dict.fromkeys(target.namespace for target in targets)][:MAX_NAMESPACES_READ]:
-            with suppress(InvalidInput):  # any pod may have written that name to Redis
+            with suppress(InvalidInput):  # skip an invalid namespace name, which any pod could have written to Redis
                 if pods := self._pods_of(self._cluster, check_namespace(namespace)):
                     pods_by_target |= {
                         target: pods.behind(target) for target in targets if target.namespace == namespace
                     }
+        # For each awaited resource that does not exist, list the names of its kind in its namespace.
         names = {}
         scopes = dict.fromkeys((target.namespace, target.kind) for target in absent_targets(snapshot))
         for namespace, kind in [*scopes][:MAX_NAME_LISTS_READ]:
@@ -67,6 +68,7 @@ class PodReader:
         return replace(snapshot, awaited_pods=pods_by_target, cluster_names=names)
 
     def _names_of(self, cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:
+        """Return the result of `_read_names`, from the cache if that is recent enough."""
         scope = namespace, kind
         if scope in self._names:
             listed_at, names = self._names[scope]
@@ -77,6 +79,7 @@ class PodReader:
         return names
 
     def _pods_of(self, cluster: Cluster, namespace: str) -> NamespacePods | None:
+        """Return the result of `_read_pods`, from the cache if that is recent enough."""
         if namespace in self._pods:
             listed_at, pods = self._pods[namespace]
             if time.monotonic() <= listed_at + CACHE_SECONDS:

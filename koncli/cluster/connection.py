@@ -175,7 +175,7 @@ class Cluster:
         bodies = self.get(self._system_namespace, *query, "--all-namespaces").get("items")
         if bodies is None:  # the user may not list all namespaces, but perhaps the installation's own
             bodies = self.get(self._system_namespace, *query).get("items")
-            if not bodies:  # they may be in another namespace
+            if not bodies:  # unknown rather than "not installed": they may be in another namespace
                 return None
         return [
             Deployment(
@@ -211,7 +211,10 @@ class Cluster:
             return ""
 
     def refusal(self) -> str:
-        """Return the latest Event message of a controller that may not use its Redis; "" if the user sees none."""
+        """Return why a controller may not use its Redis, from its latest Event; "" if the user sees no such Event.
+
+        For example, the Redis may belong to the installation of another cluster.
+        """
         try:
             events = self._get_raw(f"/api/v1/events?fieldSelector=reason%3D{FOREIGN_REDIS}")["items"]
         except (KubectlError, ValueError, KeyError):
@@ -251,7 +254,7 @@ class Cluster:
         return "127.0.0.1", forward.port()
 
     def renew(self, host: str, port: int) -> bool:
-        """End a forward that got no answer, so that its next use starts it again; return whether it was ended."""
+        """End a port-forward that got no answer, so that its next use starts it again; return whether it was ended."""
         forward = self._forwards.get((host, port))
         return forward is not None and forward.renew()
 
@@ -322,7 +325,7 @@ class Cluster:
 
     def _read_secret(self, namespace: str) -> dict[str, str] | None:
         """Return the content of a namespace's Secret, or None if there is none."""
-        # Without --raw, kubectl first reads which resources there are.
+        # --raw saves requests: without it, kubectl first asks the API server which kinds of resources there are.
         command = (*self._kubectl, "get", "--raw", f"/api/v1/namespaces/{namespace}/secrets/{CONNECTION_SECRET}")
         try:
             try:
@@ -330,7 +333,8 @@ class Cluster:
             except KubectlError as error:
                 if not error.is_late:
                     raise
-                text = output_of(command, self._env)  # the user has logged in meanwhile
+                # An interactive login may have used up the request's timeout. The user is logged in now: try again.
+                text = output_of(command, self._env)
         except KubectlError as error:
             if "(NotFound)" in str(error):
                 return None
@@ -372,7 +376,8 @@ def _forward_target(host: str) -> tuple[str, str] | None:
     if not is_service:
         return None
     name, namespace = labels[:2]
-    # The chart's Role allows its pods only, and to find the pods of a Service takes more rights.
+    # Forward to the chart's Redis by the name of its pod. The chart's Role allows only that: for a Service, kubectl
+    # would need further rights to find the pods.
     if name in _REDIS_PODS:
         return namespace, f"pod/{name}"
     return namespace, f"pod/{name}-0" if name == REDIS_SERVICE else f"service/{name}"

@@ -2,7 +2,8 @@
 
 A shell runs between koncli and a port-forward. It ends kubectl when its input closes, and so however koncli ends.
 `processes.die_with` would not do: it ends a process with the thread that started it, and connections are made in
-threads that end. Both leave the session of koncli, so Ctrl-C does not cut the connection that withdraws a request.
+threads that end. The shell and kubectl run in a session of their own, so Ctrl-C does not reach them: after Ctrl-C,
+koncli still needs the connection to withdraw its request for a lock.
 """
 
 from __future__ import annotations
@@ -108,7 +109,7 @@ class Forward:
     def port(self) -> int:
         """Return the local port, and start kubectl first if it does not run. Raises `KubectlError`."""
         with self._lock:
-            if self._is_closed:  # the thread that listens to Sentinels may still ask
+            if self._is_closed:  # the thread that listens to Sentinels may call after `close`: start no new kubectl
                 raise KubectlError("the port-forward was closed")
             if not self._port or not self._is_running():  # no port: an interrupt came while it started
                 self._end()
@@ -164,6 +165,7 @@ class Forward:
         return os.read(self._shell.stdout.fileno(), 65536).decode(errors="replace")
 
     def _end(self) -> None:
+        """End the shell and kubectl, if they run, and wait for them."""
         self._port = 0
         if self._shell is not None:
             shell, self._shell = self._shell, None

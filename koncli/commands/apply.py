@@ -132,8 +132,8 @@ def load(app: App, files: Iterable[str]) -> list[Manifest]:
 def read_texts(files: Iterable[str]) -> Iterator[tuple[str, str]]:
     """Yield the name, for messages, and the text of each file. Raises `InvalidInput`.
 
-    `-` means stdin. A directory means its manifests, sorted by name, or the output of kustomize or Helm if it has their
-    file.
+    `-` means stdin. A directory means its manifests, sorted by name. If it has a `kustomization.yaml` or `Chart.yaml`,
+    it means the output of kustomize or Helm instead.
     """
     for file in files:
         if file == "-":

@@ -79,6 +79,7 @@ def examine(documents: list[Document], namespace: str | None = None, *, is_whole
     from konductor_core.check.reader import home_of, read_pipeline
     from konductor_core.check.warnings import once_per_cause
 
+    # Read the manifests' objects and workloads, and review each manifest as the webhook and the API server would.
     default_namespace = home_of(documents, namespace)
     pipeline = read_pipeline(documents, default_namespace)
     pipeline.is_whole = is_whole

@@ -83,7 +83,8 @@ def doctor(app: App) -> None:
     """
     findings, reached = _examine_all(app)
     verdict, summary = _conclusion(findings)
-    checks = findings | {"scripts": findings["functions"]}  # its former name, for programs that look for it
+    # JSON also has the check `functions` under its former name, for programs that look for that.
+    checks = findings | {"scripts": findings["functions"]}
     app.out.show(
         lambda: {"verdict": verdict, "checks": [_document(name, finding) for name, finding in checks.items()]},
         lambda: _text(app, findings, verdict, summary),
@@ -117,6 +118,7 @@ def _examine_all(app: App) -> tuple[dict[str, Finding], bool]:
     from koncli.doctor.installation import installation, namespace, refused, why_redis_is_down
 
     findings, reached = _examine_redis(app)
+    # The controllers' namespace if none of them is the leader, else "".
     vacancy = _leaderless_namespace(app) if reached and "owner" in findings else ""
     cluster = app.cluster
     if cluster is None or (reached and not cluster.has_redis):  # this Redis was not found through a cluster

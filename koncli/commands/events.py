@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 def events(app: App, objects: tuple[str, ...], *, follow: bool, limit: int, timeout: str | None) -> None:
     """Print the events of objects, or of all: grants, releases, expiries, arrivals, openings."""
     targets = parse_targets(objects, app.settings.namespace)
-    # For a keyed object that is named without a key, `resolve` takes the key from `--run`.
+    # A keyed object has an independent copy for each key (`NAME/KEY`). If none is named, `resolve` takes it from --run.
     targets = [app.handle(target).resolve() if target.name else target for target in targets]
     reader = _Reader(app, limit)
     if follow:

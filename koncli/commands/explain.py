@@ -62,7 +62,7 @@ def explain(app: App, subject: str | None) -> None:
     `deadlock` and `certain`.
     """
     events_command = f"kubectl -n {app.settings.namespace} get events --field-selector source={CONTROLLER}"
-    app.without_redis = f"Events say what unscheduled pods wait for: {events_command}"
+    app.outage_hint = f"Events say what unscheduled pods wait for: {events_command}"
     try:
         diagnosis = _explain(app, subject)
     except Unavailable:
@@ -89,7 +89,8 @@ def _explain(app: App, subject: str | None) -> Explanation | Overview:
     try:
         return explanation.explain(snapshot, subject)
     except NotFound:
-        if snapshot.missing_controller:  # without a controller's notes, a workload that waits would look idle
+        # The leading controller writes to Redis which pods wait. If none leads, the workload may only look idle.
+        if snapshot.missing_controller:
             raise
         # Redis knows nothing of a workload that has never used Konductor, so ask Kubernetes whether it exists.
         if app.cluster and app.cluster.has_redis and is_workload(app.cluster, client.namespace, subject):
@@ -121,42 +122,41 @@ def _without_secret(app: App, subject: str | None) -> Explanation | Overview | N
 
 
 def _show(app: App, result: Explanation | Overview) -> None:
+    """Print a diagnosis in the chosen output form."""
     from koncli.output.commands import with_options
     from konductor_core.explain.live.overview import Overview
 
+    # Add the user's --context, --kubeconfig and --redis-url to the remedies, so that they act on the same cluster.
     diagnosis = replace(result, causes=with_options(result.causes, app.flags))
     if isinstance(diagnosis, Overview):
         names = [_name(stuck) for stuck in diagnosis.stuck]
-        app.out.show(diagnosis.to_dict, lambda: _overview(app, diagnosis), names, empty=_nothing(diagnosis))
+        app.out.show(diagnosis.to_dict, lambda: _overview(app, diagnosis), names, empty=_nothing_waits_text(diagnosis))
     else:
         app.out.show(diagnosis.to_dict, lambda: _text(app, diagnosis), [diagnosis.subject])
 
 
 def _name(stuck: Stuck) -> str:
-    """Return the name that `koncli explain` takes for an object. For another namespace's lock, it includes that."""
+    """Return the name that `koncli explain` takes: `mutex/db`, or `shared/mutex/db` for another namespace's lock."""
     return f"{stuck.namespace}/{stuck.object}" if stuck.namespace else stuck.object
 
 
 def _overview(app: App, overview: Overview) -> str:
-    """Return the text of an overview: the causes, a line for each awaited object, and grey lines for what is over.
-
-    Work is *superseded* if a mutex's `onConflict` has ended it in favour of other work, which needs no repair.
-    """
+    """Return the text of an overview: the causes, a line for each awaited object, and grey lines for what is over."""
     from konductor_core.explain.live.past_failures import describe_past_failures
     from konductor_core.explain.live.sentences import superseded
 
-    # A deadlock has a card of its own.
+    # Leave out the objects of a deadlock, which has a card of its own. `unbroken` escapes line breaks.
     lines = [unbroken(stuck.text) for stuck in overview.stuck if not stuck.deadlock]
     if (overview.superseded or overview.past_failures) and not overview.stuck and not overview.causes:
-        lines.append(_nothing(overview))
+        lines.append(_nothing_waits_text(overview))
     if overview.past_failures:
         lines.append(app.out.paint(unbroken(describe_past_failures(overview.past_failures)), GREY))
-    if overview.superseded:
+    if overview.superseded:  # ended by a mutex's `onConflict` in favour of other work, which needs no repair
         lines.append(app.out.paint(unbroken(superseded(overview.superseded)), GREY))
     return _page(app, overview, lines)
 
 
-def _nothing(overview: Overview) -> str:
+def _nothing_waits_text(overview: Overview) -> str:
     return f"nothing waits in namespace {overview.namespace}"
 
 
@@ -171,6 +171,7 @@ def _page(app: App, diagnosis: Explanation | Overview, details: list[str]) -> st
 
     is_wide = app.out.mode == "wide"
     shown = diagnosis.causes if is_wide else diagnosis.causes[:CAUSES_SHOWN]
+    # A remedy that several causes share is shown only on the first of their cards.
     cards = without_repeats(cause.rows(diagnosis.now_ms, is_whole=is_wide) for cause in shown)
     blocks = [_card(app, cause, rows) for cause, rows in zip(shown, cards, strict=True)]
     cause_texts = {unbroken(cause.text) for cause in shown}
@@ -183,6 +184,8 @@ def _page(app: App, diagnosis: Explanation | Overview, details: list[str]) -> st
 
 def _left_out(diagnosis: Explanation | Overview, shown: tuple[Cause, ...], *, is_whole: bool) -> str:
     """Return a note on how many causes are not shown, and how to see them or more remedies. "" if all is shown.
+
+    An example: "2 more causes are not shown; -o wide shows all causes and remedies".
 
     `is_whole` is `-o wide`. Even that lacks the `omitted_causes`, which exceed the limit of a diagnosis.
     """

@@ -49,7 +49,8 @@ def history(app: App, words: tuple[str, ...], since: str | None) -> None:
         raise InvalidInput(f"{ref.id} has no leases", hint=f"its past is in: koncli events {ref.id} -n {ref.namespace}")
     span_ms = None if since is None else to_ms(since)
     try:
-        client = app.client(ref.namespace, whole=True)  # without a key, the history is that of all keys
+        # `whole` ignores --run: for a keyed object that is named without a key, show the history of all its keys.
+        client = app.client(ref.namespace, whole=True)
         lease_history = client.driver.run(read_lease_history(ref, span_ms))
     except NotFound as error:
         error.hint = f"a history ends with its object; list the objects: koncli get -n {ref.namespace}"

@@ -111,14 +111,16 @@ def rerun(
     chosen = named.jobs(state, force=force, from_start=from_start)
     plan = _plan_repair(state, chosen, all_indexes=all_indexes, from_start=from_start, force=force)
     _explain_left_jobs(plan, state, named, chosen)
+    # `plan.left` has the Jobs that the plan does not start, each with the reason.
     not_rerunnable = [job for job in state.not_rerunnable if job in plan.left]
 
     # Try the plan on the API server, complete it, and print it.
     preflight = Preflight(api, state, dry_run=dry_run, try_pods=not skip_pod_check)
     steps = preflight.check(plan.start, list(plan.left))
-    # Only now, because the check settles which indexes of the Indexed Jobs are kept.
+    # Add the holds that must start again to the plan. That comes after the check, because the check settles which
+    # indexes of the Indexed Jobs are kept.
     restart_holds(state, plan, state.holds_of(plan.going_on), force=force)
-    plan.settle_refusal(chosen)
+    plan.settle_refusal(chosen)  # a refusal stays the command's error only if no other chosen work starts
     _show_plan(app, plan, steps, [*plan.warnings, *preflight.warnings], dry_run=dry_run)
 
     # Carry it out. Objects reopen when no failed Job can fail them again, and before a new Job waits for them.
@@ -129,7 +131,7 @@ def rerun(
             replace.delete_jobs(api, saved, steps, chosen_names, state.now_ms, from_start=plan.from_start)
             replace.reopen(client, plan, timeout)
         replace.create_jobs(api, saved, steps)
-        for job in plan.done:
+        for job in plan.done:  # deleted Jobs that need no successor, so their saved files can go
             saved.remove(job)
 
     # Report the result.
@@ -193,7 +195,7 @@ def _check_repaired(plan: Plan, missing: Sequence[str], *, dry_run: bool) -> Non
         return
     if missing:
         raise NotFound(_unrepaired_message(plan, list(dict.fromkeys(missing))))
-    if plan.postponed:
+    if plan.postponed:  # Jobs that can start only after another Job has ended
         raise Denied(_unrepaired_message(plan, plan.postponed), hint="or add --force to run them at once")
 
 
@@ -222,7 +224,7 @@ class _Subject(NamedTuple):
 
 
 def _summary(plan: Plan) -> str:
-    """Return the last message of a rerun that has changed something."""
+    """Return the last message of a rerun that has changed something, such as "done: 1 reopened, 3 started"."""
     reopened = {status.ref for status in plan.reopen} | {reset.status.ref for reset in plan.reset}
     text = f"done: {len(reopened)} reopened, {len(plan.start)} started"
     if hold_names := sorted({hold.barrier.id for hold, _ in plan.restart if hold.has_tasks}):
@@ -232,6 +234,7 @@ def _summary(plan: Plan) -> str:
 
 
 def _unrepaired_message(plan: Plan, jobs: Sequence[str]) -> str:
+    """Return a text such as "the run is not repaired yet: job/load is gone", with each Job's reason in the plan."""
     return "the run is not repaired yet: " + "; ".join(f"job/{job} {plan.left[job]}" for job in jobs)
 
 
@@ -245,7 +248,8 @@ def _parse_subject(app: App, subject: str | None, scheduled: str | None) -> _Sub
     if names_both or names_neither:
         raise InvalidInput("name either a run or a Job", hint="koncli rerun --run RUN, or koncli rerun job/NAME")
     hold_end = HoldEnd.of(subject or "", app.settings.namespace)
-    barrier = hold_end.ref if hold_end and not hold_end.uid else None  # with a uid, a Job ends the hold
+    # Only a hold that a barrier ends can be named here. A `uid` marks one that a Job ends.
+    barrier = hold_end.ref if hold_end and not hold_end.uid else None
     if barrier and barrier.namespace == app.settings.namespace and scheduled is None:
         return _Subject(barrier=barrier)
     if kind not in {"", "job", "cronjob", "cj"}:
@@ -273,7 +277,7 @@ def _find_context(app: App) -> str:
     if cluster is None and not app.env.get("KUBERNETES_SERVICE_HOST"):
         hint = "choose one with --context; without a cluster, use koncli barrier reopen and start the work yourself"
         raise InvalidInput("a rerun needs a cluster, and kubeconfig has no current context", hint=hint)
-    app.client(whole=True)
+    app.client(whole=True)  # looks for Redis, which sets `cluster.has_redis`
     if cluster and not cluster.has_redis:  # otherwise `app.client` has printed which cluster it uses
         message(f"Jobs of context {cluster.context}, namespace {app.settings.namespace}")
     return cluster.context if cluster else ""

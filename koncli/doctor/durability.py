@@ -61,6 +61,7 @@ def persistence(probe: Probe) -> Finding:
 
 
 def _check_aof(info: dict[str, str], fsync: str | None) -> Finding:
+    """Check the append-only file. `fsync` is the setting `appendfsync`, or None if this user cannot read it."""
     if info.get("aof_last_write_status") == "err":
         return bad("the append-only file (AOF) cannot be written", "see the server's log and its disk")
     message = "AOF" + (f", appendfsync {fsync}" if fsync else "")

@@ -1,7 +1,8 @@
 """Checks the installation: that Redis belongs to it, that its Deployments are ready, and why Redis does not start.
 
 A controller writes a *marker* with its cluster's ID to Redis, so that the controller of another cluster does not use
-the same Redis.
+the same Redis. The ID is called the *installation* here. A check returns a `Finding` with one of four verdicts: `good`
+makes ok, `doubtful` warn, `bad` fail, and `hidden` unknown.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ def owner(probe: Probe, cluster: Cluster | None) -> Finding | None:
         return None
     marker = InstallationMarker.parse(text)
     cluster_id = cluster.installation() if cluster and cluster.has_redis else ""
+    # Without the cluster's ID, pass the marker's own, so that a difference between the two cannot be the reason.
     if refusal := marker.refusal(cluster_id or marker.installation):
         return bad(refusal, GUIDE)
     if cluster_id:
@@ -74,7 +76,7 @@ def installation(cluster: Cluster | None, deployments: Sequence[Deployment] | No
     else:
         finding = _missing(cluster, deployments) or _ready(deployments)
     if vacancy and finding.verdict != "fail":
-        # Programs outside a cluster may go on using a Redis whose controller was removed.
+        # Without a cluster, only warn: programs outside one may go on using a Redis whose controller was removed.
         make_finding = bad if cluster else doubtful
         return make_finding(f"no controller is the leader; {finding.message}", f"see kubectl -n {vacancy} get pods")
     return finding
@@ -86,7 +88,7 @@ def _missing(cluster: Cluster, deployments: Sequence[Deployment]) -> Finding | N
     remedy = "install Konductor again: docs/install.md"
     if _WEBHOOK not in names and cluster.get("default", f"mutatingwebhookconfiguration/{_WEBHOOK}"):
         return bad(f"the cluster has no Deployment {_WEBHOOK}, so annotated pods are refused", remedy)
-    if CONTROLLER not in names:  # it may run outside the cluster
+    if CONTROLLER not in names:  # only a warning, because the controller may run outside the cluster
         return doubtful(f"the cluster has no Deployment {CONTROLLER}", remedy)
     return None
 

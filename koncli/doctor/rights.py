@@ -53,7 +53,7 @@ def rights(probe: Probe) -> Finding:
                     return _refused(refused)
                 errors_by_command[command] = str(refused)
                 if command == "unlink":
-                    break  # the next commands need a key of another type
+                    break  # the scratch key cannot be deleted, so the next commands would find it with the wrong type
     finally:
         with suppress(RefusedError):
             probe.ask("UNLINK", probe.key)

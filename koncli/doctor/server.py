@@ -34,13 +34,14 @@ def connection(probe: Probe) -> Finding:
         try:
             probe.ask("PING")
         except RefusedError as refused:
-            if not refused.forbidden:  # a refusal is an answer, too
+            if not refused.forbidden:  # if PING is forbidden, the error reply measures the round trip just as well
                 raise
         round_trips_ms.append((monotonic() - sent) * 1000)
     median_ms = median(round_trips_ms[1:])
     source = f" ({probe.settings.url_from})" if probe.settings.url_from else ""
     message = f"{probe.url.display}{source} answers; a PING takes {median_ms:.1f} ms"
-    if median_ms > SLOW_MS and not probe.settings.route:  # a port-forward is slower than what pods have
+    # A `route` is kubectl's port-forward. Do not warn then: it is slower than the connection that pods have.
+    if median_ms > SLOW_MS and not probe.settings.route:
         return doubtful(
             message, "connect from nearer to the server, or find out what slows it down: SLOWLOG GET, LATENCY DOCTOR"
         )

@@ -7,6 +7,10 @@ If Redis is away, or koncli is stopped, killed or hangs, the guardian sends TERM
 before the TTL is over. It adopts the command's orphans, so no descendant escapes. Ctrl-Z does not stop the guardian: a
 command that stays stopped until its lease ends is killed.
 
+A lock may order its holder to stop while the lease is still held: for a *newer holder* (the request that a mutex's
+`onConflict` prefers), or because `maxHold`, the limit on the time of holding, has passed. The command is then
+*replaced*.
+
 A command that was told to stop (by a lost lease, a newer holder or TERM) leaves no process behind, however it exits.
 Nor does one that a signal has ended. While the lease is held, the command alone gets TERM, as in a deleted pod: its
 clean-up may need its children. They get TERM when it has ended. A lost lease leaves no time for that, so all processes
@@ -118,7 +122,7 @@ class Channel:
         return [json.loads(line) for line in lines]
 
     def close(self) -> None:
-        """Close this end."""
+        """Close the socket. The other process sees the end of the stream, as if this one had exited."""
         self._socket.close()
 
 
@@ -166,15 +170,16 @@ class Guardian:
 
         `blocked` are the signals that koncli blocked for the fork. They are unblocked here, once they have handlers.
         """
-        processes.write_signals_to(self._waker, {signal.SIGCHLD} | FORWARDED - self.command.ignored)
+        processes.write_signals_to(self._waker, {signal.SIGCHLD} | (FORWARDED - self.command.ignored))
+        # A terminal stops a whole background group with these signals. A stopped guardian would miss its deadlines.
         for signum in (signal.SIGTTIN, signal.SIGTTOU):
             signal.signal(signum, signal.SIG_IGN)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, blocked)
-        while not self.command.pid or not self._is_over():
+        while not self.command.pid or not self._try_to_finish():
             descriptors = [self._wake, self.channel.fileno()] if self.channel.open else [self._wake]
             ready, _, _ = select.select(descriptors, [], [], self._time_to_sleep())
             messages = self.channel.receive() if self.channel.fileno() in ready else []
-            self._note_signals()  # after the messages were received, so that the own copy of a signal is known
+            self._note_signals()  # before `_obey`, which passes on only signals that the guardian has not got itself
             for message in messages:
                 self._obey(message)
             if not self.command.pid and not self.channel.open:  # koncli gave up before the start, as after a timeout
@@ -206,10 +211,15 @@ class Guardian:
             # No renewal has come, and only the grace is left. A stopped command could not handle TERM.
             self._end(lost=True)
 
-    def _is_over(self) -> bool:
-        """Return whether the command has ended, and everything that must end with it."""
+    def _try_to_finish(self) -> bool:
+        """Return whether the guardian may exit: the command has ended, and so have all processes that must end with it.
+
+        If a command that was told to stop has ended and left children, this call sends them TERM and begins their
+        grace.
+        """
         if self.killed:
-            # A process of another user survives the kill. The newer holder must wait for it, while the lease lasts.
+            # A process of another user, as under sudo, survives the kill. If the guardian exited now, koncli would
+            # release the lease, and the newer holder would run beside that process. So stay while the lease lasts.
             return self.lost or not self.replaced or not self.command.has_children
         if self.command.status is None:
             return False
@@ -247,7 +257,9 @@ class Guardian:
 
     def _kill(self) -> None:
         """Kill the command and all its descendants."""
-        # A kill that no grace preceded, or a second kill, happens only because the lease ends.
+        # Two cases mean that the lease has run out, so they count as its loss:
+        # - No grace came first (`not self.ending`), as for a command that stayed stopped until `limit`.
+        # - This is the second kill: a process survived the first, and the guardian has waited for it until `limit`.
         self.lost = self.lost or not self.ending or self.killed
         self.killed, self.kill_at = True, math.inf
         self.killed_stopped = self.command.stopped
@@ -282,7 +294,7 @@ class Guardian:
         if "start" in message:
             self.grace, self.margin, self.terminal = message["grace"], message["margin"], message["terminal"]
             failure = self._start({**os.environ, **message["start"]})
-            processes.release_pipes()
+            processes.release_pipes()  # or the reader of a pipe would not notice when the command closes its stdout
             self.channel.send({"failed": failure} if failure else {"started": True})
 
     def _give_way(self, *, kill: bool) -> None:
@@ -317,8 +329,8 @@ class Guardian:
     def _stop_or_continue_koncli(self, stopped: bool) -> None:  # noqa: FBT001 - a callback
         """On a terminal, stop koncli with the command, for the shell to see, and continue it with the command."""
         if self.terminal and os.getppid() == self.supervisor:
-            # koncli may report Ctrl-Z only when it continues. Keep the own copy fresh until then, or the late report
-            # would be passed on and stop the command again.
+            # koncli may be stopped before it reports Ctrl-Z, and report it minutes later, after `fg`. Keep the entry in
+            # `own_signals` from expiring until then, or `_pass_on` would stop the command again.
             if signal.SIGTSTP in self.own_signals:
                 self.own_signals[signal.SIGTSTP] = math.inf if stopped else boottime()
             processes.send(self.supervisor, signal.SIGSTOP if stopped else signal.SIGCONT)
@@ -375,7 +387,7 @@ def guard(channel: Channel, command: Program, blocked: Iterable[int] = ()) -> No
         os.set_inheritable(channel.fileno(), False)  # noqa: FBT003 - the standard library's
         processes.set_name("koncli-guardian")
         processes.adopt_orphans()
-        processes.continue_after_parent()
+        processes.continue_after_parent()  # if koncli dies while the guardian is stopped, wake up to end the command
         Guardian(channel, command).run(blocked)
         code = 0
     finally:

@@ -65,7 +65,8 @@ class FinalCall(ABC):
     def timeout(self) -> float:
         """Seconds to wait for an answer: at least as long as one call may take."""
         driver = self.leases[0]._driver  # noqa: SLF001 - our own
-        # Calls through kubectl have no limit. Behind Sentinels, a call also waits for a failover.
+        # Calls through kubectl have no limit: ignore that infinity, or koncli would wait until the leases end. Behind
+        # Sentinels, a call also waits for a failover.
         call_timeout = driver.call_timeout if driver.call_timeout < inf else 0.0
         return max(TIMEOUT, call_timeout, driver.servers.failover_timeout)
 
@@ -101,7 +102,7 @@ class FinalCall(ABC):
                 answer = lease._driver.run(retry.persist(self._gives_up_at))  # noqa: SLF001 - our own
                 answers.append(answer)
                 self.outcome = retry.refusal or self.outcome
-        # "Not held" is no evidence of a loss here: the call without an answer may have ended the lease.
+        # Any answer counts as a release, even "not held": the call without an answer may itself have ended the lease.
         if answers and all(answers):
             self.outcome = RELEASED
 

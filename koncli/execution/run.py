@@ -157,7 +157,8 @@ def variables_of(app: App, leases: Leases, given_holder: str | None) -> dict[str
         "KONDUCTOR_TOKEN": str(leases[0].token) if len(leases) == 1 else "",
         "KONDUCTOR_TOKENS": " ".join(f"{lease.ref}={lease.token}" for lease in leases),
         "KONDUCTOR_HOLDER": leases[0].holder,
-        # Outside pods, `explain` finds deadlocks of commands through the outermost holder.
+        # The holder of the outermost of several nested `koncli exec`. Outside pods, `explain` needs it to find
+        # deadlocks between commands.
         "KONDUCTOR_WITHIN": app.env.get("KONDUCTOR_WITHIN") or leases[0].holder,
         # The name under which a barrier counts the command. Unlike the holder, it must stay the same in a retry.
         "KONDUCTOR_ARRIVAL_ID": app.arrival_id,
@@ -166,6 +167,7 @@ def variables_of(app: App, leases: Leases, given_holder: str | None) -> dict[str
     }
     outer = ExecHolders.read(app.env)  # the holder names that enclosing `koncli exec` calls have made up
     is_made_up = given_holder is None or given_holder in outer.names
+    # Outside pods (`holder_is_shared`), limit the made-up name to the objects that this exec holds.
     # In a pod, or under the user's KONDUCTOR_HOLDER, all processes are one holder. There the made-up name stays the
     # default for all objects: without it, the commands of two execs would hold a lock together.
     if is_made_up and app.settings.holder_is_shared:
@@ -179,6 +181,7 @@ def variables_of(app: App, leases: Leases, given_holder: str | None) -> dict[str
             variables["KUBECONFIG"] = os.path.abspath(app.flags.kubeconfig)  # noqa: PTH100 - pathlib is slow to import
     if app.settings.run:  # the name of one execution of a pipeline, such as tonight's date
         variables["KONDUCTOR_RUN"] = app.settings.run
+    # A slot is a permit with a name, such as that of a test database.
     if leases_with_slots := [lease for lease in leases if lease.slots]:
         variables["KONDUCTOR_SLOT"] = " ".join(slot for lease in leases_with_slots for slot in lease.slots)
         variables["KONDUCTOR_SLOTS"] = " ".join(f"{lease.ref}={','.join(lease.slots)}" for lease in leases_with_slots)
@@ -210,13 +213,13 @@ def _exit_as(app: App, ended: Ended, final: FinalCall, path: str) -> NoReturn:
 
 def _exit_code(ended: Ended, final: FinalCall, path: str) -> int:
     """Return the command's exit code. Raises `KonductorError` if it did not start, was superseded or lost a lease."""
-    if ended.failed:
+    if ended.failed:  # the errno of a program that could not be executed
         raise not_started(path, ended.failed)
-    if ended.winner:
+    if ended.winner:  # the newer holder, for which a mutex's `onConflict` has stopped the command
         from konductor_core.flows.acquisition.refusals import superseded
 
         raise superseded(final.label, final.leases[0].holder, ended.winner)
-    if ended.overdue:
+    if ended.overdue:  # the lease that was held for longer than its `maxHold`
         from konductor_core.flows.acquisition.refusals import exceeded
 
         raise exceeded(ended.overdue.ref, ended.overdue.holder, ended.overdue.exceeded_ms)
@@ -225,7 +228,7 @@ def _exit_code(ended: Ended, final: FinalCall, path: str) -> int:
             f"lost the lease on {final.what_was_lost} while the command ran: {ended}",
             hint="others may have held it meanwhile; what the command writes to can refuse its KONDUCTOR_TOKEN",
         )
-    if ended.left:
+    if ended.left:  # the number of the command's processes that still run
         noun, verb = ("process", "goes") if ended.left == 1 else ("processes", "go")
         message(f"{final.label}: released; {ended.left} {noun} that the command left behind {verb} on without it")
     if ended.interrupted and ended.signal == signal.SIGINT:

@@ -3,6 +3,9 @@
 A thread of the library renews the leases. The supervisor watches them, and reports each renewal, a loss and its own
 signals to the *guardian*: its child process, which starts the command and ends it before the leases end. If the
 guardian itself is killed or stopped, the supervisor kills the command.
+
+A lock may also order its holder to stop. The holder is *superseded* if a mutex's `onConflict` prefers a newer request,
+the *winner*. It is *overdue* if it has held the lock for longer than `maxHold`.
 """
 
 from __future__ import annotations
@@ -95,8 +98,8 @@ class Supervisor:
     @classmethod
     def of(cls, path: str, argv: Sequence[str], say: Callable[[str], None]) -> Self:
         """Fork the guardian of a command; `say` prints a line for the user."""
-        processes.load()
-        processes.adopt_orphans()
+        processes.load()  # import ctypes once, before the fork
+        processes.adopt_orphans()  # if the guardian is killed, `_take_over` must still find the command's processes
         ignored = frozenset(signum for signum in FORWARDED if signal.getsignal(signum) is signal.SIG_IGN)
         ours, theirs = map(Channel, socket.socketpair())
         # The guardian unblocks these signals once it has handlers for them. Before that, Ctrl-C would end it.
@@ -109,12 +112,14 @@ class Supervisor:
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
         theirs.close()
-        sharing.work_in(pid)  # if koncli is killed, the command runs until the guardian has ended it
+        # Others that share a lease must count this acquire as alive for as long as the guardian runs, not koncli: if
+        # koncli is killed, the command runs until the guardian has ended it.
+        sharing.work_in(pid)
         return cls(ours, pid, say)
 
     @property
     def has_terminal(self) -> bool:
-        """True with a terminal: an interrupt goes to a whole job then."""
+        """True if koncli has a controlling terminal, whose Ctrl-C goes to all processes of the foreground job."""
         return self._terminal.present
 
     def note_loss(self, _lease: Lease) -> None:
@@ -201,7 +206,7 @@ class Supervisor:
         return None if left == float("inf") else self._end_of_lease
 
     def _check(self, leases: Leases) -> None:
-        """Report a renewal or a loss to the guardian, and an overdue renewal to the user."""
+        """Report a renewal or a loss to the guardian, and a late renewal to the user."""
         seconds_left = leases.expires_in
         if seconds_left <= 0 and not self._lost:
             self._lost = True
@@ -211,7 +216,8 @@ class Supervisor:
         if seconds_left <= 0 or seconds_left == float("inf"):
             return
         self._channel.send({"until": self._update_end_of_lease(leases)})
-        # With less than half of the TTL left, a renewal is late. Within the grace, the guardian reports the end.
+        # With less than half of the TTL left, a renewal is late. Once only the grace is left, the guardian begins to
+        # end the command, and the user gets a message about that instead.
         is_late = self._grace < seconds_left < leases.ttl_ms / 1000 / 2
         if is_late and not self._late:
             self._say(f"the lease could not be renewed yet, {seconds_left:.0f}s left; retrying")
@@ -236,6 +242,7 @@ class Supervisor:
     # ---- the guardian
 
     def _receive_reports(self, leases: Leases) -> None:
+        """Handle the guardian's messages. If it has exited without reporting an end, kill what is left."""
         for message in self._channel.receive():
             self._handle_report(message, leases)
         if not self._channel.open and self._ended is None:
@@ -250,13 +257,14 @@ class Supervisor:
     def _handle_report(self, message: Message, leases: Leases) -> None:
         """Act on one message of the guardian. `Channel` lists them."""
         if "started" in message:
-            processes.release_pipes()
+            processes.release_pipes()  # or the reader of a pipe would not notice when the command closes its stdout
         elif "failed" in message:
             self._ended = Ended(code=127, signal=None, failed=message["failed"])
         elif "ending" in message:
             self._say(f"{_describe_loss(leases)}: ending the command, and killing it in {message['ending']:.1f}s")
         elif "ended" in message and self._ended is None:
-            if not message["replaced"]:  # the command had finished before the order came
+            # If the command had finished before the order to stop came, it counts as neither superseded nor overdue.
+            if not message["replaced"]:
                 self._winner, self._overdue = "", None
             self._ended = Ended(
                 code=message["ended"],
@@ -269,7 +277,7 @@ class Supervisor:
 
 
 def _describe_loss(leases: Leases) -> str:
-    """Return in words which lease is lost, or ends first and cannot be renewed."""
+    """Describe the lease that ends first, as in "the lease on mutex/db cannot be renewed in time"."""
     first = min(leases, key=lambda lease: lease.expires_in)
     why = "is lost" if first.lost.is_set() else "cannot be renewed in time"
     return f"the lease {why}" if len(leases) == 1 else f"the lease on {first.ref} {why}"

@@ -157,7 +157,7 @@ def wait(
         )
     fields = {"phase": "Open", "arrived": opened.arrived, "needed": opened.needed}
     app.report(ref, f"{ref.id} is {opened.summary}", _with_cycle(fields, opened.cycle))
-    remind_of_runs(ref, opened.open_ms)
+    remind_of_runs(ref, opened.open_ms)  # prints a hint if the barrier may still be open from an earlier night
 
 
 def _arrival_id(app: App, argument: str | None, arrival_id: str | None, holder: str | None) -> str:

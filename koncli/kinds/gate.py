@@ -133,7 +133,10 @@ def auto(app: App, *, name: str) -> None:
 
 
 def _override(app: App, name: str, method: str, wording: str) -> None:
-    """Call the gate's `method` (`open`, `close` or `auto`), and print the result with `wording`."""
+    """Call the gate's `method` (`open`, `close` or `auto`), and print the result with `wording`.
+
+    Examples: "gate/release opened manually", or "gate/release was opened manually" if the call has changed nothing.
+    """
     ref = app.target(Kind.GATE, name)
     overridden = getattr(app.client().gate(**app.named(ref)), method)()
     phase_suffix = f": {overridden.phase.lower()}" if method == "auto" else ""

@@ -160,6 +160,7 @@ def wait(app: App, *, name: str, timeout: str | None, must_exist: bool) -> None:
 
 
 def _describe_execution(status: OnceStatus) -> str:
+    """Return a text such as "once/migrate has not been executed: pod-a runs it"."""
     if status.phase == "Done":
         return f"{status.ref.id} has been executed by {status.executor}{_result_suffix(status)}"
     return f"{status.ref.id} has not been executed" + (f": {status.executor} runs it" if status.executor else "")

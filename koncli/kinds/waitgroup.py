@@ -142,7 +142,7 @@ def wait(app: App, *, name: str, timeout: str | None, allow_idle: bool, must_exi
     phase = "Done" if finished.added else "Idle"
     fields: dict[str, object] = {"phase": phase, "added": finished.added, "round": finished.round}
     app.report(ref, f"{ref.id} is {finished.summary}", fields)
-    remind_of_runs(ref, finished.open_ms)
+    remind_of_runs(ref, finished.open_ms)  # prints a hint if the wait group may still be done from an earlier night
 
 
 add_failing_verbs(waitgroup, Kind.WAITGROUP, "workers")

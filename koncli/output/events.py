@@ -35,7 +35,7 @@ def event_facts(ref: ObjectRef, event: Event) -> list[str]:
 
 def detail_of(event: Event) -> str:
     """Return an event's detail in a form for people, to whom the UID of a custom resource would mean nothing."""
-    if event.type == "overdue":  # the detail is the limit that the holder has exceeded
+    if event.type == "overdue":  # held for longer than `maxHold`; the detail is that limit
         return f"maxHold={event.detail}ms"
     if is_by_resource(event.detail):
         return "by its custom resource"

@@ -210,7 +210,7 @@ def remind_of_runs(ref: ObjectRef, open_ms: int) -> None:
     only because of last night's run.
     """
     in_pod = bool(process.owner(os.environ).uid)
-    if ref.key:
+    if ref.key:  # the object is keyed, so each run can have its own copy already
         return
     own_age_ms = container_age() * 1000 if in_pod else 0
     if open_ms - own_age_ms > HOUR:

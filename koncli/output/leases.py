@@ -30,7 +30,7 @@ _ENDS = {
 
 def cells(history: LeaseHistory, lease: PastLease) -> dict[str, str]:
     """Return the row of a lease by its columns. `?` is a time that the history does not have."""
-    work = history.work_of(lease)
+    work = history.work_of(lease)  # the holder's pods, Jobs and run (one execution of a pipeline)
     return {
         "GRANTED (UTC)": "?" if lease.granted_ms is None else date_time(lease.granted_ms),
         "HOLDER": lease.holder,
@@ -73,7 +73,10 @@ def _held(history: LeaseHistory, lease: PastLease) -> str:
 
 
 def _end(lease: PastLease) -> str:
-    """Return how a lease ended. If Konductor has stopped its holder, the reason for that comes first."""
+    """Return how a lease ended. If Konductor has stopped its holder, the reason for that comes first.
+
+    Examples: "never confirmed", "superseded by deploy-42 (released)", "exceeded maxHold of 1h (released)".
+    """
     end = _ENDS.get(lease.end, lease.end)
     if lease.stop is None:
         return f"{end} ({lease.detail})" if lease.detail else end
@@ -103,6 +106,7 @@ def summary(history: LeaseHistory) -> list[tuple[str, str]]:
 
 
 def _spread(spread: Percentiles | None, noun: str) -> str:
+    """Return a text such as "median 2s, 95th percentile 40s (12 leases)", or "" if nothing was measured."""
     if spread is None:
         return ""
     return f"median {about(spread.median_ms)}, 95th percentile {about(spread.p95_ms)} ({counted(spread.leases, noun)})"

@@ -21,7 +21,11 @@ if TYPE_CHECKING:
 
 
 def grant_shown(ref: ObjectRef, lease: Lease, verb: str) -> Shown:
-    """Return a grant as a line of text that begins with `verb`, such as "acquired", and as the fields of its JSON."""
+    """Return a grant as a line of text that begins with `verb`, and as the fields of its JSON.
+
+    An example: "acquired 2 permits of semaphore/db as worker-7, token 17, expires in 5m". The *token* is the fencing
+    token, a number that rises with each grant.
+    """
     expiry = f"expires in {to_text(lease.ttl_ms)}" if lease.ttl_ms else "never expires"
     if lease.is_start:
         expiry = "counted as started: nothing to renew or release"

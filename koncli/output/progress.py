@@ -45,7 +45,7 @@ class Waiting:
         self._label = label
         self._text = ""
         self._deadline: float | None = None
-        self._live = _is_terminal()
+        self._rewrites_line = _is_terminal()
         self._stop = threading.Event()
         self._ticker: threading.Thread | None = None
 
@@ -67,13 +67,14 @@ class Waiting:
         changed = text != self._text
         self._text = text
         self._deadline = None if step.deadline_in is None else time.monotonic() + step.deadline_in
-        if self._live:
+        if self._rewrites_line:
             self._rewrite()
-            self._tick()
+            self._start_ticker()
         elif changed:
             self._write(self._line() + "\n")
 
     def _line(self) -> str:
+        """Return the last step's text with the time until the timeout: "extract-complete: 2/5 arrived, 1h58m left"."""
         line = self._text if self._label in self._text else f"{self._label}: {self._text}"
         if self._deadline is not None:
             left = max(0.0, self._deadline - time.monotonic())
@@ -88,7 +89,7 @@ class Waiting:
             columns = 80
         self._write(_ERASE_LINE + self._line()[: max(1, columns - 1)])
 
-    def _tick(self) -> None:
+    def _start_ticker(self) -> None:
         """Start the thread that updates the countdown between steps."""
         if self._ticker is None:
             self._ticker = threading.Thread(target=self._run, name="koncli-progress", daemon=True)

@@ -2,6 +2,9 @@
 
 `views.py` combines them for each kind. A *status page* is the output of `koncli status`: `Label: value` lines
 (*fields*), and tables below them. All times are by the server's clock, at the moment when the status was read.
+
+A *lease* is a granted lock or permit, and its *holder* is the name under which it is held. A *keyed* object has an
+independent copy for each *key*, such as `orders` in `mutex/table/orders`.
 """
 
 from __future__ import annotations
@@ -110,7 +113,10 @@ def until(status: Status, at_ms: int | None) -> str:
 
 
 def pause_fields(status: Status) -> Fields:
-    """Return a field for each pause of a lock, and of a semaphore's single slots (its named permits)."""
+    """Return a field for each pause of a lock, and of a semaphore's single slots (its named permits).
+
+    While a pause lasts, nothing is granted. The page of one key also shows a pause of the whole object.
+    """
     pauses = [(f"Slot {pause.slot} paused", pause) for pause in getattr(status, "paused_slots", ())]
     for pause in getattr(status, "pauses", ()):
         label = "Paused" if pause.key == status.key else "All keys paused"
@@ -132,10 +138,11 @@ def ttl_text(status: Any) -> str:  # noqa: ANN401 - of any kind with a TTL
 
 
 def expiry_text(status: PermitStatus, holder: Holder) -> str:
-    """Return when a holder's lease ends unless it is renewed."""
+    """Return when a holder's lease ends unless it is renewed, such as "in 3m20s", "with its pod" or "never"."""
     if holder.pending:  # the waiter has yet to confirm its grant
         return "when not confirmed"
-    if holder.expires_ms is None:  # only a lease that is bound to its pod has a grace period
+    if holder.expires_ms is None:
+        # A `grace_ms` marks a lease that lasts as long as its pod. Any other lasts until it is released.
         return "with its pod" if holder.grace_ms else "never"
     left = holder.expires_ms - status.now_ms
     return f"in {about(left)}" if left > 0 else "expired"
@@ -241,6 +248,7 @@ def _hold_tables(status: PermitStatus, out: Output) -> list[str]:
         cells = {"HOLD": hold.holder}
         if lists_all_keys:
             cells["LOCK"] = hold.lock
+        # The outcome says what has ended the hold, such as Opened (its barrier) or JobEnded.
         cells["STATE"] = f"{hold.state} ({hold.outcome})" if hold.outcome else hold.state
         cells["RUN"] = hold.run
         cells["SINCE"] = ago(status, hold.since_ms)

@@ -5,6 +5,14 @@ out. A `_KIND_tables` function returns the tables below those lines.
 
 A *participant* is a Job or task that a barrier or wait group counts. It is *superseded* if a mutex's `onConflict` has
 ended it in favour of other work, which needs no repair.
+
+The less obvious labels mean:
+
+- *Max hold*: how long a holder may keep a lock before it is stopped.
+- *Max bypass*: how long other requests may pass a waiter, as by a higher priority.
+- *Overrides*: the numbers of permits of single *keys*, the independent copies of a keyed semaphore.
+- *Executor*: the process that does, or did, the work of a Once.
+- *Listening*: the clients that wait for a Once's result, without asking to do its work.
 """
 
 from __future__ import annotations
@@ -81,12 +89,13 @@ def _barrier_fields(status: BarrierStatus) -> Fields:
 
 
 def _cycle(status: BarrierStatus) -> str:
+    """Return the cycle of a barrier that starts again after each opening, as in "3 (last opened: 2)"; else ""."""
     if not status.spec.cyclic or status.cycle is None:
         return ""
     return f"{status.cycle} (last opened: {status.last_opened_cycle or 'none'})"
 
 
-def _participants(
+def _participants_table(
     out: Output, headers: list[str], items: Sequence[Arrival | Member], total: int, what: str
 ) -> list[str]:
     """Return the table of a barrier's arrivals or a wait group's members. `headers` are those of name and time."""
@@ -95,17 +104,17 @@ def _participants(
     return listed(out, [name_header, *if_wide(out, "ID"), time_header], rows, total, what)
 
 
-def _missing(out: Output, status: BarrierStatus | WaitGroupStatus) -> list[str]:
+def _missing_tables(out: Output, status: BarrierStatus | WaitGroupStatus) -> list[str]:
     """Return the tables of participants that have not arrived: failed (with commands), superseded, and outstanding."""
     failed = [failure for failure in status.failures if failure.needs_action]
     superseded = [failure for failure in status.failures if not failure.needs_action]
     ended_ids = {failure.id for failure in status.failures}
     outstanding = [participant for participant in status.missing if participant.id not in ended_ids]
 
-    tables = _ended(out, "FAILED", failed)
+    tables = _ended_table(out, "FAILED", failed)
     if commands := _commands_for(failed, status.namespace):
         tables.append(commands)
-    tables += [out.paint(table, GREY) for table in _ended(out, "SUPERSEDED", superseded)]
+    tables += [out.paint(table, GREY) for table in _ended_table(out, "SUPERSEDED", superseded)]
     rows = [[participant.shown, *if_wide(out, participant.id)] for participant in outstanding]
     return tables + listed(out, ["MISSING", *if_wide(out, "ID")], rows, len(rows), "")
 
@@ -119,7 +128,7 @@ def _commands_for(failures: Sequence[Failure], namespace: str) -> str:
     return "\n".join(dict.fromkeys(lines))  # several participants can belong to one Job
 
 
-def _ended(out: Output, header: str, failures: Sequence[Failure]) -> list[str]:
+def _ended_table(out: Output, header: str, failures: Sequence[Failure]) -> list[str]:
     """Return the table of failed or superseded participants, with their reasons."""
     rows = [[failure.shown, *if_wide(out, failure.id), one_line(failure.reason)] for failure in failures]
     return listed(out, [header, *if_wide(out, "ID"), "REASON"], rows, len(rows), "")
@@ -127,8 +136,8 @@ def _ended(out: Output, header: str, failures: Sequence[Failure]) -> list[str]:
 
 def _barrier_tables(status: BarrierStatus, out: Output) -> list[str]:
     return [
-        *_participants(out, ["ARRIVAL", "AT"], status.arrivals, status.arrivals_total, "arrivals"),
-        *_missing(out, status),
+        *_participants_table(out, ["ARRIVAL", "AT"], status.arrivals, status.arrivals_total, "arrivals"),
+        *_missing_tables(out, status),
         *listener_tables(status, status.waiters, status.waiting, out),
     ]
 
@@ -157,7 +166,7 @@ def _semaphore_fields(status: SemaphoreStatus) -> Fields:
     ]
 
 
-def _lock_terms(status: LeaseStatus | MutexStatus | RWMutexStatus | OnceStatus) -> Fields:
+def _lock_setting_fields(status: LeaseStatus | MutexStatus | RWMutexStatus | OnceStatus) -> Fields:
     """Return the fields for the settings that locks share. Most are left out while they have their defaults."""
     bypass_ms = status.spec.max_bypass_ms
     on_conflict = getattr(status.spec, "on_conflict", "Queue")
@@ -179,7 +188,7 @@ def _lease_fields(status: LeaseStatus) -> Fields:
         ("Holder", holder.holder if holder else ""),
         ("Expires", expires),
         ("Waiting", str(status.waiting)),
-        *_lock_terms(status),
+        *_lock_setting_fields(status),
         ("Renewals", str(status.renewals)),
         ("Transitions", str(status.transitions)),
     ]
@@ -190,7 +199,7 @@ def _mutex_fields(status: MutexStatus) -> Fields:
         ("Phase", status.phase),
         ("Holder", status.first.holder if status.first else ""),
         ("Waiting", str(status.waiting)),
-        *_lock_terms(status),
+        *_lock_setting_fields(status),
     ]
 
 
@@ -200,7 +209,7 @@ def _rwmutex_fields(status: RWMutexStatus) -> Fields:
         ("Writer", status.writer or ""),
         ("Readers", str(status.readers)),
         ("Waiting", str(status.waiting)),
-        *_lock_terms(status),
+        *_lock_setting_fields(status),
     ]
 
 
@@ -214,7 +223,7 @@ def _once_fields(status: OnceStatus) -> Fields:
         ("Listening", str(status.listening) if status.listening else ""),
         ("Failures", f"{status.failures}, the last by {status.failed_by}: {status.reason}" if status.failures else ""),
         ("Failed", since(status, status.failed_ms)),
-        *_lock_terms(status),
+        *_lock_setting_fields(status),
     ]
 
 
@@ -238,8 +247,8 @@ def _waitgroup_fields(status: WaitGroupStatus) -> Fields:
 
 def _waitgroup_tables(status: WaitGroupStatus, out: Output) -> list[str]:
     return [
-        *_participants(out, ["MEMBER", "SINCE"], status.members, status.members_total, "members"),
-        *_missing(out, status),
+        *_participants_table(out, ["MEMBER", "SINCE"], status.members, status.members_total, "members"),
+        *_missing_tables(out, status),
         *listener_tables(status, status.waiters, status.waiting, out),
     ]
 
@@ -258,7 +267,7 @@ def _gate_fields(status: GateStatus) -> Fields:
         ("Conditions", f"{status.verdict}, without effect" if status.override else ""),
         ("Met", _met(status) + (", of earlier conditions" if status.is_outdated else "")),
         ("Reason", status.reason or ""),
-        ("Now", present_state(status)),
+        ("Now", present_state(status)),  # empty unless the gate has failed, and its conditions have changed since
         ("Waiting", str(status.waiting)),
         ("Timeout", "" if timeout is None else to_text(timeout)),
         ("Deadline", until(status, status.deadline_ms) if status.verdict == "Waiting" else ""),
@@ -283,6 +292,7 @@ def _gate_tables(status: GateStatus, out: Output) -> list[str]:
     ]
     if not rows:
         rows = [(str(condition), _wanted(condition), "-", "not evaluated yet") for condition in status.spec.conditions]
+    # Once the gate has opened or failed, the messages describe that moment and not the present.
     state = "WHEN DECIDED" if status.decided_ms else "STANDS"
     return [
         *listed(out, ["CONDITION", "WANTED", "MET", state], rows, len(rows), "conditions"),
@@ -291,7 +301,7 @@ def _gate_tables(status: GateStatus, out: Output) -> list[str]:
 
 
 def _wanted(condition: Any) -> str:  # noqa: ANN401 - a Check or a Condition
-    """Return the state that a gate's condition asks for, with its number if it has one."""
+    """Return the state that a gate's condition asks for, as `STATE`, or `STATE:2` if it has a number."""
     wanted = getattr(condition, "wanted", None) or condition.state
     return wanted if condition.value is None else f"{wanted}:{condition.value}"
 

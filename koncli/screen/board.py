@@ -1,7 +1,7 @@
 """The data behind `koncli top`: each object's last status and newest events, and whether Redis answers.
 
 One thread reads from Redis into a `Board`. Another thread takes a `Frame` from that Board for each drawing. A keyed
-object has a status of its own for each of its keys.
+object has an independent copy for each *key* (`NAME/KEY`), and each copy has a status of its own.
 """
 
 from __future__ import annotations
@@ -100,12 +100,12 @@ class Board:
         """The snapshot from which `_causes` were derived."""
         self._causes: tuple[Cause, ...] = ()
 
-    def _read_rows(self, key: tuple[Kind, str], statuses: Sequence[Status]) -> None:
+    def _read_rows(self, kind_and_name: tuple[Kind, str], statuses: Sequence[Status]) -> None:
         """After each read of an object, read what only `top` shows: its events, and its recently used keys.
 
         The events of a deleted object are still read, so that the deletion shows.
         """
-        kind, name = key
+        kind, name = kind_and_name
         ref = ObjectRef(kind, self._client.namespace, name)
         handle = getattr(self._client, kind.key)(name)  # such as `client.mutex(name)`
         if error := self._live.unreadable.get(ref):
@@ -115,7 +115,7 @@ class Board:
                 statuses = handle.keys(MAX_KEYS, waiters=MAX_WAITERS).statuses or statuses
         events = handle.events(limit=MAX_EVENTS)
         with self._lock:
-            self._seen[key] = [Seen(status, time.monotonic()) for status in statuses]
+            self._seen[kind_and_name] = [Seen(status, time.monotonic()) for status in statuses]
             if events:
                 self._events[ref] = events
                 self._newest = None
@@ -141,6 +141,7 @@ class Board:
                 self._newest = self._newest_events()
             snapshot = self._live.latest
             if snapshot and snapshot is not self._diagnosed:
+                # `with_options` adds the user's --context, --kubeconfig and --redis-url to the remedies' commands.
                 self._causes = with_options(Diagnosis(WaitGraph(snapshot)).causes(), self._flags)
                 self._diagnosed = snapshot
             outage, outage_at = self._outage

@@ -82,9 +82,9 @@ def fit(columns: Sequence[Column], natural: Sequence[int], room: int) -> dict[in
     """Return the width of each column that is shown, by its index. `natural` are the widths without cuts."""
     widths = dict(enumerate(natural))
 
-    def total(least: int) -> int:
+    def total(max_flexible_width: int) -> int:
         """Return the table's width if no flexible column is wider than `least`."""
-        sizes = (min(wish, least) if columns[i].flexible else wish for i, wish in widths.items())
+        sizes = (min(wish, max_flexible_width) if columns[i].flexible else wish for i, wish in widths.items())
         return sum(sizes) + GAP * (len(widths) - 1)
 
     # Drop columns until the table would fit with its flexible columns cut.
@@ -167,7 +167,7 @@ def _lines_of(text: str, columns: int) -> list[str]:
     return [*(line + SHELL_CONTINUATION for line in lines[:-1]), lines[-1]]
 
 
-def _needs(section: Section) -> int:
+def _lines_needed(section: Section) -> int:
     """Return the lines that a section would fill below its headers, with the line that counts unread rows."""
     has_unread_rows = len(section.rows) < section.total
     return len(section.rows) + (1 if has_unread_rows else 0)
@@ -182,15 +182,15 @@ def page(head: Sequence[Line], sections: Sequence[Section], room: int, height: i
     if height is None:
         for section in sections:
             section_room = sys.maxsize if section.wraps else room  # printed output must not cut a command
-            lines += [BLANK_LINE, *_table(section, section_room, _needs(section))]
+            lines += [BLANK_LINE, *_table(section, section_room, _lines_needed(section))]
         return lines
 
     kept = [_wrapped(section, room) if section.wraps else section for section in sections]
-    # Each table takes two lines, a blank one and its headers, and is shown only with at least one row.
+    # Drop the last tables until each has room for three lines: a blank one, its headers, and one row.
     while kept and len(lines) + 3 * len(kept) > height:
         kept.pop()
     free_rows = height - len(lines) - 2 * len(kept)
-    row_counts = share([_needs(section) for section in kept], free_rows)
+    row_counts = share([_lines_needed(section) for section in kept], free_rows)
     for section, row_count in zip(kept, row_counts, strict=True):
         lines += [BLANK_LINE, *_table(section, room, row_count)]
     return lines[:height]

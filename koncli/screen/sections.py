@@ -49,7 +49,8 @@ _FULL_PHASES = frozenset({"Full", "Held", "Locked", "Paused", "ReadLocked", "Run
 def head(frame: Frame, now: float) -> list[Line]:
     """Return the header: the namespace, counts, and Redis' time and address. During an outage, add a red line."""
     holders = sum(seen.status.holders_total for seen in frame.objects if isinstance(seen.status, PermitStatus))
-    waiters = sum(_waiting(seen.status) for seen in frame.objects) + frame.gated
+    # `frame.gated` counts the pods whose `wait-for` is not met.
+    waiters = sum(_waiter_count(seen.status) for seen in frame.objects) + frame.gated
     counts = ", ".join([_count(len(frame.objects), "object"), _count(holders, "holder"), _count(waiters, "waiter")])
     newest = max(frame.objects, key=lambda seen: seen.at, default=None)
     clock = "" if newest is None or frame.outage else f"  {_time_of_day(newest.now_ms(now))} UTC"
@@ -67,9 +68,12 @@ def _count(number: int, what: str) -> str:
 
 
 def urgency(status: Status) -> int:
-    """Return the rank of an object on the screen, from 0 for the top."""
+    """Return the rank of an object on the screen, from 0 for the top.
+
+    The order is: full with waiters, others with waiters, full without waiters, the rest, and superseded ones.
+    """
     is_full = status.phase in _FULL_PHASES
-    if _waiting(status):
+    if _waiter_count(status):
         return 0 if is_full else 1
     if is_superseded(status):
         return 4
@@ -100,13 +104,14 @@ def _objects(frame: Frame, now: float) -> Section:
         counts = ", ".join(f"{header.lower()} {text}" for header, text in cells.items() if text != "0")
         if isinstance(seen.status, PermitStatus) and seen.status.namespaces:
             counts = "; ".join(filter(None, (counts, by_namespace(seen.status, NAMESPACES_SHOWN))))
-        age = _round(seen.now_ms(now) - seen.status.created_ms)
+        age = _duration_text(seen.now_ms(now) - seen.status.created_ms)
         rows.append((Span(seen.status.ref.id), Span(phase, PHASE_COLORS.get(phase, "")), Span(counts), Span(age)))
     return Section(columns, rows, len(rows))
 
 
 def _causes(frame: Frame, now: float) -> Section:
     """Return the root causes that need action, each with what it blocks and its first remedies."""
+    # The server's time. Without any object to take it from, use the known offset between the two clocks.
     now_ms = max((seen.now_ms(now) for seen in frame.objects), default=int(now * SECOND + frame.ahead_ms))
     cards = without_repeats(cause.rows(now_ms // SECOND * SECOND) for cause in frame.causes if cause.needs_action)
     rows = []
@@ -133,7 +138,7 @@ def _holders(frame: Frame, now: float) -> Section:
         at_ms = seen.now_ms(now)
         for holder in seen.status.holders:
             amount = holder.mode or ",".join(holder.slots) or str(holder.permits)
-            held = _round(at_ms - holder.since_ms)
+            held = _duration_text(at_ms - holder.since_ms)
             expiry = _expiry(holder, at_ms)
             rows.append((Span(holder.holder), Span(seen.status.ref.id), Span(amount), Span(held), expiry))
     return Section(columns, rows, total)
@@ -143,10 +148,11 @@ def _expiry(holder: Holder, at_ms: int) -> Span:
     """Return the time until a holder's lease expires, in yellow if that is soon."""
     if holder.pending:  # the waiter has yet to confirm its grant
         return Span("not confirmed", "yellow")
-    if holder.expires_ms is None:  # only a lease that is bound to its pod has a grace period
+    if holder.expires_ms is None:
+        # A `grace_ms` marks a lease that lasts as long as its pod. Any other lasts until it is released.
         return Span("with its pod" if holder.grace_ms else "never")
     left_ms = holder.expires_ms - at_ms
-    return Span(_round(left_ms) if left_ms > 0 else "due", "yellow" if left_ms < 10 * SECOND else "")
+    return Span(_duration_text(left_ms) if left_ms > 0 else "due", "yellow" if left_ms < 10 * SECOND else "")
 
 
 def _waiters(frame: Frame, now: float) -> Section:
@@ -166,12 +172,12 @@ def _waiters(frame: Frame, now: float) -> Section:
                 place_in_queue = [str(waiter.position), waiter.mode or str(waiter.permits), str(waiter.priority)]
             else:  # it waits until a barrier or the like opens, so it stands in no queue
                 place_in_queue = ["-", "-", "-"]
-            cells = [waiter.holder, seen.status.ref.id, *place_in_queue, _round(at_ms - waiter.since_ms)]
+            cells = [waiter.holder, seen.status.ref.id, *place_in_queue, _duration_text(at_ms - waiter.since_ms)]
             rows.append(tuple(Span(cell) for cell in cells))
-    return Section(columns, rows, sum(_waiting(seen.status) for seen in frame.objects))
+    return Section(columns, rows, sum(_waiter_count(seen.status) for seen in frame.objects))
 
 
-def _waiting(status: Status) -> int:
+def _waiter_count(status: Status) -> int:
     """Return the number of an object's waiters. A Once has both a queue, and listeners for its result."""
     return int(getattr(status, "waiting", 0)) + int(getattr(status, "listening", 0))
 
@@ -213,6 +219,7 @@ def _event_type(name: str) -> Span:
 
 
 def _detail(entry: ObjectEvent) -> str:
+    """Return the DETAIL cell of an event. A detail that is a time is shown as in "until 03:04:05"."""
     event = entry.event
     if event.until_ms is not None:
         return f"until {_time_of_day(event.until_ms)}"
@@ -226,6 +233,6 @@ def _time_of_day(at_ms: int) -> str:
     return rfc3339(at_ms)[11:19]
 
 
-def _round(ms: int) -> str:
+def _duration_text(ms: int) -> str:
     """Return a duration as text, without fractions of a second, which would flicker."""
     return about(ms) if ms >= 10 * MINUTE else about(max(0, ms) // SECOND * SECOND)

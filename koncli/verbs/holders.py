@@ -1,4 +1,4 @@
-"""Chooses the *holder*, the name under which a command acquires, renews or releases a lease.
+"""Chooses the *holder*, the name under which a command acquires, renews or releases a lease (a granted lock).
 
 Outside pods, the default holder is the process that called koncli, written `HOST/PROCESS`. So two scripts on one
 machine are two holders, and exclude each other. That can surprise a user who locks in one shell and unlocks in another,
@@ -135,7 +135,7 @@ def _describe_present_holders(app: App, refs: Sequence[ObjectRef]) -> str:
 
 
 def _describe_holders(ref: ObjectRef, leases: Sequence[Holder]) -> str:
-    """Return the holders of an object as text, with the time since which each has its lease."""
+    """Return a text such as "mutex/db is held by HOST/PROCESS (ended) since 2026-01-02T03:04:05.678Z"."""
     names = []
     for lease in leases[:MAX_HOLDERS_SHOWN]:
         ended_remark = " (ended)" if _has_ended(lease.holder) else ""
@@ -150,4 +150,5 @@ def _process_of(holder: str) -> str:
 
 
 def _has_ended(holder: str) -> bool:
+    """Return whether a holder of the form `HOST/PROCESS` names a process that has exited."""
     return has_ended(_process_of(holder))

@@ -101,6 +101,7 @@ def _manifest(status: Status) -> dict[str, object]:
 
     spec = status.spec
     status_fields = status.to_dict()
+    # `to_dict` is flat. Leave out of `status` what the manifest has in its metadata and spec.
     for field in ("kind", "name", "namespace", "labels", *spec.to_dict()):
         status_fields.pop(field, None)
     manifest = Manifest(status.kind, status.name, status.namespace, status.labels, spec)
@@ -148,10 +149,10 @@ def _page(app: App, status: Status) -> str:
     noun = "key" if keys.total == 1 else "keys"
     key_counts = f"{keys.total} {noun}, {keys.busy} in use"
     failure_lines = []
-    for key in keys.statuses:
-        urgent = [failure for failure in failures(key) if failure.needs_action]
+    for key_status in keys.statuses:
+        urgent = [failure for failure in failures(key_status) if failure.needs_action]
         if urgent:
-            failure_lines.append(f"{key.ref.id}: {one_line(urgent[0].sentence(key.namespace))}")
+            failure_lines.append(f"{key_status.ref.id}: {one_line(urgent[0].sentence(key_status.namespace))}")
     sections = [page, key_counts]
     if keys.statuses:
         sections.append(_tables(app, keys.statuses))

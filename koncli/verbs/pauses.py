@@ -59,7 +59,7 @@ def add_pauses(group: Group, kind: Kind, name: str) -> None:
         resumed = cast("Pausable", app.handle(ref)).resume(slot=slots)
         subject = _subject(ref, slots)
         text = f"{subject} resumed" if resumed.action == "resumed" else f"{subject} has no pause of its own"
-        if resumed.pause:
+        if resumed.pause:  # the pause of the whole object, which still applies to this key or slot
             text += f", but all of {ref.parent.id} is {resumed.pause.describe(resumed.now_ms)}"
         app.report(ref, text, resumed.to_dict())
         if not ref.key:

@@ -60,7 +60,7 @@ def add_create(group: Group, kind: Kind, *, example: str, own: Sequence[click.Op
 
     create.params[1:1] = own  # right after NAME, so that the help lists them first
     if kind is not Kind.ONCE:
-        max_hold_option(create)
+        max_hold_option(create)  # a decorator: it adds --max-hold to the command
 
 
 def acquire(

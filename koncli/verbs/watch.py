@@ -74,6 +74,7 @@ def changes(app: App, target: ObjectRef, timeout: str | None) -> Iterator[Change
         read=read,
         wants=is_watched,
     )
+    # The Follower calls `read` for the objects that Redis announces as changed, and yields several times a second.
     for _ in follower.follow(tell_outage):
         yield from pending
         pending.clear()

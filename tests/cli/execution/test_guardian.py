@@ -90,7 +90,7 @@ def signals_sent(monkeypatch, messages, *, is_koncli_alive=True, is_stopped=Fals
     for message in ({"start": {}, "until": 30, "grace": 5, "margin": 1, "terminal": False}, *messages):
         watching._obey(message)
     watching._enforce_deadlines()
-    while not watching._is_over():
+    while not watching._try_to_finish():
         now += watching._time_to_sleep()
         watching._enforce_deadlines()
     return sent
