@@ -137,7 +137,8 @@ class KubernetesApi:
             try:
                 job = self._request("create", self._jobs, manifest, harmless=("AlreadyExists",))
             except Rejected as error:
-                if "exceeded quota" not in error.message:  # a quota counts a deleted Job for a moment longer
+                # Try again only if a quota has refused the Job: it counts the deleted Job for a moment longer.
+                if "exceeded quota" not in error.message:
                     raise
                 problem = error
                 continue
@@ -162,12 +163,17 @@ class KubernetesApi:
                 return
             metadata = {"resourceVersion": version, "ownerReferences": change(json.loads(owners or "[]"))}
             patch = ("--type=merge", f"--patch={json.dumps({'metadata': metadata})}", *_dry_run(dry_run=dry_run))
+            # No output means that the object has changed or gone since it was read. The next attempt reads it again.
             if self._run("patch", dependent.id, self._namespace, *patch, harmless=("Conflict", "NotFound")):
                 return
         raise Unavailable(f"{dependent.id} changes too often for its owner to be set", hint=_REPEAT_HINT)
 
     def _uid_of(self, name: str) -> str:
-        """Return the uid of the Job with this name, or "". It lists Jobs: the rerun has used that right already."""
+        """Return the uid of the Job with this name, or "".
+
+        It lists Jobs instead of getting one, because the rerun has listed them before, and so is known to have that
+        right.
+        """
         matches = self._request("get", f"{self._jobs}?fieldSelector=metadata.name%3D{name}")["items"]
         return next((job["metadata"]["uid"] for job in matches), "")
 

@@ -1,6 +1,8 @@
 """Answers whether a Job's work has already arrived at its barriers and wait groups, and for which indexes.
 
-Arrivals outlast the Job. The method looks each pod of the Job up among them: by the arrival ID that the manifest gives,
+To *arrive* is to be counted at such an object, and that count outlasts the Job.
+
+The method looks each pod of the Job up among the arrivals: by the arrival ID that the manifest gives,
 by the Job's *work* (the name that all its attempts share), or by the names of the Job and its pods. For example,
 Job `extract` with three indexes has failed, and its barrier has the arrivals `extract/0` and `extract/2`. If these
 indexes have succeeded, a rerun keeps them, and repeats only index 1. Does no I/O.
@@ -77,7 +79,7 @@ class JobArrivals:
             return False
         if not job.uid and not job.failure:  # it is made from its CronJob, and no failure of it is known
             return True
-        if job.arrive_on == "completion":  # a failure arrives too
+        if job.arrive_on == "completion":  # failed pods arrive too, so an arrival does not show that the work is done
             return False
         if job.deleted_ms is not None:  # an interrupted rerun has deleted the Job, so only later arrivals count
             return any(arrival.at_ms > job.deleted_ms for arrival in arrivals)
@@ -86,7 +88,8 @@ class JobArrivals:
         # An arrival on success shows that the work was done, even if the Job has failed afterwards.
         if job.exists and job.arrive_on == "success" and is_since_creation:
             return True
-        if any(job.arrival_ids(None).values()):  # with a given arrival ID, all attempts look the same
+        # If the manifest gives an arrival ID, all attempts arrive under it, and a later one cannot be told from this.
+        if any(job.arrival_ids(None).values()):
             return False
         # Otherwise another attempt must have arrived after this Job had ended.
         own_names = {job.name, *(f"{job.name}-{index}" for index in job.indexes)}

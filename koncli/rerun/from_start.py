@@ -1,7 +1,9 @@
 """Answers which Jobs `--from-start` repeats, and which objects it resets so that they run in their order again.
 
 A *hold* is a lock that the Jobs of one *run* of a pipeline share until a barrier opens. Its *steps* are the Jobs or
-pods that have joined it. A *latch* is here a barrier, a wait group or a gate.
+pods that have joined it. A *latch* is here a barrier, a wait group or a gate. A *keyed* latch has an independent copy
+for each *key*, which is by default the run. A Job's *work* is the name that it shares with the Jobs that repeat it. It
+is *superseded* if the `onConflict` of a mutex has ended it in favour of another Job.
 
 The *seeds* are the chosen Jobs, the other Jobs of their holds, and the barriers of those holds. The method builds the
 graph of what comes before what, and repeats every node on a path from one seed to another. For example, `migrate` and
@@ -46,7 +48,8 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
     Raises `NotFound` if all of them are gone.
     """
     if any(state.is_replaced(job.name) and state.saved[job.name].from_start for job in chosen):
-        # An interrupted rerun has reset the objects, and has begun to create the Jobs.
+        # An interrupted rerun has reset the objects, and has begun to create the Jobs. So reset nothing, and plan only
+        # the Jobs that are still to be started.
         return make_plan(state, chosen, (), all_indexes=True, force=force)
     seeds = [*chosen, *(start.job for start in usual.start)]
     holds_and_runs = {(job.hold, job.run) for job in seeds if job.hold}
@@ -97,7 +100,7 @@ class _Graph:
         self._after: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
         self._latches: set[ObjectRef] = set()
         runs = {job.run for job in seeds} | {hold.record.run for hold in holds}
-        # `wait-for` accepts a Job without a run in every run.
+        # `wait-for` accepts a Job without a run in every run, so such a Job belongs to the graph if it is awaited.
         awaited = {name for job in state.jobs.values() for name in job.awaited_jobs}
         known = [job for job in state.jobs.values() if job.run in runs or (not job.run and job.name in awaited)]
         known = [job for job in known if not _is_of_earlier_epoch(state, job, holds)]
@@ -144,13 +147,17 @@ class _Graph:
         self.before[second].add(first)
 
     def _add_node(self, ref: ObjectRef, run: str) -> ObjectRef:
-        """Return what a pod of a run means by a name. Note it if it is a latch, and link a gate to its conditions."""
+        """Return the node of an object that a pod of `run` names: in the run `monday`, a keyed latch gets that key.
+
+        A latch is also added to `_latches`, and a gate gets an edge from each object that its conditions name.
+        """
         if ref.kind not in _LATCHES or ref.namespace != self._state.namespace:
             return ref
         parent = self._state.read(ref.parent, "")
         if parent and parent.spec.keyed and not ref.key:
             ref = ref._replace(key=run)
-        if ref in self._latches or (parent and parent.spec.keyed and not ref.key):  # never reset all keys
+        # Without a key, the name of a keyed latch stands for all its keys. It is left out, or all would be reset.
+        if ref in self._latches or (parent and parent.spec.keyed and not ref.key):
             return ref
         self._latches.add(ref)
         if isinstance(parent, GateStatus):
@@ -183,7 +190,10 @@ class _Graph:
 
 
 def _is_of_earlier_epoch(state: ClusterState, job: PipelineJob, holds: Sequence[RunHold]) -> bool:
-    """Return whether a Job without a run had ended before the last reset of its objects, as yesterday's Job has."""
+    """Return whether a Job without a run had ended before the last reset of its objects, as yesterday's Job has.
+
+    An object's *epoch* is the time since it was created or last reset.
+    """
     is_step = any(step.name == job.work for hold in holds for step in hold.record.steps)
     if job.run or is_step or job.is_active or not job.exists:
         return False
@@ -192,6 +202,7 @@ def _is_of_earlier_epoch(state: ClusterState, job: PipelineJob, holds: Sequence[
 
 
 def _reachable(starts: Iterable[ObjectRef], edges: Mapping[ObjectRef, set[ObjectRef]]) -> set[ObjectRef]:
+    """Return the nodes `starts`, and all nodes to which a path of `edges` leads from one of them."""
     reached = set(starts)
     pending = list(reached)
     while pending:
@@ -202,6 +213,7 @@ def _reachable(starts: Iterable[ObjectRef], edges: Mapping[ObjectRef, set[Object
 
 
 def _is_of_step(arrival: Arrival | Member, step: HoldStep) -> bool:
+    """Return whether a step of a hold has made an arrival at a barrier or wait group."""
     return arrival.id == step.name or is_of_job(arrival, step.job or step.name)
 
 
@@ -265,7 +277,10 @@ def _was_created_after(job: PipelineJob, earlier: PipelineJob) -> bool:
 
 
 def _add_reset(plan: Plan, status: Status, jobs: Sequence[PipelineJob], absent: Collection[HoldStep]) -> None:
-    """Plan the reset of a latch, and warn of the arrivals that no repeated work brings back."""
+    """Plan the reset of a latch, and warn of the arrivals that no repeated work brings back.
+
+    A wait group gets its old number of members again, unless one of the repeated `jobs` adds members itself.
+    """
     is_added_to = any(ref.parent == status.ref.parent for job in jobs for ref in job.adds)
     members = status.added if isinstance(status, WaitGroupStatus) and not is_added_to else 0
     plan.reset.append(Reset(status, members))

@@ -5,7 +5,8 @@ The method builds the pods that the Job would get, and reads their annotations a
 what Kubernetes has added, and with annotations that keep it in its run.
 
 A *run* is one execution of a pipeline, such as tonight's. A Job's *work* is the name that all its *attempts* share: a
-Job that repeats `extract-29953290` does the same work, whatever it is called.
+Job that repeats `extract-29953290` does the same work, whatever it is called. A pod *arrives* at a barrier or wait
+group when it is counted there. A *keyed* object has an independent copy for each *key*, which is by default the run.
 """
 
 from __future__ import annotations
@@ -75,6 +76,7 @@ class PipelineJob(KubeJob):
         """The names of Jobs that its next attempt gets in its `wait-for`."""
         if failure:
             self.ended_ms = failure.at_ms
+
         noted_works = (pod.annotations[WORK] for pod in pods if pod.annotations.get(WORK))
         self.work: str = work or next(noted_works, None) or work_of(self.metadata, cron_job)
         """The name that all attempts share, by default as the webhook has noted it in the Job's pods."""
@@ -93,7 +95,7 @@ class PipelineJob(KubeJob):
         for index in self._indexes_to_read():
             pod = pod_of(self, cron_job, index)
             requested = ParsedAnnotations.from_annotations(pod["metadata"]["annotations"])
-            steps = list(called(pod["spec"], self.namespace))
+            steps = list(called(pod["spec"], self.namespace))  # the waits and arrivals that its commands make
             self.run = requested.run
             self.arrive_on = requested.arrive_on if requested.arrives else "command"
             """The annotation `arrive-on`, or `command` if no annotation makes the pods arrive."""
@@ -134,7 +136,8 @@ class PipelineJob(KubeJob):
             self.awaited_jobs.add(ref.name)
         elif ref.kind in set(Kind) and condition.wanted in {"Open", "Done"}:
             self.waits.add(ref)
-            if condition.value is None:  # else pods may start while the barrier is closed
+            # A condition with a value, a least number of arrivals, can be met while the barrier is closed.
+            if condition.value is None:
                 self.annotated_waits.add(ref)
 
     def has_selector_for(self, job: PipelineJob, *states: str) -> bool:
@@ -215,11 +218,17 @@ class PipelineJob(KubeJob):
         return {index for first, last in ranges for index in self.indexes[first : last + 1]}
 
     def arrival_ids(self, index: int | None) -> Mapping[ObjectRef, str]:
-        """Return the objects at which a pod arrives, each with the ID that the manifest gives it there, if any."""
+        """Return the objects at which a pod arrives, each with the ID that the manifest gives it there, if any.
+
+        If the annotations do not depend on the index, `_arrival_ids` has only one entry, which all indexes get.
+        """
         return self._arrival_ids[(index or 0) % len(self._arrival_ids)]
 
     def manifest(self, kept_indexes: Collection[int] = ()) -> Json:
-        """Return the manifest of the next attempt: the same work in the same run. The kept indexes do no work."""
+        """Return the manifest of the next attempt: the same work in the same run.
+
+        `kept_indexes` are the indexes of an Indexed Job that have succeeded, and whose new pods shall do no work.
+        """
         spec = deepcopy(dict(self.present_spec() or self.submitted_spec))
         template = KubePod(spec["template"])
         labels, annotations = dict(template.labels), dict(template.annotations)
@@ -279,7 +288,10 @@ def last_attempt(jobs: Iterable[PipelineJob], job: PipelineJob) -> PipelineJob:
 
 
 def _rank(job: PipelineJob) -> tuple[bool, int, bool, str]:
-    """Order the attempts at one work: one that still runs comes last, else the newest."""
+    """Return the sort key of the attempts at one work. The highest is one that has not ended, or else the newest.
+
+    Of attempts that were created in the same second, one that exists and has not failed is higher.
+    """
     return job.is_active, job.created_ms, not job.is_due, job.name
 
 
@@ -310,7 +322,7 @@ def trial_pod(manifest: Json, cron_job: Json | None, index: int) -> Json:
 def local_time(moment: datetime, cron_job: Json) -> datetime:
     """Return a time as a CronJob writes it into its Jobs: in its `timeZone`, else in UTC. Raises `InvalidInput`."""
     local = in_zone(moment, cron_job)
-    if isinstance(local, str):
+    if isinstance(local, str):  # `in_zone` has returned a reason in place of the time
         message = f"the time zone of cronjob/{cron_job['metadata']['name']} is unknown here"
         raise InvalidInput(message, hint="install the system package tzdata")
     return local.astimezone(UTC).astimezone(local.tzinfo if cron_job["spec"].get("timeZone") else UTC)

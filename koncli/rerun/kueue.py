@@ -64,7 +64,7 @@ def as_submitted(job: KubeJob, workloads: Sequence[Json]) -> tuple[Json, str]:
     warning = ""
     template = spec["template"]
     if workloads:
-        # An elastic Job has several Workloads, and its template names the last one.
+        # An elastic Job has several Workloads. Take the one that its template names, which is the last, or else any.
         workload = max(
             workloads, key=lambda body: body["metadata"]["name"] == job.template.annotations.get(_WORKLOAD_ANNOTATION)
         )

@@ -9,7 +9,11 @@ For example, `extract` fails, so `barrier/extracted` fails, and so does `load`, 
 `extract` reopens the barrier, and starts both Jobs.
 
 A *run* is one execution of a pipeline, such as tonight's. A Job is *due* if it has failed or does not exist. It is
-*superseded* if the `onConflict` of a mutex has ended it in favour of other work, and then it cannot run again.
+*superseded* if the `onConflict` of a mutex has ended it in favour of other work, and then it cannot run again. Its
+*work* is what the Job and all Jobs that repeat it, its *attempts*, are to do.
+
+An *object* is a resource of Konductor, such as a barrier. It is *closed* while it is neither Open nor Done. A Job
+*arrives* at a barrier or wait group when it is counted there. A *keyed* object has an independent copy for each *key*.
 """
 
 from __future__ import annotations
@@ -76,7 +80,7 @@ class Start:
 
     @property
     def reason(self) -> str:
-        """Why the Job is started, and which indexes it keeps."""
+        """Why the Job is started, and which indexes it keeps: `has failed: BackoffLimitExceeded; keeps indexes 0,2`."""
         job = self.job
         if job.outcome == "Complete":
             return "is complete, and is repeated"
@@ -96,7 +100,7 @@ class Reset(NamedTuple):
 
     @property
     def reason(self) -> str:
-        """Why the object is reset."""
+        """Why the object is reset: `must wait again, with a count of 3`."""
         return "must wait again" + (f", with a count of {self.members}" if self.members else "")
 
 
@@ -114,9 +118,10 @@ class Plan:
     done: list[str] = field(default_factory=list)
     """The Jobs in `left` that are deleted, and need no successor."""
     at_risk: list[Status] = field(default_factory=list)
-    """Objects with `onFailure: Fail` that have not failed yet. The controller may be about to report a failed Job."""
+    """Objects with `onFailure: Fail` that have not failed yet. They are reopened too, because the controller may be
+    about to report a failed Job."""
     going_on: list[PipelineJob] = field(default_factory=list)
-    """The Jobs of the repair that start, or have not ended."""
+    """The Jobs that the plan starts or postpones, and the chosen Jobs and victims that have not ended."""
     restart: list[Restart] = field(default_factory=list)
     """The locks of `hold-until` for which the new pods may queue again."""
     from_start: bool = False
@@ -135,7 +140,11 @@ class Plan:
         return {start.job.name: start.job for start in self.start}
 
     def settle_refusal(self, chosen: Sequence[PipelineJob]) -> None:
-        """Drop the refusal if other chosen work starts. Otherwise it is the error, which no warning need repeat."""
+        """Decide whether `refusal` is the command's error.
+
+        It is dropped if the plan starts a chosen Job or restarts a lock of `hold-until`. Otherwise it stays, and the
+        warning that only repeats its hint is dropped.
+        """
         if self.restart or any(job.name in self.starting for job in chosen):
             self.refusal = None
         elif self.refusal:
@@ -185,6 +194,7 @@ def make_plan(
         if not why_not or job.is_active:
             statuses |= {status.ref: status for status in _read_all(namespace, job.waits, job.run).values()}
             plan.going_on.append(job)
+            # The barrier of its `hold-until` may have failed too, and is then reopened with the others.
             hold_barrier = namespace.read(job.hold.parent, job.hold.key) if job.hold else None
             if hold_barrier:
                 statuses[hold_barrier.ref] = hold_barrier
@@ -195,6 +205,7 @@ def make_plan(
         refuse_early_start(namespace.jobs, plan.starting)
     plan.warnings += futile_waits(namespace.jobs, plan.starting)
     _note_failures(plan, statuses.values(), jobs)
+    # A chosen Job is *stranded* if its work is undone and koncli cannot repeat it, as with the Job of a JobSet.
     if stranded := [job.name for job in chosen if job.name in plan.left and _needs_others(namespace, job)]:
         plan.refusal = plan.refusal or Denied(f"job/{stranded[0]} {plan.left[stranded[0]]}")
     _add_reopenings(plan, statuses.values())
@@ -202,7 +213,10 @@ def make_plan(
 
 
 def _note_other_waiters(namespace: Namespace, plan: Plan, jobs: Collection[str], closed: Collection[ObjectRef]) -> None:
-    """Add to `plan.left` the due Jobs outside `jobs` that wait for a closed object, but are no victims."""
+    """Add to `plan.left` the due Jobs that wait for a closed object, but are not among the chosen Jobs and victims.
+
+    `jobs` has the names of the chosen Jobs and their victims.
+    """
     for job in namespace.jobs.values():
         if not job.is_due or job.name in jobs:
             continue
@@ -215,8 +229,10 @@ def _add_reopenings(plan: Plan, statuses: Collection[Status]) -> None:
     """Plan to reopen those of the objects that have failed, or that may be about to."""
     failed = [status for status in statuses if status.phase == "Failed"]
     plan.reopen = sorted(failed, key=lambda status: isinstance(status, GateStatus))  # gates depend on the others
-    counting = [status for status in statuses if isinstance(status, BarrierStatus | WaitGroupStatus)]
-    plan.at_risk = [status for status in counting if status.spec.on_failure == "Fail" and status.phase == "Waiting"]
+    barriers_and_groups = [status for status in statuses if isinstance(status, BarrierStatus | WaitGroupStatus)]
+    plan.at_risk = [
+        status for status in barriers_and_groups if status.spec.on_failure == "Fail" and status.phase == "Waiting"
+    ]
 
 
 def _with_victims(
@@ -238,7 +254,7 @@ def _with_victims(
         # Add the Jobs that wait for these objects, and those whose `wait-for` waits for the Jobs.
         jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_held_up(namespace, job, closed)}
         jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_behind(namespace, job, jobs)}
-        if size_before == len(jobs) + len(closed):
+        if size_before == len(jobs) + len(closed):  # this round has added nothing
             return jobs, closed
 
 
@@ -258,7 +274,8 @@ def _behind_superseded(namespace: Namespace, chosen: Sequence[PipelineJob]) -> t
 
 def _is_superseded(namespace: Namespace, job: PipelineJob) -> bool:
     """Return whether `onConflict` has ended a Job, or would end its rerun."""
-    if job.outcome == "Complete":  # it may have exited with 0 when it was stopped
+    if job.outcome == "Complete":
+        # A Job that was stopped may have exited with 0, so look for it among the failures that its objects report.
         targets = _read_all(namespace, job.arrives, job.run).values()
         return any(row.job == job.name and row.is_superseded for status in targets for row in failures(status))
     return job.is_due and was_superseded(job, lambda ref: namespace.read(ref, ""))
@@ -269,7 +286,9 @@ def _is_held_up(namespace: Namespace, job: PipelineJob, closed: Collection[Objec
     if job.outcome == "Complete":
         return False
     waits = _waits_among(namespace, job, closed)
-    if job.is_active or job.deleted_ms is not None:  # an interrupted rerun has decided to repeat it
+    # A Job with `deleted_ms` was deleted by an interrupted rerun, which had already decided to repeat it. So there is
+    # no need to find out how it has failed.
+    if job.is_active or job.deleted_ms is not None:
         return bool(waits)
     return any(failed_in_wait(job, wait, namespace.history(status)) for wait, status in waits.items())
 
@@ -279,7 +298,7 @@ def _is_behind(namespace: Namespace, job: PipelineJob, jobs: Mapping[str, Pipeli
     if job.outcome == "Complete":
         return False
     unmet_jobs = [jobs[name] for name in job.awaited_jobs & jobs.keys() if not has_succeeded(namespace, jobs[name])]
-    if job.is_active or job.deleted_ms is not None:
+    if job.is_active or job.deleted_ms is not None:  # not ended, or deleted by an interrupted rerun to be repeated
         return bool(unmet_jobs)
     return any(failed_behind(job, awaited) for awaited in unmet_jobs)
 
@@ -292,7 +311,7 @@ def has_succeeded(namespace: Namespace, job: PipelineJob) -> bool:
 
 def _needs_others(namespace: Namespace, job: PipelineJob) -> bool:
     """Return whether a Job's work is undone, and only its manager, such as a JobSet, or its manifest can repeat it."""
-    if last_attempt(namespace.jobs.values(), job) is not job:
+    if last_attempt(namespace.jobs.values(), job) is not job:  # another Job has repeated it
         return False
     if job.outcome == "Complete":
         return not has_succeeded(namespace, job)
@@ -300,7 +319,7 @@ def _needs_others(namespace: Namespace, job: PipelineJob) -> bool:
 
 
 def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> str:
-    """Return why a Job is not started again, or ""."""
+    """Return why a Job is not started again, such as `was repeated by job/load-2`. Return "" if it is started."""
     if not job.is_due:
         return "is complete" if job.outcome else "has not ended"
     verdict = verdict_on(job, lambda ref: namespace.read(ref, ""))

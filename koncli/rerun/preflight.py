@@ -97,7 +97,10 @@ class Preflight:
         return replacements + [Replacement(job, dependents=self._saved_dependents(job.name)) for job in successors]
 
     def _undo_admission(self, start: Start) -> None:
-        """Take back what Kueue has changed in a Job when it admitted the Job."""
+        """Take back what Kueue has changed in a Job when it admitted the Job, by setting its `submitted_spec`.
+
+        If Kueue chooses the Job's number of completions, the `Start` also loses its kept indexes.
+        """
         job = start.job
         if start.kept_indexes and kueue.chooses_completions(job):
             start.kept_indexes, start.note = set(), "repeats all indexes, as Kueue chooses their number"
@@ -132,10 +135,12 @@ class Preflight:
         job = start.job
         if start.kept_indexes:
             stand_in = self._try_pod(start, min(start.kept_indexes))
-            is_replaced = (
+            # Without the stand-in container, the pod of a kept index would do its work again. If the pod could not be
+            # tried, `_is_injected` predicts whether the webhook will put that container in.
+            gets_stand_in = (
                 stand_in["spec"]["containers"][0]["name"] == _STAND_IN_CONTAINER if stand_in else _is_injected(job)
             )
-            if not is_replaced:
+            if not gets_stand_in:
                 start.kept_indexes, start.note = set(), "repeats all indexes, as the webhook does not change its pods"
         working_index = next((index for index in job.indexes if index not in start.kept_indexes), 0)
         self._try_pod(start, working_index)
@@ -151,7 +156,7 @@ class Preflight:
             self._tries_pods = False
             self._warn("the pods of the new Jobs were not tried: you may not create pods")
         except Rejected as error:
-            if _fits_quota(error.message, "requested"):
+            if _fits_quota(error.message, "requested"):  # the pod alone fits, so it can start once others have ended
                 self._warn(f"the pods of job/{job.name} have to wait for their quota: {error.message}")
                 return None
             is_kept = index in start.kept_indexes

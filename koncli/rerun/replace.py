@@ -44,11 +44,11 @@ def delete_jobs(
     A later rerun of one of these Jobs, or of those that the caller has `chosen`, continues this one.
     """
     failed = [step for step in steps if step.manifest and step.job.exists]
-    repair = sorted({*chosen, *(step.job.name for step in steps)})
+    all_job_names = sorted({*chosen, *(step.job.name for step in steps)})
     for step in failed:
         job = step.job
         body = {**job.body, "spec": job.submitted_spec}  # Kueue's Workload may be gone when the rerun continues
-        saved.write(SavedJob(body, step.dependents, repair, job.work, now_ms, from_start, job.added_waits))
+        saved.write(SavedJob(body, step.dependents, all_job_names, job.work, now_ms, from_start, job.added_waits))
     for step in failed:
         uids = {step.job.uid, *(pod.uid for pod in step.pods)}
         # Deleting with the policy Orphan is not enough: the garbage collector may not know a new kind or object yet.
@@ -85,13 +85,14 @@ def reopen(client: Konductor, plan: Plan, timeout: str | None) -> None:
             group.reopen()
         else:
             client.gate(name, key=key).reset()
-    for hold, anew in plan.restart:
+    for hold, anew in plan.restart:  # a *hold* is a lock of `hold-until`
         client.driver.run(start_again(keys_of(hold.lock), hold.record.holder, anew=anew))
 
 
 def create_jobs(api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacement]) -> None:
     """Create the new Jobs, and give them the dependents of the failed ones. A dependent may be one of these Jobs."""
-    steps = sorted(steps, key=lambda step: not step.job.uid)  # the Jobs that were deleted get their quota back first
+    # A Job without a uid is made from its CronJob. It comes last, or it could take the quota of a Job that was deleted.
+    steps = sorted(steps, key=lambda step: not step.job.uid)
     steps = _selected_first(steps)
     uids = [api.create_job(step.manifest) if step.manifest else step.job.uid for step in steps]
     for step, uid in zip(steps, uids, strict=True):
@@ -108,7 +109,7 @@ def _selected_first(steps: Sequence[Replacement]) -> list[Replacement]:
     ordered: list[Replacement] = []
     while steps:
         is_late = [any(step.job.has_selector_for(other.job, "Complete", FINISHED) for other in steps) for step in steps]
-        if all(is_late):  # they wait for each other in any order
+        if all(is_late):  # each of them selects another one, so no order is right
             return [*ordered, *steps]
         ordered += [step for step, late in zip(steps, is_late, strict=True) if not late]
         steps = [step for step, late in zip(steps, is_late, strict=True) if late]

@@ -32,6 +32,7 @@ def is_superseded(namespace: Namespace, hold: RunHold) -> bool:
 
 
 def _rerun_target(namespace: Namespace, hold: RunHold) -> RerunTarget:
+    """Return what `may_run_again` needs to know of a hold: its lock, its record, and whether a Job was superseded."""
     jobs = hold.members(job for job in namespace.jobs.values() if job.is_due)
     return RerunTarget(
         namespace=hold.barrier.namespace,
@@ -63,6 +64,7 @@ def restart_holds(namespace: Namespace, plan: Plan, holds: Sequence[RunHold], *,
         steps = {job.work for job in hold.members(plan.starting.values())}
         target = replace(_rerun_target(namespace, hold), steps=steps, whole_steps=_whole_steps(namespace, plan, hold))
         anew = force or plan.from_start or all(step.name in target.whole_steps for step in record.steps)
+        # "from-start" is the verdict for an overtaken hold that may not continue with these steps.
         if not anew and may_run_again(target) == "from-start":
             overtaken = f"{hold.lock_name} went to {record.overtaken_by} after the hold {hold.barrier.id} had ended"
             if not _begins_with_first_step(namespace, hold):

@@ -31,11 +31,13 @@ class SavedJob:
     dependents: Sequence[Dependent] = ()
     """The objects that the Job owned, and that pass to its successor."""
     repair: Sequence[str] = ()
-    """The names of all Jobs of its rerun."""
+    """The names of all Jobs that the same `koncli rerun` has chosen or replaces. If that command is interrupted, a
+    later rerun of any of them finds this Job by them, and replaces it too."""
     work: str = ""
-    """The name that the Job shares with its other attempts, as its pods had it."""
+    """The name that the Job shares with the Jobs that repeat it. It is saved because it may come from the Job's pods,
+    which the rerun deletes."""
     at_ms: int = 0
-    """When its rerun began."""
+    """When the rerun began that replaces the Job, in ms since 1970."""
     from_start: bool = False
     """True if its rerun has `--from-start`."""
     added_waits: Sequence[str] = ()

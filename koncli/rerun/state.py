@@ -5,7 +5,8 @@ It also answers which Jobs the command line names. `koncli rerun --run 2026-12-1
 
 A *run* is one execution of a pipeline, and the default *key* of a keyed *latch*: a barrier, gate, wait group or Once. A
 *hold* is a lock that Jobs share until a barrier opens, and its *steps* are the Jobs or pods that have joined it. The
-*attempts* at one *work* are a Job and the Jobs that repeat it.
+*attempts* at one *work* are a Job and the Jobs that repeat it. A *keyed* object has an independent copy for each key.
+A Job is *superseded* if the `onConflict` of a mutex has ended it in favour of another Job.
 """
 
 from __future__ import annotations
@@ -68,6 +69,7 @@ class ClusterState:
         self._histories: dict[ObjectRef, History] = {}
         self.now_ms = snapshot.notes.now_ms
         self.gates = [status for status in self._listed if isinstance(status, GateStatus) and status.phase != "Open"]
+        # The keyed latches themselves, without their copies. `kind.opens` is true for the kinds of latches.
         self._keyed = [
             status.ref for status in self._listed if status.kind.opens and status.spec.keyed and not status.key
         ]
@@ -90,7 +92,10 @@ class ClusterState:
             job.resolve_selectors(self.jobs.values())
 
     def read(self, ref: ObjectRef, run: str) -> Status | None:
-        """Return the object that a pod of a run means by a name, or None."""
+        """Return the object that a pod of a run means by a name, or None.
+
+        In the run `monday`, the keyed `barrier/loaded` means `barrier/loaded/monday`. An empty `run` adds no key.
+        """
         if ref not in self._statuses:
             self._statuses[ref] = None
             with suppress(NotFound, InvalidInput, NotShared):
@@ -114,7 +119,7 @@ class ClusterState:
         return [job.name for job in jobs if cron_job_of(job.metadata) == cron_job and not job.outcome]
 
     def latches_of(self, run: str) -> list[Status]:
-        """Return the keys of a run; without a run, the latches that have no keys."""
+        """Return the copies of keyed latches whose key is `run`; for an empty `run`, the latches without keys."""
         if run:
             return [status for ref in self._keyed if (status := self.read(ref, run))]
         return [status for status in self._listed if status.kind.opens and not (status.spec.keyed or status.key)]
@@ -143,11 +148,11 @@ class ClusterState:
     def of_hold(self, barrier: ObjectRef) -> list[PipelineJob]:
         """Return the Jobs that hold until a barrier. Raises `NotFound` if nothing is known of that hold."""
         listed = list(self._listed_holds())
-        # A status lists only its newest records, so each lock that has any is asked.
+        # The status of a lock lists only its newest holds. So look this one up in each lock that lists any hold.
         self._named_holds = self._read_holds({(barrier, hold.lock) for hold in listed})
         jobs = [job for job in self.jobs.values() if job.hold == barrier]
         status = self.read(barrier.parent, barrier.key)
-        if status and (status.key or not status.spec.keyed):
+        if status and (status.key or not status.spec.keyed):  # one barrier, not all the keys of a keyed one
             self.objects = [] if any(is_superseded(self, hold) for hold in self._named_holds) else [status]
         elif not jobs and not self._named_holds:
             raise self._unknown("hold", barrier.id, {hold.barrier.id for hold in listed})
@@ -179,14 +184,18 @@ class ClusterState:
             raise self._unknown("CronJob", name, self._cron_jobs)
         job = PipelineJob.scheduled(self._cron_jobs[name], moment)
         jobs = attempts(self.jobs.values(), job)
-        if not jobs and job.name in (*self.jobs, *self.not_rerunnable):  # the template has changed its run since
+        # A Job of this name that is no attempt at this work, as after a change of the template's `run`, is used as is.
+        if not jobs and job.name in (*self.jobs, *self.not_rerunnable):
             return self.of_job(job.name)
         if not jobs and not force:
             check_scheduled(self._cron_jobs[name], moment, datetime.fromtimestamp(self.now_ms / 1000, UTC))
         return self._with_interrupted(jobs or [job])
 
     def _listed_holds(self) -> Iterator[RunHold]:
-        """Yield the holds until a barrier of this namespace that its locks, or those of shared namespaces, list."""
+        """Yield the holds that the statuses of locks list, if they last until a barrier of this namespace.
+
+        The locks are those of this namespace, and those of its *hosts*: the namespaces that share their locks with it.
+        """
         hosts = self._client.driver.run(read_hosts(self.namespace))
         for status in (*self._listed, *(status for host in hosts for status in host.statuses)):
             if not isinstance(status, PermitStatus):
@@ -209,7 +218,8 @@ class ClusterState:
     def _with_interrupted(self, jobs: list[PipelineJob], *more_names: str) -> list[PipelineJob]:
         """Return the Jobs, with those that an interrupted rerun of them or of `more_names` was to replace.
 
-        That rerun may have deleted the pods which showed that those Jobs had failed in their waits.
+        Those Jobs cannot always be found again in the usual way: that rerun may have deleted the pods which showed that
+        they had failed in their waits.
         """
         names = {*(job.name for job in jobs), *more_names}
         others = (name for name, saved in self.saved.items() if names.intersection(saved.repair) and name not in names)
@@ -257,7 +267,7 @@ class ClusterState:
                     yield from self._client.driver.run(read_keys(keys_of(ref), 0, LATEST_READ, items=500)).statuses
 
     def _unknown(self, what: str, name: str, known: Collection[str]) -> NotFound:
-        """Return the error for a name that does not exist, with a similar name as its hint."""
+        """Return an error such as `namespace etl has no Job …`, with a similar name among `known` as its hint."""
         namespace, guess = self._client.namespace, did_you_mean(name, known)
         hint = f"did you mean {guess}?" if guess else f"koncli explain -n {namespace} shows what has failed"
         return NotFound(f"namespace {namespace} has no {what} {quoted(name)}", hint=hint)

@@ -8,7 +8,8 @@ else the times at which the Job ran and the object was closed. For example, `loa
 Konductor's init container has failed in the wait for that barrier. It is none if its own program has crashed.
 
 The module also tells whether a Job is *superseded*: ended by the `onConflict` of a mutex. An *epoch* of an object
-begins when it is created or reset. Does no I/O of its own.
+begins when it is created or reset. A *keyed* object has an independent copy for each *key*, such as a date. Does no I/O
+of its own.
 """
 
 from __future__ import annotations
@@ -76,7 +77,7 @@ class History(NamedTuple):
                 if not is_open:
                     waiters.add(event.who)
                 continue
-            if is_open or event.type in _OPENINGS:
+            if is_open or event.type in _OPENINGS:  # the object was open until this event, or opens with it
                 closed_ms = max(closed_ms, event.at_ms)
             is_open = event.type in _OPENINGS
         epoch_ms = status.created_ms // 1000 * 1000  # as exact as the times of Kubernetes
@@ -88,13 +89,14 @@ def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
     """Return whether a failed Job has failed in one of its `waits`, in the present epoch of that object."""
     if job.ended_ms < history.epoch_ms:
         return False
-    if job.failure and job.failure.container:
+    if job.failure and job.failure.container:  # the Job is deleted, and the controller has noted what failed
         return _reported_in_wait(job, wait, history, job.failure.container, job.failure.exit_code)
     pods = _last_failed_pods(job.pods)
     is_past_deadline = job.reason == "DeadlineExceeded"
     if pods and not is_past_deadline:
         return all(_pod_failed_in_wait(job, pod, wait, history) for pod in pods)
-    # The Job controller has deleted the last pods. A command may also fail before it reaches its wait.
+    # The last pods are gone, so judge by the times. A wait in a command needs more evidence than one in an annotation,
+    # because the command may have failed before it reached its wait.
     was_waiting = wait in job.annotated_waits or is_past_deadline or history.has_failed
     return was_waiting and (job.created_ms or history.epoch_ms) >= history.closed_ms
 
@@ -106,7 +108,9 @@ def failed_behind(job: PipelineJob, awaited: PipelineJob) -> bool:
     pods = _last_failed_pods(job.pods)
     if pods:
         return all(map(is_gated, pods))
-    # The pods are gone. They may have passed an earlier Job of that name, or a minimum of completions.
+    # The pods are gone. They may have got past their `wait-for` thanks to an earlier Job of that name, or because they
+    # needed only some of its completions. So the awaited Job must be at most a moment newer than this one, and none
+    # of its pods may have succeeded.
     return bool(job.created_ms) and awaited.created_ms <= job.created_ms + _CREATION_LAG_MS and not awaited.succeeded
 
 
@@ -181,17 +185,23 @@ def _reported_in_wait(job: PipelineJob, wait: ObjectRef, history: History, conta
     """Return whether a deleted Job has failed in a wait, by the container and exit code in the controller's report."""
     if container.startswith(("konductor-wait-", "konductor-acquire")):
         return wait in job.annotated_waits
-    if container in {RELEASER, INIT_DONE}:  # a lost lease has the exit code of a failed wait
+    # These containers of Konductor do not wait. They report a lost lock with the exit code of a failed wait.
+    if container in {RELEASER, INIT_DONE}:
         return False
+    # The Job's own container has failed. Only a wait in its command can be the cause: those of annotations come before.
     return wait not in job.annotated_waits and history.explains(exit_code)
 
 
 def _calls_wait(container: Json, wait: ObjectRef) -> bool:
+    """Return whether a container's command has a call of koncli that waits for the object `wait`."""
     steps = called({"containers": [container]}, wait.namespace)
     return any(step.verb == "wait" and step.ref == wait for step in steps)
 
 
 def _is_about(message: str, wait: ObjectRef) -> bool:
-    """Return whether an error may be that of one wait. One container does several waits, and may acquire after them."""
+    """Return whether an error message may be about `wait`: it names that object, or none.
+
+    The container alone does not tell, because one container does several waits, and may acquire locks after them.
+    """
     named = legacy.object_in(legacy.last_error(message) or message)
     return not named or f"{named}/".startswith(f"{wait.parent.id}/")
