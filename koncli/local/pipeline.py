@@ -108,11 +108,12 @@ class LocalCluster:
 
     def end_if_hopeless(self) -> None:
         """End a run that cannot complete and has nothing left to wait for, and say which workloads cannot start."""
+        # `is_final`: the awaited workload has ended in another state than the awaited one.
         waits_in_vain = any(is_final(unmet) for pod in self.pods for unmet in pod.unmet)
         if self._hopeless.is_set() or not (self.failure or waits_in_vain):
             return
         ending = Ending(self._workload_states())
-        if not ending.is_over:
+        if not ending.is_over:  # some workload is still worth waiting for, such as a clean-up Job
             return
         # Begin with the workloads that wait for one that has ended in the wrong state. They are the cause for those
         # that wait for them in turn, so one of them should become the run's failure.
@@ -176,7 +177,7 @@ class LocalCluster:
             owner.wake()
 
     def unfinished(self) -> list[str]:
-        """Return the names of the workloads that have not ended."""
+        """Return the workloads that have not ended, such as `job/load`. `Replicas` have their state added."""
         jobs = [job.reference for job in self.jobs if job.ended is None]
         replicas = [f"{owner.reference} ({owner.facts})" for owner in self.replicas if owner.ended is None]
         return jobs + replicas + [_reference(pod) for pod in self.bare if pod.ended is None]

@@ -2,6 +2,9 @@
 
 A *run* here is one such call. Its *objects* are the resources of Konductor's kinds, such as a Mutex. They are stored in
 an embedded Valkey server, or in the *external* Redis of `--redis-url`. The *view* prints what happens.
+
+The *outcome* says how the run has ended, and has koncli's exit code. A `Host` is what the containers of one namespace
+get from this machine, such as volumes and variables.
 """
 
 from __future__ import annotations
@@ -135,7 +138,7 @@ class Runner:
     def lines(self, pod: str, container: str, texts: list[str]) -> None:
         """Print lines of a container."""
         if self._standstill is not None:
-            self._standstill.moved()
+            self._standstill.moved()  # output is a sign of progress, so the run does not count as standing still
         self.view.lines(pod, container, texts)
 
     def say(self, text: str) -> None:
@@ -228,11 +231,12 @@ class Runner:
         loop = asyncio.get_running_loop()
         self._started_at = time.monotonic()
         self.view.start(lambda: cluster.pods, objects.statuses)
-        objects.follow(
+        objects.follow(  # it calls back from another thread
             lambda *change: _call_in_loop(loop, self.view.object_changed, *change),
             lambda: _call_in_loop(loop, gates.wake),
         )
-        # An external Redis may have further objects, whose specs are not known here.
+        # `HoldLoop` renews the locks of `hold-until`, and deletes the pods that an object asks to stop. On an external
+        # Redis it always looks for such requests, because there may be further objects, whose specs are not known here.
         holds = HoldLoop(k, cluster, self.say, may_stop=_may_stop_holders(objects) or is_external)
         background = [asyncio.create_task(work) for work in (self._tick(), gates.run(), guests.run(), holds.run())]
 
@@ -278,7 +282,7 @@ class Runner:
         standstill_task.cancel()
         cluster_task.cancel()
         for task in done:
-            task.result()  # a loop ends only with an error, and without that loop the pods would wait for ever
+            task.result()  # raise the error that has ended a background loop, without which pods would wait for ever
         if cluster_task in done:
             return completed(cluster, self.took) if cluster.failure is None else failed(cluster.failure)
         if early_end.done() and not early_end.cancelled():

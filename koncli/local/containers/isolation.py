@@ -80,7 +80,7 @@ def main(control_fd: str, status_fd: str) -> None:
         if has_own_pids(mode):
             _become_first_process(mode)
         else:
-            processes.adopt_orphans()
+            processes.adopt_orphans()  # so that descendants whose parent has ended can still be found and killed
             if mode != NONE:
                 _enter_namespaces(mode)
         if mode != NONE:
@@ -116,8 +116,8 @@ def _become_first_process(mode: str) -> None:
     processes.die_with(os.getppid())
     outer_pid = os.getpid()
     inner_pid = os.fork()
-    if inner_pid:
-        os.closerange(0, 4096)  # or the pipes would not end with the container
+    if inner_pid:  # this is the outer process
+        os.closerange(0, 4096)  # or its copies would keep the pipes to the runner open
         os.waitpid(inner_pid, 0)
         os._exit(0)
     processes.die_with(outer_pid)
@@ -142,7 +142,8 @@ def _run(spec: dict[str, Any], control: int) -> Report:
             return {"code": NOT_FOUND, "error": f"{failing_part}: not found"}
         return {"code": NOT_RUNNABLE, "error": f"{failing_part}: {error.strerror}"}
 
-    # Forward signals until the program has ended. An empty read means that the runner has closed the pipe.
+    # Forward signals until the program has ended. An empty read means that the runner has closed the pipe, and the
+    # program is then killed.
     watched_fds = [wake_read, control]
     while program.status is None:
         readable, _, _ = select.select(watched_fds, [], [])
@@ -197,7 +198,7 @@ class _NewRoot:
 
     def build(self, mounts: list[Mount], workdir: str) -> None:
         """Create the root, bind the mounts from the top down, and move this process into it."""
-        # Links are followed on the host: an absolute one would lead out of the new root.
+        # Resolve symbolic links in the targets first. Below `top`, an absolute link would lead out of the new root.
         binds = sorted((os.path.realpath(target), source, read_only) for source, target, read_only in mounts)
         # Each mount point, and whether it is a directory or a file.
         is_directory = {path: os.path.isdir(source) for path, source, _ in binds}

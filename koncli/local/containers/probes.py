@@ -196,7 +196,7 @@ class _FailureReporter:
         self._next_report_s = REPORT_S
 
     def failed(self, why: str) -> None:
-        """Note a failure."""
+        """Note a failure, and print a line if one is due: `still fails its startup probe after 10s: …`."""
         elapsed_s = time.monotonic() - self._begun
         if elapsed_s >= self._next_report_s:
             self._next_report_s = 2 * elapsed_s

@@ -114,7 +114,8 @@ class Process:
         """
         control_read, control_write = os.pipe()
         status_read, status_write = os.pipe()
-        # With a pipe of asyncio's own, the wait for the process would last until every escaped descendant has ended.
+        # Make the output pipe here. With one of asyncio's own, the wait for the process would last as long as any
+        # descendant that has outlived the container keeps that pipe open.
         output_read, output_write = os.pipe()
         arguments = (str(_IMPORT_ROOT), str(control_read), str(status_write), launch.label)
         try:
@@ -139,7 +140,7 @@ class Process:
             os.close(control_read)
             os.close(status_write)
             os.close(output_write)
-        with contextlib.suppress(BrokenPipeError):  # it has ended already: its status says why
+        with contextlib.suppress(BrokenPipeError):  # the first process has ended already: `_finish` finds out how
             _write_all(control_write, launch.encode())
         self = cls(process, control_write, status_read, output_read)
         self._exit = asyncio.create_task(self._finish(on_lines))

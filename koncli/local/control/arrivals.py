@@ -74,7 +74,7 @@ class LocalArrivals:
                 self._say(f"arrivals could not be reported: {error}")
 
     def _remember(self, ref: ObjectRef, attempt: Attempt, target: ArrivalTarget) -> None:
-        """Store a pod's state, merged with its last one: a later deletion does not change how it has ended."""
+        """Store a pod's state, merged with its last one, so that a later deletion does not change how it has ended."""
         attempts = self._attempts[ref]
         if attempt.uid in attempts:
             earlier, _ = attempts[attempt.uid]
@@ -112,6 +112,7 @@ class LocalArrivals:
             return
         if not lost_arrivals:
             return
+        # Failed participants cost the object some arrivals. Read its status, to say whether it has failed over that.
         if status := await self._k.driver.run(gated_waiters.latch(keys)):
             cause = next((failure.summary for failure in failures if failure.needs_action), "a Job has failed")
             what = "has failed" if status.phase == "Failed" else "cannot open"

@@ -56,7 +56,7 @@ class LocalWaitForTracker:
             namespace = pod.identity.namespace
             before = pod.unmet
             unmet = await self._unmet(pod, state_reader)
-            if has_changed(before, unmet):
+            if has_changed(before, unmet):  # note the waits that have ended, for the pod's history
                 now_ms = await self._k.driver.run(dirty_set.now_ms(namespace))
                 pod.waited += ended_waits(before, unmet, namespace, now_ms)
                 self._since_ms.setdefault(pod, now_ms)
@@ -76,7 +76,8 @@ class LocalWaitForTracker:
         """Return the conditions of a pod's `wait-for` that are not met now."""
         namespace, requested = pod.identity.namespace, pod.spec.requested
         pod_ref = ObjectRef("Pod", namespace, pod.name)
-        # In a condition on a keyed object, the pod's `run` annotation, such as tonight's date, becomes the key.
+        # A *keyed* object has an independent copy for each key. In a condition on such an object, the pod's `run`
+        # annotation, such as tonight's date, becomes the key.
         conditions = await self._k.driver.run(
             resolve_and_create_keys(requested.conditions, pod_ref, pod.identity.uid, requested.run)
         )

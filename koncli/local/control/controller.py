@@ -65,7 +65,7 @@ class LocalController:
         await self._publish(pod)
         await self.arrivals.report([pod])
         await self._schedule(pod)
-        if pod.waited:  # the history shows what it has waited for
+        if pod.waited:  # publish again, so that the history shows the `wait-for` conditions that it has waited for
             await self._publish(pod)
         lease_task = asyncio.create_task(self._watch_grants(pod))
         arrival_task = asyncio.create_task(self._watch_main_containers(pod))
@@ -77,14 +77,14 @@ class LocalController:
             ended.set()
         lease_task.cancel()
         await arrival_task
-        await publish_task  # or its write could replace that of the result
+        await publish_task  # or it could overwrite the pod's result, which `_clean_up` publishes, with an older state
         await self._clean_up(pod)
 
     async def _publish(self, pod: Pod) -> None:
         """Store the pod's *origin* in Redis: its workload, times and result, which explanations and histories show."""
         parsed = pods.Pod.of(pod_body(pod))
         parsed = replace(parsed, origin=parsed.origin._replace(waited=tuple(pod.waited), is_local=True))
-        with suppress(Unavailable):  # explanations then guess its Job
+        with suppress(Unavailable):  # without the origin, explanations guess the pod's Job
             # A pod has a name as a holder in its own namespace, and one in the namespace of its locks.
             for namespace, name in parsed.names.items():
                 await self._k.driver.run(origins.publish(namespace, {name: parsed.origin_in(namespace)}))
@@ -114,7 +114,8 @@ class LocalController:
         stopping = asyncio.create_task(pod.until_stopping())
         await asyncio.wait({waiting, stopping}, return_when=asyncio.FIRST_COMPLETED)
         stopping.cancel()
-        while not waiting.done():  # before Python 3.12, `wait_for` may swallow a cancellation
+        # Cancel until the task has ended: before Python 3.12, `asyncio.wait_for` may swallow a cancellation.
+        while not waiting.done():
             waiting.cancel()
             await asyncio.wait({waiting}, timeout=_POLL_S)
         pod.gated = False
@@ -166,6 +167,8 @@ class LocalController:
         if pods.Pod.of(pod_body(pod)).lease_use.has_released:  # it needs its leases no more
             return
         pod.stop_mark = pod.stop_mark or LEASE_LOST
+        # `stop_after_loss` returns the decision to delete the pod, or None while a signal is enough. It is asked again
+        # below, because the answer depends on the state of the pod's containers.
         if not stop_after_loss(pods.Pod.of(pod_body(pod))):
             # In a cluster, the keeper sends this signal. Local containers cannot signal each other.
             self._say(f"pod {pod.label} has lost {lost}: its containers get TERM")

@@ -77,6 +77,7 @@ class GateLoop:
             handle = self._k.in_namespace(gate.namespace).gate(gate.name)
             copies = (await handle.keys(KEYS)).statuses if status.spec.keyed else (status,)
             for copy in copies:
+                # The owner is "cli" if no custom resource owns the Gate.
                 if isinstance(copy, GateStatus) and copy.verdict == "Waiting" and copy.owner == "cli":
                     await self._evaluate_one(copy, state_reader)
 

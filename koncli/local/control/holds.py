@@ -73,13 +73,15 @@ class HoldLoop:
         for namespace in {pod.spec.requested.acquire_namespace or pod.identity.namespace for pod in holding_pods}:
             by_holder = self._holds.setdefault(namespace, {})
             await self._k.driver.run(holds.list_holds(namespace, by_holder))
-            # `seen` has the objects of a hold, and `end` is the Job or the barrier that ends it.
+            # `list_holds` has updated `by_holder`. A hold's `seen` has the locks at which it was found, and `end` is
+            # the Job or the barrier that ends it.
             for hold in [hold for hold in by_holder.values() if hold.seen]:
                 end = HoldEnd.of(hold.holder, namespace)
                 if end and end.ref.namespace in pod_namespaces and self._is_ours(end, holding_pods):
                     await self._k.driver.run(holds.renew(hold))
                     verdict = await self._judge(hold, end)
-                    # Every hold ends with the run. Keep the reason "Opened": the last pod may just have arrived.
+                    # Every hold ends with the run, for the reason "Unknown". But if the last pod has just opened the
+                    # hold's barrier, "Opened" is the true reason, and stays.
                     if is_over and verdict != "Opened":
                         verdict = "Unknown"
                     await self._k.driver.run(holds.conclude(hold, verdict))
@@ -136,7 +138,7 @@ class HoldLoop:
         for pod, parsed in candidates.items():
             if decisions.goes_with(start.pod, parsed):
                 self._evict(pod, decisions.START_TIMED_OUT, "keeps permits from others and cannot start")
-                if decisions.has_never_run(parsed):
+                if decisions.has_never_run(parsed):  # note it: a hold that has had only such pods gives way to others
                     await self._k.driver.run(holds.note_unstarted(parsed.acquires, parsed.hold, parsed.uid))
 
     def _evict(self, pod: Pod, stop: decisions.Stop | None, why: str) -> None:

@@ -49,9 +49,10 @@ class RunObjects:
         """The last known status of each object of the manifests."""
 
     def define(self, *, use_existing: bool) -> list[str]:
-        """Create or update the objects; return a line for each. Raises `Unavailable` without Redis.
+        """Create or update the objects; return a line such as `mutex/db created` for each.
 
-        Unless `use_existing` is set, raises `Denied` if an object that the run will change exists already.
+        Raises `Unavailable` without Redis. Unless `use_existing` is set, raises `Denied` if an object that the run will
+        change exists already.
         """
         self.existing = set() if use_existing else set(self._listed())
         if conflicts := sorted(self.existing & self._documents.changed):
@@ -136,7 +137,7 @@ class RunObjects:
         return Follower(
             self._client.in_namespace(namespace),
             lambda: [(Kind(ref.kind), ref.name) for ref in self.statuses if ref.namespace == namespace],
-            lambda key: self._read(ObjectRef(key[0], namespace, key[1])),
+            lambda key: self._read(ObjectRef(key[0], namespace, key[1])),  # this `key` is a kind and a name
             wants=lambda _key: False,
         )
 

@@ -1,7 +1,9 @@
 """Reads the states of the objects that the conditions of Gates and of `wait-for` name, in a local run.
 
-Konductor's objects are read from Redis. Workloads and Services come from the run itself, in the form that an API server
-would give them. A *remedy* is the advice that is shown for an object that a local run cannot judge.
+Konductor's objects are read from Redis. Workloads and Services come from the local run itself, in the form that an API
+server would give them. A *remedy* is the advice that is shown for an object that a local run cannot judge.
+
+The `run` annotation means another kind of run: it names one execution of a pipeline, such as tonight's.
 """
 
 from __future__ import annotations
@@ -73,37 +75,40 @@ class LocalStateReader:
 
     async def _observed_state(self, reference: ObjectRef, remedy: str) -> ObservedState | None:
         """Return the state of an object that a condition names, None if it does not exist."""
-        if reference.kind not in STATES:
+        if reference.kind not in STATES:  # `STATES` has the kinds whose states Konductor knows
             return ObservedState("a local run cannot judge its kind", remedy=remedy)
         if reference.kind == "Service":
             return _service_state(self._cluster, reference, remedy)
-        if reference.kind in STATE_FROM_BODY:
+        if reference.kind in STATE_FROM_BODY:  # the other kinds of Kubernetes itself, such as Job and Deployment
             return await self._workload_state(reference)
         try:
             return state_from_status(await self.read(reference))
         except NotFound:
             return None
-        except InvalidInput as error:  # the object is not keyed
+        except InvalidInput as error:  # as for `barrier/loaded/monday`, if `loaded` has no copies by key (`keyed`)
             return ObservedState(str(error))
 
     async def _workload_state(self, reference: ObjectRef) -> ObservedState | None:
-        """Return the state of a Job, a Deployment or the like, or a pod. None if the run has no such workload."""
+        """Return the state of a Job, a Deployment or the like, or a pod. None if the local run does not have it."""
         body = _body(self._cluster, reference)
         if body is None:
             return None
-        # For a Job, the state also depends on its pods, and has its `run` annotation.
+        # The state of a Job also depends on its pods, each of which is an `Attempt`, and includes its `run` annotation.
         attempts: list[Attempt] = []
-        run = ""
+        run_annotation = ""
         for job in self._cluster.jobs:
             if ObjectRef("Job", job.spec.pod.namespace, job.name) == reference:
                 job_attempts = [Attempt.read(pod_body(pod)) for pod in job.pods]
                 attempts += [attempt for attempt in job_attempts if attempt]
-                run = job.spec.pod.requested.run  # unlike the template, it has `--run` and the variables' values
+                # Take it from the pod. The Job's template lacks the value of `--run`, and may contain variables.
+                run_annotation = job.spec.pod.requested.run
+        # `driver.run` does the reads in Redis that `workload_state` may need for a failed workload: they show whether
+        # it has only waited for work that a mutex's `onConflict` has cancelled.
         state = await self._k.driver.run(workload_state(reference.kind, body, attempts))
-        return replace(state, run=run)
+        return replace(state, run=run_annotation)
 
     async def read(self, reference: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own status
-        """Read a Konductor object, and note when time changes it. Raises `NotFound`."""
+        """Read a Konductor object, and lower `due_ms` if time alone changes it sooner. Raises `NotFound`."""
         keys = ObjectKeys(reference.namespace, Kind(reference.kind), reference.name, reference.key)
         status: Status = await self._k.driver.run(snapshots.read_summary(keys))
         if status.next_change_ms >= 0:  # negative if time alone does not change it

@@ -116,11 +116,11 @@ def _pod_outcome(pod: Pod) -> str:
         return "stopped" if pod.stop_mark else "ok"  # Konductor told it to end, and it exited with 0
     if pod.deleted:
         return "stopped"
-    run = pod.failure()
+    failed_container = pod.failure()
     if short_reason := pod.reason.partition(":")[0]:
         return short_reason
-    if run is not None and run.exit is not None:
-        return f"exit code {run.exit.code}"
+    if failed_container is not None and failed_container.exit is not None:
+        return f"exit code {failed_container.exit.code}"
     return pod.phase.lower()
 
 
@@ -161,7 +161,7 @@ class LinesView:
         """Do nothing: a pod's state alone gets no line."""
 
     def object_changed(self, status: Status) -> None:
-        """Print a line for each change in the object's columns."""
+        """Print a line if the object's columns have changed: `-- barrier/loaded: Waiting, arrived 3/5, waiting 2`."""
         facts, phase = object_state(status)
         if self._shown.get(status.ref) != (facts, phase):
             self._shown[status.ref] = facts, phase
@@ -208,8 +208,8 @@ def pod_state(pod: Pod) -> str:
     if any(run.phase == "backoff" for run in pod.containers.values()):
         return "CrashLoopBackOff"
     if pod.phase == PENDING and pod.spec.init:
-        runs = [pod.containers[container.name] for container in pod.spec.init]
-        done = sum(run.has_started.is_set() if run.container.sidecar else run.phase == "ended" for run in runs)
+        init_states = [pod.containers[container.name] for container in pod.spec.init]
+        done = sum(run.has_started.is_set() if run.container.sidecar else run.phase == "ended" for run in init_states)
         return f"Init:{done}/{len(pod.spec.init)}"
     return pod.phase
 
@@ -239,7 +239,7 @@ UNREAD = Outcome(1, "the output is no longer read")
 
 
 def completed(cluster: LocalCluster, took: float) -> Outcome:
-    """Return the outcome of a complete run."""
+    """Return the outcome of a complete run, with a text such as `complete: 2 jobs, 5 pods in 3.1s`."""
     parts = [_count(len(cluster.jobs), "job")] if cluster.jobs else []
     kinds = Counter(workload.spec.kind.lower() for workload in cluster.replicas)
     parts += [_count(number, kind) for kind, number in kinds.items()]
@@ -248,7 +248,10 @@ def completed(cluster: LocalCluster, took: float) -> Outcome:
 
 
 def failed(failure: Failure) -> Outcome:
-    """Return the outcome of a failed run, with the last lines of the container that failed."""
+    """Return the outcome of a failed run, with the last lines of the container that failed.
+
+    Its text is like `FAILED job/load: BackoffLimitExceeded: pod load-x7k2p, container main: exit code 3`.
+    """
     text = f"FAILED {failure.what}: {failure.reason}"
     run = failure.pod.failure() if failure.pod is not None else None
     if failure.pod is None or run is None:

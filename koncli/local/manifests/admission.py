@@ -96,7 +96,8 @@ def _with_annotations(pod: Mapping[str, Any], added: Mapping[str, str]) -> Mappi
 def inject_into(pod: Mapping[str, Any], programs: Programs, job: PodJob) -> Mapping[str, Any]:
     """Return a pod with the webhook's containers, and with programs of this machine.
 
-    Inject as into a pod of the host's network: all local pods share it, so the local API uses its socket.
+    The webhook is told that the pod has `hostNetwork`, because all local pods share this machine's network. The
+    keeper's local API then uses its socket.
     """
     spec = pod.get("spec")
     if not isinstance(spec, Mapping):
@@ -150,8 +151,9 @@ def _local_args(args: Sequence[str]) -> list[str]:
     # Containers cannot signal each other here.
     local_args = ["continue" if word == "signal" else word for word in args]
     if "--init-grace" in local_args:
-        # The runner stops a keeper only after the init containers, so the keeper can release. A lease that the keeper
-        # bound to its pod would stay in an external Redis for ever if the runner were killed.
+        # The option is not needed: the runner stops a keeper only after the init containers, so the keeper can release.
+        # It could also do harm: a lease that the keeper bound to its pod, so that it does not expire, would stay in an
+        # external Redis for ever if the runner were killed.
         position = local_args.index("--init-grace")
         del local_args[position : position + 2]
     return local_args

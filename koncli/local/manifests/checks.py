@@ -64,6 +64,7 @@ def check_sources(pods: Iterable[PodSpec], sources: Sources, refusals: Refusals)
     missing: dict[tuple[str, str], tuple[str, dict[str, None]]] = {}
     for pod in pods:
         for where, container_name, reference in _references(pod):
+            # First the references to a Secret or ConfigMap. An `Import` takes all its keys, and so requires none.
             if isinstance(reference, Import) or reference.source in _STAND_IN_OPTIONS:
                 content = sources.keys(reference.source, reference.name)
                 key = "" if isinstance(reference, Import) else reference.key
@@ -134,7 +135,7 @@ def _missing_program(container: Container, variables: Mapping[str, str]) -> str:
     if program.startswith(mount_prefixes) or any(
         f"{folder}/".startswith(mount_prefixes) for folder in search.split(os.pathsep)
     ):
-        return ""  # it may come from a volume
+        return ""  # the program, or a folder of its PATH, is in a volume, whose content is not known yet
     return "" if program in PROGRAMS or shutil.which(program, path=search) else program
 
 
@@ -187,7 +188,7 @@ def _check_files(container: Container, pod: PodSpec, sources: Sources, refusals:
     }
     for name in sorted(config_names):
         for key, data in (sources.keys(CONFIG, name) or {}).items():
-            rewriter = Rewriter(paths)
+            rewriter = Rewriter(paths)  # changes nothing, but collects the mentioned paths in `used`
             rewriter(data.decode(errors="replace"))
             for path in sorted(rewriter.used):
                 refusals.refuse(

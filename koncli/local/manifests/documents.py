@@ -118,6 +118,7 @@ class Documents:
         prefix = self.namespaces.prefix(namespace)
         configs = _without_prefix(self.configs, prefix)
         secrets = _without_prefix(self.secrets, prefix)
+        # Kubernetes puts this ConfigMap into every namespace, so pods may use it without a manifest.
         authorities = {"kube-root-ca.crt": {"ca.crt": b""}}
         return Sources(
             {**authorities, **configs, **self.stand_ins.configs},
@@ -147,7 +148,11 @@ class Documents:
 
     @property
     def used_namespaces(self) -> list[str]:
-        """The namespaces of the manifests, and those in which their pods are known to change objects."""
+        """The namespaces of the manifests, and those in which their pods are known to change objects.
+
+        These include the namespace of a *guest*'s locks: a guest is a pod that acquires in another namespace than its
+        own.
+        """
         lock_namespaces = {pod.requested.acquire_namespace for pod in self.pod_specs if pod.is_guest}
         return list(
             dict.fromkeys((*self.namespaces.names, *sorted(lock_namespaces | {ref.namespace for ref in self.changed})))
@@ -155,7 +160,7 @@ class Documents:
 
     @property
     def left_out(self) -> str:
-        """The objects that are left out, by kind."""
+        """The objects that are left out, by kind: `Service web, db; ServiceAccount etl`."""
         return "; ".join(f"{kind} {', '.join(names)}" for kind, names in self.skipped.items())
 
     def notes(self) -> list[str]:
@@ -195,11 +200,12 @@ class Documents:
         group = str(body.get("apiVersion", "")).rpartition("/")[0]
         namespace = self.namespaces.of(body)
         first_place, first_body = self._seen.setdefault((namespace, kind, str(name)), (place, body))
-        if first_place != place:  # the same content again changes nothing
+        if first_place != place:  # the object is defined twice, which is harmless only if the content is the same
             if first_body != body:
                 self.refusals.refuse(where, f"stands in {first_place} already, with other content")
             return
-        # A manifest for another product called Konductor goes this way too, so that the parser refuses it.
+        # `is_of_other_group` is true for a manifest of another product called Konductor. `_add_object` refuses it.
+        # `placed` returns the body with its namespace filled in.
         if group == GROUP or is_of_other_group(body):
             self._add_object(placed(body, namespace), place, where)
         elif (why := _reason_to_refuse(group, kind, name, body)) is not None:
@@ -208,7 +214,7 @@ class Documents:
             # A Namespace that decides who may use its locks has an effect, so it is not listed as left out.
             if kind != "Namespace" or str(name) not in self.namespaces.declared:
                 self.skipped.setdefault(kind, []).append(str(name))
-            if (group, kind) == ("", "Service"):
+            if (group, kind) == ("", "Service"):  # nothing runs for it, but a condition may wait for its endpoints
                 self.services[namespace, str(name)] = body
         else:
             body = placed(body, namespace)
@@ -266,14 +272,14 @@ class Documents:
             first_pod = injected_template(0 if spec.get("completionMode") == "Indexed" else None)
             job = read_job(Fields(body, where, self.refusals, path), first_pod, name, uid)
             annotations = _mapping(_mapping(template, "metadata"), "annotations")
-            policy = (job.pod.restart_policy,)
+            restart_policies = (job.pod.restart_policy,)
             labels = _mapping(_mapping(body, "metadata"), "labels") or job.pod.labels  # the API server's default
             self.jobs.append(
                 replace(
                     job,
                     annotations=annotations,
                     labels=labels,
-                    pod_at=lambda index: read_pod(injected_template(index), policy),
+                    pod_at=lambda index: read_pod(injected_template(index), restart_policies),
                 )
             )
 
@@ -415,6 +421,7 @@ def _check(documents: Documents, paths: list[Path]) -> None:
 
 
 def _host_path_note(path: str, *, is_written: bool) -> str:
+    """Return the note that tells the user what pods find in a `hostPath` volume. `is_written` if a pod may write it."""
     if is_written and host_folder(path):  # a directory of the run replaces it
         return f"hostPath {path} starts as an empty directory: pods do not write to this machine"
     if Path(path).exists():
@@ -489,8 +496,8 @@ def _is_for_later(body: Mapping[str, Any]) -> bool:
     """Return whether an object belongs to a hook that does not run when its manifests are applied."""
     annotations = _mapping(_mapping(body, "metadata"), "annotations")
     return any(
-        name in annotations and moments.isdisjoint(re.split(r"[,\s]+", str(annotations[name])))
-        for name, moments in _HOOKS.items()
+        name in annotations and deploying_phases.isdisjoint(re.split(r"[,\s]+", str(annotations[name])))
+        for name, deploying_phases in _HOOKS.items()
     )
 
 

@@ -134,7 +134,11 @@ def short_name(image: object) -> str:
 
 
 def _is_command(first: str, image: object) -> bool:
-    """Return whether the first argument is the program, because the image has no entrypoint of its own."""
+    """Return whether the `first` of a container's `args` is the program to run.
+
+    It is if the image is known to run its arguments, as `busybox` does, or if it is the absolute path of a program
+    here.
+    """
     return short_name(image) in _PLAIN_IMAGES or (first.startswith("/") and shutil.which(first) is not None)
 
 

@@ -190,6 +190,7 @@ def read_mounts(container: Fields, volumes: Mapping[str, Volume]) -> tuple[Volum
 
 
 def _refuse_twice(container: Fields, mounts: list[VolumeMount]) -> None:
+    """Refuse each path at which a container has more than one mount."""
     paths = [mount.path for mount in mounts]
     for path in {path for path in paths if paths.count(path) > 1}:
         container.refuse("volumeMounts", f"{path} is mounted twice")

@@ -2,7 +2,7 @@
 
 The *app* containers are those in the spec's `containers`. A *sidecar* is an init container that runs as long as the
 pod. One of them may be Konductor's *keeper*, which renews the pod's *leases*: its granted locks and permits. The
-*grace* is the pod's `terminationGracePeriodSeconds`.
+*grace* is the pod's `terminationGracePeriodSeconds`. A variable `run` is a `ContainerRun`: the state of one container.
 
 A pod can be ended early in four ways:
 
@@ -201,7 +201,11 @@ class Pod:
 
     @property
     def work_started(self) -> float | None:
-        """The moment at which the first container started that `acquire-for` covers, or else the app."""
+        """The moment at which the pod stopped waiting and began its work. None if it has not.
+
+        That is the start of its app. With the annotation `acquire-for`, init containers work under its locks too, and
+        it is the start of the first of them.
+        """
         if self.spec.requested.acquire_for:
             for earlier, container in pairwise(self.spec.init):
                 if earlier.name == ACQUIRER:  # `acquire-for` covers what follows the init container that acquires
@@ -242,7 +246,10 @@ class Pod:
         await self.fail(stop.reason)
 
     async def until_conditions_met(self) -> None:
-        """Wait until the conditions of its `wait-for` are met. The announced change makes the runner judge them."""
+        """Wait until the conditions of its `wait-for` are met.
+
+        It first announces a change, because that makes the runner judge the conditions of all pods.
+        """
         self._events.changed()
         await self.conditions_met.wait()
 
@@ -392,9 +399,9 @@ class Pod:
             return Exit(NOT_RUNNABLE, error=str(error))
         self._running[name] = process
         watching = asyncio.create_task(self._run_hook_and_probes(run, process))
-        if self.stopping:  # it began while the process was starting, so `fail` has missed this process
+        if self.stopping:  # the pod was told to end while this process was starting, so `fail` has missed the process
             await self._end_container(name, process)
-        await process.while_running(watching)
+        await process.while_running(watching)  # cancels the hook and the probes when the process ends
         ended = await process.wait()
         run.ready = False
         del self._running[name]

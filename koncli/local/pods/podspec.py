@@ -184,7 +184,7 @@ def _read_alias(fields: Fields) -> str:
 
 
 def _parse_annotations(annotations: Mapping[str, str]) -> ParsedAnnotations:
-    """Parse the annotations; admission has already refused invalid ones."""
+    """Parse the annotations. Invalid ones count as none, because the webhook's checks have refused them already."""
     try:
         return ParsedAnnotations.from_annotations(annotations)
     except InvalidInput:

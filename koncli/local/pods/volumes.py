@@ -79,7 +79,10 @@ def written_paths(pods: Iterable[PodSpec]) -> frozenset[str]:
 
 
 def host_folder(path: str) -> str | None:
-    """Return the name of the shared directory that replaces a writable `hostPath`; None for a file, which is used."""
+    """Return the name of the shared directory that replaces a writable `hostPath`: `hostPath-var-log` for `/var/log`.
+
+    Return None if the path is a file of this machine, which is not replaced.
+    """
     return None if Path(path).exists() and not Path(path).is_dir() else f"hostPath{path.replace('/', '-')}"
 
 
@@ -104,7 +107,7 @@ class Volumes:
     def make(self, identity: Identity, spec: PodSpec) -> PodVolumes:
         """Create the directories of a pod's volumes. Raises `InvalidInput` for a value that cannot be written."""
         folder = self.root / "pods" / identity.name
-        if folder.exists():  # kept from an earlier pod of a StatefulSet
+        if folder.exists():  # an earlier pod of a StatefulSet had the same name, and its folder was kept
             folder = folder.with_name(f"{identity.name}-{identity.uid}")
         folder.mkdir(mode=0o755)
         directories = {
@@ -217,7 +220,8 @@ def run_folder(*, keep: bool) -> Iterator[Path]:
     _delete_abandoned(Path(tempfile.gettempdir()))
     folder = Path(tempfile.mkdtemp(prefix=_RUN_FOLDER_PREFIX))
     try:
-        # The kernel releases the lock however this process ends. A kept folder has no lock file and is never deleted.
+        # The lock tells `_delete_abandoned` of other runs that the folder is in use. The kernel releases it however
+        # this process ends. A kept folder has no lock file, and so is never deleted.
         with contextlib.nullcontext() if keep else _locked(folder / _LOCK_FILE):
             yield folder
     finally:

@@ -110,8 +110,8 @@ class Ending:
             return all(workload.ref in stuck or workload.has_failed for workload in awaited)
         if target.kind not in WORKLOADS:  # a person or another process may change the resource
             return False
-        if unmet.outlook == "absent":
-            return target.kind != "Pod"  # nothing but pods is created after the start
+        if unmet.outlook == "absent":  # the awaited workload does not exist
+            return target.kind != "Pod"  # a pod may yet be created, but all other workloads exist from the start
         if is_final(unmet) or any(workload.is_endless and workload.has_failed for workload in awaited):
             return True
         # A stuck workload with a time limit will fail, and that meets `=Finished` and `=Failed`.

@@ -210,7 +210,10 @@ class JobProgress:
         return self.failed if self.spec.index_limit is None or index is None else self._failures[index]
 
     def wanted(self, active: Collection[int | None], delayed: Collection[int | None] = ()) -> list[int | None]:
-        """Return an index for each pod to start now. `active` are those of running pods, `delayed` those in backoff."""
+        """Return an index for each pod to start now, or a None for each if the Job is not Indexed.
+
+        `active` has the indexes of the running pods, and `delayed` those that are in backoff.
+        """
         free_slots = self.spec.parallelism - len(active)
         if self.spec.completions is None:  # a work queue starts no pod after the first success
             return [None] * free_slots if not self.succeeded else []
@@ -259,7 +262,7 @@ class Job(PodOwner):
         say: Callable[[str], None],
         prefix: str,
     ) -> None:
-        """Take `make_pod(name, spec, index)`, which makes a pod."""
+        """Prepare the Job, without starting it. `make_pod(name, spec, index)` must return a new pod of the Job."""
         super().__init__("job", spec.name, run_pod, say, prefix)
         self.spec = spec
         self._progress = JobProgress(spec)
@@ -278,6 +281,7 @@ class Job(PodOwner):
         return self._progress.done_indexes
 
     async def _manage_pods(self) -> tuple[str, str]:
+        """Start and replace pods until the Job has ended, and return its phase and reason."""
         while (verdict := self._verdict()) is None:
             self._start_pods()
             await self._tasks.sleep(*self._backoff_until.values(), self._deadline)
@@ -310,9 +314,13 @@ class Job(PodOwner):
                 self._back_off(pod, remark)
 
     def _back_off(self, pod: Pod, remark: str) -> None:
-        """Delay the replacement of a failed pod, longer each time, and report it."""
+        """Delay the replacement of a failed pod, longer each time, and print a line about it.
+
+        For example: `pod load-x7k2p has failed (container main: exit code 3): failure 2 of 7, another one in 2s`.
+        """
         index = pod.identity.index
         delay_ms = back_off_ms(max(1, self._progress.failures(index)))
+        # Without `backoffLimitPerIndex`, a failure delays all new pods of the Job.
         delayed_index = None if self.spec.index_limit is None else index
         self._backoff_until[delayed_index] = time.monotonic() + delay_ms / 1000
         verdict = self._progress.verdict(len(self._tasks.active))

@@ -165,7 +165,7 @@ class Replicas(PodOwner):
         say: Callable[[str], None],
         prefix: str,
     ) -> None:
-        """Take `make_pod(name, spec)`, which makes a pod."""
+        """Prepare the workload, without starting it. `make_pod(name, spec)` must return a new pod of the workload."""
         super().__init__(spec.kind.lower(), spec.name, run_pod, say, prefix)
         self.spec = spec
         self.available = asyncio.Event()
@@ -186,6 +186,7 @@ class Replicas(PodOwner):
         return f"{self.available_replicas}/{self.spec.replicas} available"
 
     async def _manage_pods(self) -> tuple[str, str]:
+        """Keep the pods running until the workload is stopped or misses its deadline. Return its phase and reason."""
         if self.spec.deadline_ms is not None:
             self._deadline = time.monotonic() + self.spec.deadline_ms / 1000
         while not self._stopping and not self._is_past_deadline():
@@ -195,7 +196,10 @@ class Replicas(PodOwner):
         return (STOPPED, "") if self._stopping else (FAILED, "ProgressDeadlineExceeded")
 
     def _start_missing_pods(self) -> None:
-        """Start the missing pods, with a backoff that grows until enough are available."""
+        """Start the missing pods, with a backoff that grows until enough are available.
+
+        Each pod that has ended gets a line such as `pod web-0 has ended (DeadlineExceeded): another one in 2s`.
+        """
         for pod in self._tasks.collect():
             self._ready_since.pop(pod, None)
             self._failures += 1
@@ -220,7 +224,7 @@ class Replicas(PodOwner):
             if name not in active:
                 yield name
             if self.spec.ordered and not (name in active and active[name].ready):
-                return
+                return  # the later pods must wait until this one is ready
 
     def _update_availability(self) -> float | None:
         """Count the available pods; return the moment at which the next ready one becomes available."""
@@ -235,7 +239,7 @@ class Replicas(PodOwner):
             self._say(f"{self.reference}: {self.facts}")
         if available >= self.spec.needed:
             self._failures = 0
-            self._deadline = None
+            self._deadline = None  # the deadline is only for becoming available the first time
             self.available.set()
         else:
             self.available.clear()
