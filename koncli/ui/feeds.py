@@ -53,7 +53,7 @@ class Feed:
         self._client = client
         self._live = LiveSnapshot(
             client,
-            lambda key, _: self.histories.changed(*key),
+            lambda key, _: self.histories.changed(*key),  # this `key` is the kind and name of an object
             limit=OBJECTS,
             rest=REST,
             add_pods=PodReader(cluster).add_pods,
@@ -127,11 +127,13 @@ class Feed:
     # ------------------------------------------------------------- in the feed's thread
 
     def _handle_change(self) -> None:
+        """Note that Redis can be reached, because a read has succeeded, and pass the change on."""
         with self._lock:
             self._outage = ""
         self._on_change()
 
     def _handle_outage(self, error: Unavailable) -> None:
+        """Note that Redis cannot be reached, and since when: the durations on the pages stop at that moment."""
         with self._lock:
             if not self._outage:
                 self._outage_start_ms = self._live.now_ms()

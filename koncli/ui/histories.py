@@ -103,7 +103,10 @@ class Histories:
         return cached.events
 
     def with_present_pods(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
-        """Return a snapshot with the latest times and results of its pods. Redis notifies the feed of neither."""
+        """Return a snapshot with the latest start and end times and results of its pods, read from Redis now.
+
+        Those of the feed may be out of date, because Redis announces no change of them.
+        """
         if not self._is_away():
             with suppress(Unavailable):
                 pods = self._client.driver.run(origins.read(snapshot.namespace))
@@ -137,6 +140,7 @@ class Histories:
         cached = self._events.get(ref, _CachedEvents())
         changes = self._change_counts[ref.kind, ref.name]
         redis_keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
+        # Read only the events after the cached ones, unless more events are wanted than last time.
         after_id = cached.events[-1].id if cached.events and cached.limit >= limit else None
         new_events: list[Event] = []
         with suppress(Unreadable):
@@ -168,7 +172,7 @@ class Histories:
 
 
 def _was_used(status: Status) -> bool:
-    """Return whether an object may have events of use. Gates and Once objects always count as used."""
+    """Return whether anyone has used an object, so that its events are worth reading. Gates and Onces always count."""
     match status:
         case PermitStatus():
             return bool(status.counters.get("grants") or status.waiting or isinstance(status, OnceStatus))

@@ -105,7 +105,11 @@ class Pages:
             return replace(page, status=404 if is_complete else 503, is_complete=is_complete)
 
     def _render_in_namespace(self, feed: Feed, subpath: str, query: Mapping[str, str]) -> Page:
-        """Return a page of the feed's namespace. While objects are still being read, `NotFound` is not final."""
+        """Return a page of the feed's namespace.
+
+        While the feed has not read all objects, `NotFound` becomes `Unavailable`, so that the page is soon rendered
+        again.
+        """
         try:
             return self._route(feed, subpath, query)
         except NotFound:

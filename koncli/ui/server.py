@@ -101,7 +101,8 @@ class Server:
             hint = "koncli ui may run already; --port 0 chooses a free one"
             raise InvalidInput(f"port {port} cannot be used: {os.strerror(error.errno or 0)}", hint=hint) from None
         self._upkeep = asyncio.create_task(self._maintain())
-        await asyncio.to_thread(self._feeds.get, self._source.namespace)  # it reads while the browser starts
+        # Start the feed of the first namespace now, so that it reads while the browser starts.
+        await asyncio.to_thread(self._feeds.get, self._source.namespace)
         separator = "&" if "?" in path else "?"
         bound_port = self._runner.addresses[0][1]
         return f"http://127.0.0.1:{bound_port}{path}{separator}secret={self.access.secret}"
@@ -141,7 +142,8 @@ class Server:
         query = {name: value for name, value in request.query.items() if name != "secret"}
         is_stream = "text/event-stream" in request.headers.get("Accept", "")
         if not self.access.is_allowed(request):
-            # The page's script has the secret of this browser, if koncli has opened the address here before.
+            # Answer with a page, not a bare error: if koncli has opened the address in this browser before, the page's
+            # script still has the secret.
             return web.Response(status=401, text=self._pages.locked(), content_type="text/html")
         if is_stream:
             return await self._stream(request, query)
@@ -154,7 +156,7 @@ class Server:
         await response.prepare(request)
         sent_page: Page | None = None
         with suppress(ConnectionError):
-            await response.write(b"retry: 500\n\n")
+            await response.write(b"retry: 500\n\n")  # asks the browser to connect again 500 ms after a break
             while True:
                 # Take the event before rendering, so that a change during the rendering is not missed.
                 changed = self._change_events.setdefault(self._pages.namespace_of(request.path), asyncio.Event())
@@ -180,6 +182,7 @@ class Server:
             self._loop.call_soon_threadsafe(self._wake, namespace)
 
     def _wake(self, namespace: str) -> None:
+        """Set and drop the change events of a namespace, and of the page about all namespaces, whose name is ""."""
         for name in (namespace, ""):
             if event := self._change_events.pop(name, None):
                 event.set()

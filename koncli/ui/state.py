@@ -61,7 +61,7 @@ class State:
 
     @cached_property
     def _causes_and_omitted(self) -> tuple[tuple[Cause, ...], int]:
-        diagnosis = Diagnosis(self.graph)  # not kept: it changes as it answers, and threads share a state
+        diagnosis = Diagnosis(self.graph)  # not cached: its calls change it, and several threads share a `State`
         return diagnosis.causes(), diagnosis.omitted()
 
     @property
@@ -113,6 +113,7 @@ def _advanced_to(status: Status, now_ms: int) -> Status:
     elapsed_ms = now_ms - status.now_ms
     next_change_ms = status.next_change_ms
     will_change = next_change_ms >= 0  # by itself, as when a lease expires
+    # A Once is a `PermitStatus` too, but never counts as idle: it is the one among them whose `kind.opens`.
     is_idle = isinstance(status, PermitStatus) and not will_change and not (status.waiting or status.kind.opens)
     if elapsed_ms <= 0 or is_idle:
         return status

@@ -1,7 +1,8 @@
 """Answers "where do the boxes and arrows of a pipeline's graph go?" Sizes are in SVG units. Does no I/O.
 
 The input is a set of *uses*, such as "the job `load` waits for `barrier/extracted`". Each job and object becomes a box,
-and each use an arrow to the box that depends on the other. The method has three steps:
+and each use an arrow to the box that depends on the other. A use's *actor* is the side that acts, here `load`. A box's
+*tone* is the name of the style in which it is drawn, such as `failed`. The method has three steps:
 
 1. Merge many jobs that do the same into one box.
 2. Sort the boxes into *layers*, which are the columns of the picture, so that arrows point right and few of them cross.
@@ -99,14 +100,16 @@ class Drawing:
 
 def draw(uses: Iterable[Use], states: dict[str, tuple[str, str]], run: str = "") -> Drawing:
     """Lay out a graph. `states` has the state of each job and object, and the tone in which it is drawn."""
-    # An arrow to its own start aborts the process in the layout library. A holder may be called like its object.
+    # Drop arrows from a box to itself, at which the layout library would abort the process. Such an arrow arises if
+    # the holder of a lock has the same name as the lock.
     all_uses = {use for use in uses if use.actor != use.object}
     # Of a use that is both past and present, only the present one is drawn.
     distinct_uses = sorted(use for use in all_uses if use.now or use._replace(now=True) not in all_uses)
     merged = _merge_alike_jobs(distinct_uses, states)
     arrows = {(*_direction(use), use) for use in merged.uses}
 
-    # The layout ignores `now`, so that a job stays on its side of a lock while it holds the lock.
+    # A job's arrow to a lock is reversed while the job holds it. Lay out the boxes as if no lock were held now, or the
+    # job's box would jump to the other side of the lock.
     layout_arrows = sorted({_direction(use._replace(now=False)) for use in merged.uses})
     unplaced_boxes = []
     needed_widths = {}
@@ -133,7 +136,7 @@ def draw(uses: Iterable[Use], states: dict[str, tuple[str, str]], run: str = "")
 
 
 def _shortened(text: str, length: int) -> str:
-    """Shorten a text in the middle, as its end says more."""
+    """Return a text of at most `length` characters. The middle is cut out, because the end of a name says more."""
     return text if len(text) <= length else f"{text[: length // 2]}…{text[-((length - 1) // 2) :]}"
 
 
@@ -159,6 +162,7 @@ class _MergedUses(NamedTuple):
 def _merge_alike_jobs(uses: list[Use], states: dict[str, tuple[str, str]]) -> _MergedUses:
     """Replace each large group of jobs with the same uses and tone by the first of them."""
     followed_jobs = {use.object for use in uses if use.how == "follows"}
+    # A use leads from a job to an object, with two exceptions: `follows` joins two jobs, and `opens` two objects.
     objects = {use.object for use in uses if use.how != "follows"} | {use.actor for use in uses if use.how == "opens"}
     uses_by_actor: dict[str, list[Use]] = defaultdict(list)
     for use in uses:

@@ -54,7 +54,7 @@ def grid(statuses: Iterable[Status], uses: Iterable[Use] = ()) -> Grid:
     """
     runs: defaultdict[str, dict[str, Status]] = defaultdict(dict)
     for status in statuses:
-        if status.key and status.kind.opens:
+        if status.key and status.kind.opens:  # a key of a barrier, wait group, gate or Once
             runs[status.key][status.ref.parent.id] = status
     newest_first = sorted(
         runs, key=lambda run: (min(status.created_ms for status in runs[run].values()), run), reverse=True
@@ -80,6 +80,7 @@ def _in_dependency_order(stages: list[str], uses: Iterable[Use]) -> list[str]:
             successors[_without_key(use.actor)].add(stage)
         elif use.how != "holds":
             successors[use.actor].add(stage)
+    # From each stage, follow the successors, and count one for everything that is reached.
     upstream_counts: Counter[str] = Counter()
     for stage in stages:
         reached = {stage}

@@ -1,5 +1,7 @@
 """Draws the *leases* of one object, its granted locks or permits, as a timeline. Does no I/O.
 
+A *key* is one of the independent copies of a keyed object, such as `orders` in `mutex/table/orders`.
+
 A *lane* is one row of the timeline. Each *slot*, a permit with a name, has a lane of its own. Other leases take the
 first lanes that are free: leases from 1:00 to 3:00, 2:00 to 4:00 and 3:00 to 5:00 go into the lanes 1, 2 and 1.
 """
@@ -88,7 +90,10 @@ def draw(state: State, ref: ObjectRef, events: Sequence[Event], span_ms: int | N
 
 
 def lanes_of(history: LeaseHistory) -> dict[str, list[PastLease]]:
-    """Return the leases by the names of their lanes. Permits have no identity: a lease takes the first free lanes."""
+    """Return the leases by the names of their lanes: that of a slot, or one such as `permit 2` or `orders holder 1`.
+
+    Permits other than slots cannot be told apart, so such a lease takes the first lanes that are free.
+    """
     lane_by_slot: defaultdict[str, list[PastLease]] = defaultdict(list)
     lanes_by_key: defaultdict[str, list[list[PastLease]]] = defaultdict(list)
     for lease in history.leases:

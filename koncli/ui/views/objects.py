@@ -55,7 +55,7 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]
     explanation = explain_in(state.graph, ref.id)
     status = state.graph.statuses.get(ref)
     events = state.histories.get(ref, ())
-    waiting = state.graph.waiting(ref)
+    waiting_count = state.graph.waiting(ref)
     is_keyed = status is not None and status.spec.keyed and not ref.key
     # Without causes, the explanation is left out where a table says as much: the table of keys for a keyed object, and
     # the table of holders for a lock whose explanation has no deeply nested lines.
@@ -71,7 +71,7 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]
         "cap": cap_of(status),
         "holders": _holders(status),
         "waiters": [(wait, reason(state.graph, wait)) for wait in state.graph.waiting_for(ref)[:ROWS_SHOWN]],
-        "waiting": waiting,
+        "waiting": waiting_count,
         "parts_shown": () if is_keyed else _with_failures(status, _participants(status)),
         "conditions": status.checks if isinstance(status, GateStatus) else (),
         "is_decided": isinstance(status, GateStatus) and status.verdict != "Waiting",

@@ -71,7 +71,7 @@ def _matching_statuses(state: State, text: str, label: str, kind: str, waiting: 
     matches_labels = parse_selector(label or None)
     text = text.lower()
     for status in state.snapshot.statuses:
-        if waiting and not state.graph.waiting(status.ref):
+        if waiting and not state.graph.waiting(status.ref):  # `graph.waiting` counts the requests that wait for it
             continue
         if kind and status.kind.key != kind:
             continue

@@ -84,7 +84,7 @@ def view(
     if shows_ended_run:
         objects = {use.object for use in past_uses}
         uses = past_uses | {use for use in _gate_uses(state) if use.object in objects}
-        uses.update(recorded_uses(state, job_of, run.name))
+        uses.update(recorded_uses(state, job_of, run.name))  # the `wait-for` conditions of the run's pods
         states = _usage_counts(run.activities) | _past_states(run, origins, job_of, is_over=is_over)
     else:
         present_uses = set(_present_uses(state, job_of))
@@ -102,14 +102,19 @@ def view(
             if states.get(job) != _SUPERSEDED:
                 states[job] = phase.lower(), phase
 
+    # Let a wait for `job/migrate` start at the box `migrate`, so that this Job does not get a second box.
     uses = {between_jobs(use) for use in uses}
     content |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
     return {"drawing": draw(uses, states, run.name if run else ""), **content}
 
 
 def _job_of(origins: Origins, planned: Collection[str], actor: str) -> str:
-    """Return the name under which the graph has an actor: that of its Job, if possible a planned one."""
-    names = [*origins.names(actor), *workloads_of(actor)]  # no origin names a StatefulSet
+    """Return the name of an actor's box: that of its Job or other workload, if possible one among `planned`.
+
+    `planned` has the names of the workloads in the manifests.
+    """
+    # No origin names a StatefulSet, so `workloads_of` adds the names that can be guessed from that of the actor.
+    names = [*origins.names(actor), *workloads_of(actor)]
     return next((name for name in names if name in planned), names[0])
 
 
@@ -121,6 +126,7 @@ def _is_over(run: Run, state: State, ended: Collection[str], job_of: JobOf) -> b
 
     That nothing waits is not enough, because a Job may work for some time between two waits.
     """
+    # Deployments never end, so they are not waited for.
     jobs = {job_of(actor) for actor in run.actors if state.graph.origins.of(actor).kind != "Deployment"}
     return run.end_ms is not None and (jobs.issubset(ended) or state.graph.now_ms - run.end_ms > PAUSE)
 
@@ -142,6 +148,8 @@ def _past_state(last: Activity, origins: Origins, *, is_over: bool) -> tuple[str
         return "arrived", "arrived"
     if last.kind == "worked":
         return RUNNING if last.end_ms is None else ("ended", "ended")
+    # Its end is not known. A Deployment works on. So does a Job in a run that is not over, unless its last activity
+    # was to hold a lock.
     is_at_work = origins.of(last.actor).kind == "Deployment" or (last.kind != "held" and not is_over)
     return ("works", "works") if is_at_work else ("ended", "ended")
 
@@ -214,6 +222,7 @@ def _present_states(state: State, present_uses: Iterable[Use], job_of: JobOf) ->
     # Jobs whose wait has failed, then superseded participants, then those that have really failed.
     for pod, ref in state.graph.failed_waits.items():
         states[job_of(pod)] = _SUPERSEDED if is_superseded(state.graph.statuses.get(ref)) else _UPSTREAM_FAILED
+    # A failure is real if it `needs_action`, and `shown` is the name of its participant.
     for status in statuses:
         states |= {job_of(failure.shown): _SUPERSEDED for failure in failures(status) if not failure.needs_action}
     for status in statuses:

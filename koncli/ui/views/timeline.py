@@ -131,6 +131,7 @@ def _timeline(run: Run, state: State, *, is_whole: bool) -> dict[str, Any]:
     activities_of = {**dict.fromkeys(work, ()), **run.actors}  # a pod that only worked gets a row too
     actors = sorted(activities_of, key=lambda actor: start_of_work(activities_of[actor], work.get(actor, ())))
     critical_activities = {link.activity for link in chain}
+    # An activity of the kind `worked` is work itself, and not a wait, a lease or an arrival.
     critical_workers = {activity.actor for activity in critical_activities if activity.kind == "worked"}
     rows = []
     for index, actor in enumerate(actors):
@@ -215,7 +216,10 @@ def _summaries(activities: Iterable[Activity], now_ms: int) -> list[str]:
 
 
 def _summary(kind: str, ref: ObjectRef, activities: Sequence[Activity], now_ms: int) -> str:
-    """Return one phrase for activities of one kind at one object. If the last one failed, it says how."""
+    """Return one phrase for activities of one kind at one object. If the last one failed, it says how.
+
+    For example: `waited 3m for mutex/db (2 times, gave up)`, or `has held mutex/db for 5s` while the actor holds it.
+    """
     last_outcome = activities[-1].outcome
     if kind == "failed":
         return f"{FAILURES[last_outcome]} before it arrived at {ref.id}"

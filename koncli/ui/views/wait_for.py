@@ -25,7 +25,8 @@ WORKLOADS_SHOWN: Final = 30
 _JOB_KINDS: Final = frozenset({"job", "deployment"})
 """The kinds that the graph shows as jobs, by their names alone."""
 _STATES: Final = {"pending": ("not met", "waiting"), "absent": ("missing", "waiting"), "failed": ("failed", "failed")}
-"""The state and the tone of an awaited object, by the outlook of the unmet condition."""
+"""The state and the tone of an awaited object, by the *outlook* of the unmet condition: whether that may yet be met, or
+its object is missing or has failed."""
 
 
 def recorded_uses(state: State, job_of: Callable[[str], str], run: str | None = None) -> Iterator[Use]:
@@ -66,6 +67,8 @@ def running_jobs(state: State, job_of: Callable[[str], str]) -> set[str]:
     That a Job without annotations runs is seen only in the conditions of the pods that wait for it.
     """
     waiting_pods = {wait.actor for wait in state.graph.waits()}
+
+    # A pod runs if it has started, has not ended, and waits for nothing.
     jobs = set()
     for pod, origin in state.snapshot.origins.items():
         if pod not in waiting_pods and origin.kind == "Job" and origin.started_ms and origin.is_live:
