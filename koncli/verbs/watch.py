@@ -45,6 +45,12 @@ def changes(app: App, target: ObjectRef, timeout: str | None) -> Iterator[Change
 
     Ends after `timeout`; None means never.
     """
+    for batch in _change_batches(app, target, timeout):
+        yield from batch
+
+
+def _change_batches(app: App, target: ObjectRef, timeout: str | None) -> Iterator[list[Change]]:
+    """Yield what `changes` does, in a list for each read. The first list has the present state of everything."""
     deadline = None if timeout is None else time.monotonic() + to_ms(timeout) / 1000
     last_fields: dict[str, dict[str, object] | None] = {}
     pending: list[Change] = []
@@ -76,8 +82,9 @@ def changes(app: App, target: ObjectRef, timeout: str | None) -> Iterator[Change
     )
     # The Follower calls `read` for the objects that Redis announces as changed, and yields several times a second.
     for _ in follower.follow(tell_outage):
-        yield from pending
-        pending.clear()
+        if pending:
+            yield pending.copy()
+            pending.clear()
         if deadline is not None and time.monotonic() >= deadline:
             return
 
@@ -91,10 +98,11 @@ def next_status(app: App, ref: ObjectRef, timeout: str | None) -> Status:
 
     Raises `NotFound` if the object does not exist or is deleted, and `WaitTimeout` after `timeout`.
     """
-    for position, (_, status) in enumerate(changes(app, ref, timeout)):
+    for position, batch in enumerate(_change_batches(app, ref, timeout)):
+        _, status = batch[0]
         if status is None:
             raise NotFound(f"{ref.id} does not exist in namespace {ref.namespace}")
-        if position:  # the first status is the present one, and no change
+        if position:  # the first batch is no change, but the present state: of a keyed object, one for each key
             return status
     raise WaitTimeout(f"{ref.id} did not change within {timeout}")
 

@@ -128,6 +128,21 @@ def test_status_can_wait_for_the_next_change(both: Cli) -> None:
     assert both("barrier", "status", "b", "--wait-for-update", "--timeout", "100ms").code == 3
 
 
+def test_status_of_a_keyed_object_waits_although_it_has_several_keys(cli: Cli) -> None:
+    cli.ok("barrier", "create", "night", "--expected", "1000", "--keyed")
+    for key in ("monday", "tuesday"):
+        cli.ok("barrier", "arrive", f"night/{key}")
+    assert cli("barrier", "status", "night", "--wait-for-update", "--timeout", "100ms").code == 3
+
+    waiting = cli.start("barrier", "status", "night", "--wait-for-update", "-o", "json")
+    for number in itertools.count():  # the first one may come before it listens
+        if waiting.over(0.1):
+            break
+        cli.k.barrier("night", key="monday").arrive(f"arrival-{number}")
+    status = waiting.end().json
+    assert (status["key"], status["arrived"] > 1) == ("monday", True)
+
+
 def test_delete_takes_manifests_names_and_labels(both: Cli) -> None:
     assert both.ok("delete", "semaphores", "-l", "stage=load").out == "semaphore/s deleted\n"
     assert both.ok("delete", "-f", "-", stdin=OBJECTS).out == "barrier/b deleted\nsemaphore/s absent\n"
