@@ -74,7 +74,7 @@ def _in_dependency_order(stages: list[str], uses: Iterable[Use]) -> list[str]:
     successors: defaultdict[str, set[str]] = defaultdict(set)
     for use in uses:
         stage = _without_key(use.object)
-        if use.how == "waits":
+        if use.how in {"waits", "follows"}:
             successors[stage].add(use.actor)
         elif use.how == "opens":  # the actor is an object too, which a condition of this gate names
             successors[_without_key(use.actor)].add(stage)
