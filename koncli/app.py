@@ -251,7 +251,7 @@ class App:
 
     def states(self, ref: ObjectRef) -> list[Status]:
         """Return an object's status, or for a keyed object without a key its keys' statuses. Raises `NotFound`."""
-        handle = self.handle(ref, whole=True)
+        handle = self.handle(ref, whole=True)  # so that --run does not supply a key that `ref` lacks
         status = handle.status()
         if ref.key or not status.spec.keyed:
             return [status]

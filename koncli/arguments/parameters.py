@@ -139,6 +139,7 @@ class ObjectName(Checked):
         """Return the names of existing objects, or after a slash the keys of one."""
         if "/" in incomplete:
             ref = app.ref(self._kind, incomplete.partition("/")[0])
+            # `whole` ignores --run, so the handle is that of the object and not of one key.
             return [status.ref.target for status in app.handle(ref, whole=True).keys().statuses]
         return [name for _, name in app.client().objects(self._kind)]
 

@@ -71,6 +71,7 @@ class _Reader:
 
         The first read returns the newest `limit` events. Later reads return all events since, in pages of `limit`.
         """
+        # `whole` ignores --run: a `ref` without a key means the events of all keys of a keyed object.
         handle = self._app.handle(ref, whole=True)
         entries: list[ObjectEvent] = []
         while True:

@@ -103,7 +103,7 @@ def rerun(
     context = _find_context(app)
     api = KubernetesApi(context, app.settings.namespace, app.env)
     saved = SavedJobs(context, app.settings.namespace, app.env)
-    client = app.client(whole=True)
+    client = app.client(whole=True)  # `whole` ignores --run, which `ClusterState` gets separately
     run = None if subject else app.settings.run
     state = ClusterState(api, saved.read(), client, run or "")
 
@@ -277,7 +277,7 @@ def _find_context(app: App) -> str:
     if cluster is None and not app.env.get("KUBERNETES_SERVICE_HOST"):
         hint = "choose one with --context; without a cluster, use koncli barrier reopen and start the work yourself"
         raise InvalidInput("a rerun needs a cluster, and kubeconfig has no current context", hint=hint)
-    app.client(whole=True)  # looks for Redis, which sets `cluster.has_redis`
+    app.client(whole=True)  # looks for Redis, which sets `cluster.has_redis`; `whole` ignores --run
     if cluster and not cluster.has_redis:  # otherwise `app.client` has printed which cluster it uses
         message(f"Jobs of context {cluster.context}, namespace {app.settings.namespace}")
     return cluster.context if cluster else ""

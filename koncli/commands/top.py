@@ -54,6 +54,7 @@ def _print_once(app: App) -> None:
     from koncli.screen.layout import page, plain
     from koncli.screen.sections import head, sections
 
+    # `whole` ignores --run, because the tables show the namespace with all its runs.
     board = Board(app.client(whole=True), app.flags, app.cluster)
     board.follower.read_all()
     frame = board.frame()

@@ -37,6 +37,7 @@ def ui(app: App, what: str | None, *, port: int, no_browser: bool) -> None:
         from koncli.ui.source import AppSource
 
     source = AppSource(app)
-    app.client(whole=True).objects()  # try Redis first, so that a failure ends the command with the usual error
+    # Try Redis first, so that a failure ends the command with the usual error. `whole` ignores --run, as the pages do.
+    app.client(whole=True).objects()
     path = url(source.namespace, what or "")
     asyncio.run(serve(source, path, port, message, opens=not no_browser))

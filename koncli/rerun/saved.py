@@ -1,7 +1,7 @@
 """Keeps each Job in a file while a rerun replaces it, so that an interrupted rerun can continue.
 
 A Job is deleted before its successor is created, and meanwhile the file is its only copy. The file has the Job with its
-status, and under `rerun` what else is needed. A file of an earlier release has only the Job.
+status, and under `rerun` what else is needed. A file from an older koncli has only the Job.
 """
 
 from __future__ import annotations

@@ -35,7 +35,7 @@ MIN_FRAME_SECONDS = 0.1
 
 def run(app: App) -> None:
     """Show the screen until q or an interrupt. Raises `Unavailable` only at the start."""
-    retrying_client = app.client(whole=True)
+    retrying_client = app.client(whole=True)  # `whole` ignores --run, because the screen shows all runs
     # Check the connection with the usual retries. The screen's own client has none, so it shows an outage at once.
     retrying_client.objects()
     client = Konductor(settings=retrying_client.settings._replace(retries=0))

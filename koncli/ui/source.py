@@ -55,7 +55,7 @@ class AppSource:
     def __init__(self, app: App) -> None:
         self._app = app
         self.namespace = app.settings.namespace
-        self._settings = app.client(whole=True).settings
+        self._settings = app.client(whole=True).settings  # `whole` ignores --run, because the pages show all runs
         self.cluster = app.cluster
         self._connected: set[str] = set()
 
@@ -73,7 +73,7 @@ class AppSource:
         if namespace in self._connected:
             self._app.forget(namespace)
         self._connected.add(namespace)
-        return self._app.client(namespace, whole=True)
+        return self._app.client(namespace, whole=True)  # for all runs, whatever --run says
 
     def namespaces(self) -> list[str]:
         """Return the namespaces of the cluster or server that the user may list, and always the user's own.

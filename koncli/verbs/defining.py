@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 def define(app: App, kind: Kind, name: str, **arguments: Any) -> None:  # noqa: ANN401 - those of the library
     """Create or update an object. An option that is left out returns to its default, so print each change."""
     ref = app.ref(kind, name)
-    handle: Any = app.handle(ref, whole=True)
+    handle: Any = app.handle(ref, whole=True)  # `whole` ignores --run: a spec belongs to the object, not to one run
     before = _read_settings(handle)
     action = handle.define(**arguments).action
     after = _read_settings(handle) if before and action == "updated" else {}

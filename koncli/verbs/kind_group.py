@@ -92,6 +92,7 @@ def _add_reset(group: Group, kind: Kind) -> None:
     def reset(app: App, name: str) -> None:
         """Start a new epoch of the object: only its spec and labels are kept."""
         ref = app.target(kind, name)
+        # `whole` ignores --run, so this counts all keys (independent copies) of a keyed object.
         key_count = 0 if ref.key else app.handle(ref, whole=True).keys(1).total
         app.handle(ref).reset()
         app.report(ref, f"{ref.id} reset" + (", with all of its keys" if key_count else ""), {"action": "reset"})

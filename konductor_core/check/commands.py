@@ -277,8 +277,8 @@ def _steps_of_verb(
     elif verb in _OPENING_VERBS:
         yield PodStep("open", {ref: 0}, name, is_unconditional)
     elif verb in _STEP_OF_VERB:
-        # A call for a limited time or for one slot neither stops all grants for good, nor ends such a pause. So it
-        # becomes a `delay`, which the search for pauses that are never resumed ignores.
+        # A call for a limited time or for one slot neither stops all grants for good, nor ends a pause that does.
+        # So it becomes a `delay`, which the search for pauses that are never resumed ignores.
         is_partial = arguments.get("--for") or arguments.get("--slot")
         yield PodStep("delay" if is_partial else _STEP_OF_VERB[verb], {ref: 0}, name, is_unconditional)
     elif verb in _ACQUIRING_VERBS and ref.kind in LEASED:

@@ -225,7 +225,7 @@ def unopened(search: Search) -> Iterator[Finding]:
     without_waits = search.reach(opened={*pipeline.objects, *awaited_objects(pipeline)} - onces_and_groups)
     for workload in pipeline.workloads:
         for step in workload.steps:
-            if step.condition and step.condition.wanted != "Done":  # only `Done` asks for such an object to open
+            if step.condition and step.condition.wanted != "Done":  # no other state needs the object to open
                 continue
             if step.verb == "wait" and step.ref not in without_waits.opened and step.ref not in search.explained:
                 search.explained.add(step.ref)
@@ -260,7 +260,7 @@ def cycles(search: Search) -> Iterator[Finding]:
 def _namespace_limit_remedy(pipeline: Pipeline, workload: Workload, step_index: int) -> str:
     """Return `and holds semaphore/s, which has 2 for each namespace: raise maxPerNamespace`, to end a finding.
 
-    Return "" unless such a limit keeps some of the pods from getting to the step.
+    Return "" unless a semaphore's `maxPerNamespace` keeps some of the pods from getting to the step.
     """
     for step in workload.steps[:step_index]:
         for ref, permits in step.acquired.items():

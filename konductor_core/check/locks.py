@@ -157,7 +157,7 @@ def unlimited_starts(search: Search) -> None:
         for acquire in workload.requested.acquires:
             ref = acquire.ref(workload.ref.namespace).parent
             spec = search.pipeline.objects.get(ref)
-            if isinstance(spec, SemaphoreSpec) and spec.window_ms:  # such a permit comes back after the window
+            if isinstance(spec, SemaphoreSpec) and spec.window_ms:  # its permits come back after the window
                 continue
             if spec is not None and not getattr(spec, "max_hold_ms", None):
                 text = (

@@ -49,6 +49,8 @@ def _stuck(search: Search, deployer: Deployer, operation: str) -> Iterator[tuple
     pipeline = search.pipeline
     phases = _phases(pipeline, deployer, operation)
     for absent, waiters in _waiters_by_absent(pipeline, deployer, operation).items():
+        # `done[index]` is the number of steps that a workload can do, and so the index of the step at which it stops.
+        # `unhindered` has those numbers for the case that nothing is absent.
         reach = search.trial(absent=absent)
         stuck = [index for index in waiters if reach.done[index] < search.unhindered.done[index]]
         needs = missing_graph(pipeline, reach) if stuck else {}
@@ -56,11 +58,11 @@ def _stuck(search: Search, deployer: Deployer, operation: str) -> Iterator[tuple
             waiter = pipeline.workloads[index]
             step = waiter.steps[reach.done[index]]
             named_and_late = _first_absent([*step.objects], needs, absent)
-            if not named_and_late:
+            if not named_and_late:  # the step leads to no absent resource that a warning could name
                 continue
             named, late = named_and_late
             text = f"{waiter.ref.id} {VERBS[step.verb]} {waiter.name_of(named)}"
-            if late != named.parent:
+            if late != named.parent:  # `parent` drops a key: `barrier/b/monday` is a copy of the resource `barrier/b`
                 text += f", which needs {waiter.name_of(late)}"
             text += f", {_reason(deployer, operation, waiter, late, phases.get(late))}"
             # Warnings with an equal `cause` are printed once. The waiters of one phase share one, because the remedy is
@@ -140,9 +142,15 @@ def _first_absent(
 def _reason(
     deployer: Deployer, operation: str, waiter: Workload, late: ObjectRef, late_phase: ApplyPhase | None
 ) -> str:
-    """Return why the resource `late` is absent in the waiter's phase, and the remedy.
+    """Return the end of a warning: why the resource `late` is absent in the waiter's phase, and the remedy.
 
-    `late_phase` is None if the operation does not create that resource.
+    `late_phase` is None if the operation does not create `late`. In this warning, the result begins at "which":
+
+        job/report waits for service/db, which Helm creates only after job/report has ended, because that is a
+        pre-install hook: take the hook annotation off job/report
+
+    In the remedies, "that" is the waiter and "its" means `late`. `deployer.level` is the word `weight` or `wave`, and
+    `deployer.keeping` is the annotation, with its value, that exempts a resource from deletion.
     """
     name, waiter_id = waiter.name_of(late), waiter.ref.id
     waiter_phase = deployer.phase(waiter.document, operation)
@@ -155,11 +163,12 @@ def _reason(
     after = f"only after {waiter_id} {awaited_state}"
     if waiter_phase.rank[0] == late_phase.rank[0]:  # only their weights, waves or names set the order
         return f"which {deployer.name} creates {after}: give {name} a lower {deployer.level} than {waiter_id}"
-    if not waiter_phase.hook:
+    if not waiter_phase.hook:  # the waiter is an ordinary resource, and `late` is a hook that follows those
         creator, remedy = deployer.name, "take its hook annotation off"
         if deployer is HELM:
             creator, remedy = f"{creator} with --wait", f"leave out --wait, or {remedy}"
         return f"which is a {late_phase.hook} hook, so {creator} may create it {after}: {remedy}"
+    # The waiter is a hook, and `late` belongs to a later stage.
     remedy = f"take the hook annotation off {waiter_id}"
     # Do not suggest making a hook of anything else, such as a Deployment: it would no longer be upgraded or deleted.
     if late.kind in {*Kind, "Job"}:

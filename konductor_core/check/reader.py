@@ -243,7 +243,7 @@ def _commands(
 
 
 def _may_create(owner: ObjectRef, job: ObjectRef) -> bool:
-    """Return whether a CronJob or a JobSet gives such a name to its Jobs: `nightly-29953290`, `train-workers-0`."""
+    """Return whether `job` is named like a Job of a CronJob or JobSet: `nightly-29953290`, `train-workers-0`."""
     if owner.kind not in {"CronJob", "JobSet"} or (job.kind, job.namespace) != ("Job", owner.namespace):
         return False
     return job.name.startswith(f"{owner.name}-") and job.name[-1].isdigit()

@@ -36,9 +36,11 @@ class RunObjects:
 
     def __init__(self, client: Konductor, documents: Documents) -> None:
         self.namespaces = documents.namespaces
+        """The namespaces that have manifests. Only their objects are followed."""
         self._client = client
         self._documents = documents
         self._used_namespaces = documents.used_namespaces
+        """The names of `namespaces`, and of further ones in which the run's pods acquire or change objects."""
         self._created: list[ObjectRef] = []
         self._followers = [self._follower(namespace) for namespace in self.namespaces.names]
         self._on_change: Callable[[Status], None] = lambda _: None

@@ -23,9 +23,12 @@ if TYPE_CHECKING:
 
 
 def workload_state_of(workload: Job | Replicas | Pod, services: Services) -> WorkloadState:
-    """Return the present state of a workload, as if it had not ended. `services` are by namespace and name.
+    """Return the present state of a workload. `services` are by namespace and name.
 
-    A workload whose pods always restart is done once it is available or, for a bare Pod, has lost its scheduling gate.
+    A workload is *done* when the local run need not wait for it any more. This function sets `is_done` only for
+    workloads whose pods always restart: a Deployment or the like once it is available, and a bare Pod once it has lost
+    its scheduling gate. It does not check whether a workload has ended. The caller does, and then sets `is_done` and
+    `has_failed`.
     """
     if isinstance(workload, Pod):
         state = _of_pods("Pod", workload.name, workload.spec, [workload], services)

@@ -11,6 +11,12 @@ skipped or cancelled because of a mutex's `onConflict`. A *host* is a namespace 
 A root's *evidence* is what `blockers` has found out about it, such as a failure or a lease. A wait's *actor* is its
 pod, if that is known. A pod's *origin* is the controller's record of it, and the origin's `group` is the name of its
 CronJob, or else of its workload. A *hold* is a lock that belongs to a whole Job or pipeline run.
+
+A `Node` is a point in the graph of `blockers`, not a machine. It is a `Wait`, a `Closed` object (a taken lock, or a
+barrier that is not open), a `Held` lock, `FailedWork`, an `Obstacle` to a pod's start, a Job's `LastPod` that has
+failed in its `wait-for`, or a `Root`. `Blockers.needs` has the edges towards the roots, and `Blockers.blocks` the same
+edges reversed. `distances` follows edges from some nodes, and returns each node it reaches with its number of steps,
+the nearest first.
 """
 
 from __future__ import annotations
@@ -179,6 +185,7 @@ class Diagnosis:
         starts = [*blockers.needs] if nodes is None else [*nodes]
         if blockers.missing_controller:  # even if nothing is known to wait: only the controller sees gated pods
             starts.append(blockers.missing_controller)
+        # The graph was built from waits and failures. It may lack a start, such as an object for which nothing waits.
         if any(node not in blockers.needs for node in starts):
             blockers.add(starts)
         roots = [node for node in distances(starts, blockers.needs) if isinstance(node, Root)]
@@ -202,7 +209,11 @@ class Diagnosis:
         return not any(isinstance(node, Wait) for node in distances([root], self._blockers.blocks))
 
     def _urgency(self, root: Root) -> tuple[bool, int, int, int]:
-        """Return the sort key that decides which roots are within `CAUSES_MOST`. It looks at the nearest waits only."""
+        """Return the sort key that decides which roots are within `CAUSES_MOST`.
+
+        The worst type comes first, then the oldest wait, then the oldest failure. Unlike `_rank`, this needs no
+        `Cause`, and looks at the nearest waits only: those two steps behind the root, as in `Root ← Closed ← Wait`.
+        """
         blocks = self._blockers.blocks
         waits = (wait for node in blocks[root] for wait in blocks[node] if isinstance(wait, Wait))
         since_ms = min((wait.since_ms for wait in waits), default=0)
@@ -287,13 +298,15 @@ class Diagnosis:
         reported_jobs = {self._group_name(node) for node in behind if isinstance(node, FailedWork) and node.failure}
         for node, distance in behind.items():
             if isinstance(node, Wait):
+                # Name the pod as this namespace knows it: `load` for its own, `@team-a/load` for one of another
+                # namespace. `guest` is the pod's namespace if that is not the namespace of the awaited object.
                 guest, pod = split_guest(node.actor)
                 pod = holder_in(self._graph.namespace, guest or node.ref.namespace, pod)
                 name = self._graph.origins.of(pod).group
             elif isinstance(node, FailedWork) and (node.failure or self._group_name(node) not in reported_jobs):
                 pod = node.name
                 name = self._group_name(node)
-            elif isinstance(node, LastPod):
+            elif isinstance(node, LastPod):  # a Job's newest pod, which has failed in its `wait-for`
                 pod = node.name
                 name = node.origin.group
             else:
@@ -384,18 +397,24 @@ def _describe_object(graph: WaitGraph, root: Root, first: Closed, others: list[A
     if root.type == "running":
         verb = "have" if len(others) > 1 else "has"
         return f"{sentences.named(others)} {verb} not finished, so {ref.id} is not open yet"
+    # `load has held mutex/db for 5m`
     if root.type == "held":
         return _describe_holders(graph, first, others)
+    # `gate/ready needs superseded work: job/load`
     if root.type == "superseded" and isinstance(gate := graph.statuses[ref], GateStatus):
         targets = [check.ref.relative_to(ref.namespace) for check in gate.checks if check.is_superseded]
         if targets:
             return f"{ref.id} needs superseded work: {sentences.named(targets)}"
+    # `barrier/b has failed: REASON; still missing: load`, where `load` has neither arrived nor failed.
     if root.type == "stopped" and isinstance(barrier := graph.statuses.get(ref), BarrierStatus):
-        victims = {failure.id for failure in barrier.failures}
-        absent = [participant.shown for participant in barrier.missing if participant.id not in victims]
-        if barrier.phase == "Failed" and victims and absent:
+        failed_ids = {failure.id for failure in barrier.failures}
+        absent = [participant.shown for participant in barrier.missing if participant.id not in failed_ids]
+        if barrier.phase == "Failed" and failed_ids and absent:
             return f"{ref.id} has failed: {barrier.reason}; still missing: {sentences.named(absent)}"
-    if root.type == "unknown" and ref in graph.statuses:  # without the deadline, which `Cause.blocked` shows
+    # `barrier/b: 1 of 2 have arrived`, and a clause on what it lacks. `Cause.blocked` shows the deadline.
+    if root.type == "unknown" and ref in graph.statuses:
         return sentences.headline(graph, ref, ref.id, with_deadline=False) + sentences.lacking(graph.statuses[ref])
-    is_of_all_keys = root.name == ref.parent.id  # a pause may apply to all keys of a keyed object
+    # Otherwise the object's state alone: `mutex/db is locked`. A pause may apply to all keys (independent copies) of a
+    # keyed object. The sentence then names `mutex/db`, which is the `parent` of `mutex/db/monday`.
+    is_of_all_keys = root.name == ref.parent.id
     return sentences.headline(graph, ref, root.name if is_of_all_keys else ref.id, with_deadline=True)

@@ -67,7 +67,10 @@ class Held:
 
     @property
     def renewed(self) -> bool:
-        """True if the lease ends later than it did when it was granted."""
+        """True if the lease ends later than it did when it was granted.
+
+        A `pending` lease was granted to a waiter that has not confirmed it yet, and never counts as renewed.
+        """
         lease = self.lease
         if lease.expires_ms is None or not lease.ttl_ms:
             return False
@@ -140,7 +143,10 @@ def sharing_pods(each: Wait | Held) -> list[str]:
 
 
 def without_suffix(holder: str) -> str:
-    """Return `load` for the holder `load/3f2a`, or "" if it has no suffix. The prefix of a guest is kept."""
+    """Return `load` for the holder `load/3f2a`, or "" if it has no suffix. The prefix of a guest is kept.
+
+    The client library adds the suffix to its default holder name, to tell requests and processes apart.
+    """
     guest, name = split_guest(holder)
     return qualified(guest, name.rpartition("/")[0])
 
@@ -150,5 +156,6 @@ def is_bound(held: Held) -> bool:
 
     The controller cannot do that for a pod of another cluster.
     """
-    # `grace_ms` alone does not show it: a shared lease keeps that field after such a pod has left, but has a TTL again.
+    # `grace_ms` is how long a lease that is bound to its pod outlasts the pod's forced deletion. That field alone does
+    # not decide: a shared lease keeps it after the bound pod has left, but then has a TTL again.
     return bool(held.lease.grace_ms) and held.lease.expires_ms is None and not held.is_of_unknown_pod

@@ -185,7 +185,7 @@ class Replay:
     def leave(self, event: Event) -> None:
         """End a wait without a grant. That may let the next waiter proceed."""
         holder = event.holder or ""
-        if self._counts_starts:  # such a semaphore lists each request as `HOLDER#SUFFIX`
+        if self._counts_starts:  # a semaphore with a window lists each request as `HOLDER#REQUEST`
             holder = holder.rpartition("#")[0] or holder
         if begun := self._queue.pop(holder, None):
             self._add_activity("waited", holder, begun, event)

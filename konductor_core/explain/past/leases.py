@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 __all__ = ["LeaseLog", "PastLease"]
 
 _RESULT_OF_ONCE: Final = {"completed": Result(SUCCEEDED), "failed": Result(FAILED)}
+"""The result of a Once's lease, by the type of the event that ends it. A *Once* lets one holder at a time try a task,
+until one has completed it."""
 _RESULT_OF_HOLD: Final = {
     "Opened": Result(SUCCEEDED),
     "Failed": Result(FAILED, reason="its barrier has failed"),
@@ -133,12 +135,16 @@ class LeaseLog:
         return lease
 
     def _grant(self, event: Event, holder: str) -> PastLease:
+        """Begin a lease with its `granted` event, and return it."""
         lease = PastLease(holder, event.key or "", event.at_ms, event.token, event.at_ms, slots=event.slots)
-        queued_ms = self._queued.pop(holder, event.at_ms)  # earlier releases do not record the wait with the grant
+        # Older versions of Konductor do not record `waited_ms` with a grant. The wait then counts from `queued`.
+        queued_ms = self._queued.pop(holder, event.at_ms)
         lease.waited_ms = event.at_ms - queued_ms if event.waited_ms is None else event.waited_ms
         lease.sizes.append((event.at_ms, event.permits or 1))
         if event.pod:
             lease.pods.append(event.pod)
+        # A semaphore with a window limits starts, such as ten per minute. Its permit comes back when the window has
+        # passed, so the end is known already. Only a wait that the grant itself records counts here.
         if self._window_ms is not None:
             lease.end = "started"
             lease.ended_ms = event.at_ms + self._window_ms
@@ -161,13 +167,17 @@ class LeaseLog:
         return lease
 
     def _end(self, event: Event, holder: str) -> PastLease:
-        if self._window_ms is not None and event.type == "lapsed":  # such a request is called `HOLDER#SUFFIX`
+        """End a holder's lease with an event of `LEASE_ENDS`, and return the lease."""
+        # A grant has `lapsed` if its waiter never confirmed it. A semaphore with a window names the request in that
+        # event, as `HOLDER#REQUEST`, but the lease is recorded here under `HOLDER`.
+        if self._window_ms is not None and event.type == "lapsed":
             holder = holder.rpartition("#")[0] or holder
         lease = self._find(event.key or "", holder, event.token, ended_at(event))
         del self.open[lease.key, holder]
         lease.end, lease.ended_ms = event.type, ended_at(event)
         if lease.result is None:  # a hold's own result counts, not the exit code of its last command
             lease.result = Result(event.result, event.exit_code) if event.result else _RESULT_OF_ONCE.get(event.type)
+        # These details are no explanation: `expired` and `lapsed` carry the time of expiry, `completed` a Once's value.
         lease.detail = "" if event.type in {"expired", "lapsed", "completed"} else event.detail or ""
         return lease
 

@@ -3,6 +3,10 @@
 A pod works while its app runs and does not wait. So the method takes the app's start and end from the pod's *origin*,
 which is the controller's record of it, and cuts out the waits. An app that ran from 1:00 to 1:10, and waited for a
 mutex from 1:02 to 1:05, has two spans of work. An *actor* is the pod, or else the Job or holder, that a timeline shows.
+
+An *object* is one of Konductor's, such as a mutex or a barrier. An *activity* is what an actor did at one: it waited,
+held a lock, failed, or *arrived*, which means that a barrier counted it. A *keyed* run has a name, such as `monday`,
+that its objects or pods carry. Other runs are told apart by time alone.
 """
 
 from __future__ import annotations
@@ -37,7 +41,10 @@ class WorkSpan(NamedTuple):
 
 
 def work_of(run: Run, past: History) -> dict[str, list[WorkSpan]]:
-    """Return the work of a run's actors, and of those of its pods that have not used an object, oldest first."""
+    """Return the spans of work in a run, by actor, oldest first.
+
+    A pod of a Job can belong to the run even if neither it nor its Job has an activity. It is then an actor of its own.
+    """
     activities: dict[str, list[Activity]] = defaultdict(list)
     for activity in past.activities:
         activities[activity.actor].append(activity)
@@ -70,7 +77,11 @@ def work_of(run: Run, past: History) -> dict[str, list[WorkSpan]]:
 
 
 def _next_activity(activities: Iterable[Activity], origin: Origin) -> Activity | None:
-    """Return the arrival or failure that a pod has worked for. The Jobs of other nights may have the same name."""
+    """Return the first of a Job's activities that began at or after the creation of one of its pods, or None.
+
+    That is normally the arrival or failure that the pod has worked for. Earlier activities may be those of a previous
+    Job with the same name, such as yesterday's.
+    """
     return next((activity for activity in activities if activity.start_ms >= origin.created_ms), None)
 
 
@@ -91,7 +102,11 @@ def _without_waits(span: WorkSpan, activities: Iterable[Activity]) -> list[WorkS
 
 
 def start_of_work(activities: Sequence[Activity], work: Sequence[WorkSpan]) -> float:
-    """Return when an actor began to work after its first waits, or infinity. Sorting by that orders a pipeline."""
+    """Return when an actor got past the waits with which it began. Sorting by that orders a pipeline.
+
+    That is the end of those waits, or the start of its first span of `work` if that is later. With neither, it is the
+    start of its first activity. It is infinity if one of those waits has not ended, or if the actor has done nothing.
+    """
     moments: list[float] = [work[0].start_ms] if work else []
     for activity in activities:
         if activity.kind != "waited":
