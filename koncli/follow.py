@@ -25,6 +25,9 @@ if TYPE_CHECKING:
     Key = tuple[Kind, str]
     """Kind and name of an object."""
 
+NO_CHANGE_DUE: Final = -1
+"""What a Follower's `read` returns if the object will not change without a nudge. A status has the same value in
+`next_change_ms` then."""
 ROUND_SECONDS: Final = 0.1
 """The time between two rounds while no nudge comes. A round in which nothing is due sends nothing to Redis."""
 RETRY_SECONDS: Final = 1.0
@@ -92,8 +95,8 @@ class Follower:
     """Calls `read` for each object that may have changed.
 
     - `find` lists the objects to follow. It is called again every 25 s (`HEARTBEAT`).
-    - `read` reads one object. It returns the milliseconds until the object changes without a nudge, -1 if no such
-      change is due, or None if the object no longer exists.
+    - `read` reads one object. It returns the milliseconds until the object changes without a nudge,
+      `NO_CHANGE_DUE` if it will not, or None if the object no longer exists.
     - `wants` says whether to follow a further object whose nudge has come. By default, all are followed.
     - `calm` delays the read that a nudge causes, until that many seconds after the object's last read.
     - `rest` spaces out the reads of unchanged objects. Each is read again after `rest` seconds times the number of
@@ -206,7 +209,7 @@ class Follower:
             if next_change_ms is None:  # the object is gone
                 del self._due[key]
                 continue
-            # -1 means that no change is due without a nudge.
+            # A negative value is `NO_CHANGE_DUE`.
             wait_ms = max(MIN_REREAD_MS, next_change_ms) if next_change_ms >= 0 else max_wait_ms
             self._due[key] = self._read_at[key] + min(wait_ms, max_wait_ms) / 1000
 

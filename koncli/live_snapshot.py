@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from koncli.follow import PARALLEL_READS, Follower
+from koncli.follow import NO_CHANGE_DUE, PARALLEL_READS, Follower
 from konductor_core.errors import NotFound, Unreadable
 from konductor_core.flows.reading import namespace_snapshots
 from konductor_core.values.identity import ObjectRef
@@ -96,7 +96,7 @@ class LiveSnapshot:
         return followed
 
     def _read(self, key: Key) -> int | None:
-        """Read one object. Return the milliseconds until it changes by itself, -1 for never, or None if it is gone."""
+        """Read one object. Return the ms until it changes by itself, `NO_CHANGE_DUE`, or None if it is gone."""
         kind, name = key
         ref = ObjectRef(kind, self._client.namespace, name)
         statuses: list[Status] = []
@@ -114,4 +114,5 @@ class LiveSnapshot:
         self._on_read(key, statuses)
         if not statuses and ref not in self.unreadable:
             return None
-        return min((status.next_change_ms for status in statuses if status.next_change_ms >= 0), default=-1)
+        delays_ms = [status.next_change_ms for status in statuses if status.next_change_ms >= 0]
+        return min(delays_ms, default=NO_CHANGE_DUE)

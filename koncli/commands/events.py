@@ -88,7 +88,7 @@ class _Reader:
 
 def _follow(app: App, targets: Sequence[ObjectRef], reader: _Reader, timeout: str | None) -> None:
     """Print past events, then new ones, until the timeout or an interrupt."""
-    from koncli.follow import Follower
+    from koncli.follow import NO_CHANGE_DUE, Follower
     from koncli.verbs.watch import tell_outage
 
     deadline = None if timeout is None else time.monotonic() + to_ms(timeout) / 1000
@@ -99,16 +99,17 @@ def _follow(app: App, targets: Sequence[ObjectRef], reader: _Reader, timeout: st
         kind, name = changed
         return next((target for target in targets if target.kind is kind and target.name in {"", name}), None)
 
-    def read(changed: tuple[Kind, str]) -> int:
-        target = target_of(changed)
-        ref = target if target and target.name else app.ref(*changed)  # a named target may have a key
-        new.extend(reader.read(ref, target or ref))
-        return -1  # tells the Follower that no change is due without an announcement
+    def collect_events(changed: tuple[Kind, str]) -> int:
+        """Add an object's unread events to `new`, and tell the Follower that no timed read is needed."""
+        target = target_of(changed) or app.ref(*changed)  # an object that no target covers is its own target
+        ref = target if target.name else app.ref(*changed)  # a named target may have a key
+        new.extend(reader.read(ref, target))
+        return NO_CHANGE_DUE
 
     follower = Follower(
         app.client(),
         find=lambda: [(Kind(ref.kind), ref.name) for target in targets for ref in app.find(target)],
-        read=read,
+        read=collect_events,
         wants=lambda changed: target_of(changed) is not None,
     )
     # The Follower calls `read` for the objects that Redis announces as changed, and yields several times a second.

@@ -98,7 +98,7 @@ def channel(probe: Probe) -> Finding:
         if isinstance(error, RefusedError) and not error.forbidden:
             return _refused(error)
         user = probe.url.username or "default"
-        channel_pattern = acl.keys_and_channels(probe.namespace)[1]
+        _key_pattern, channel_pattern = acl.keys_and_channels(probe.namespace)
         return doubtful(
             f"user {user} may not publish and subscribe: waits at barriers poll every five seconds instead",
             f"ACL SETUSER {user} +publish +subscribe +unsubscribe {channel_pattern}",

@@ -30,7 +30,8 @@ def url(namespace: str, name: str = "") -> str:
     """
     if not name:
         return f"/{namespace}"
-    if split_guest(name)[0]:  # a holder from another namespace, such as `@team-a/load`
+    guest_namespace, _holder = split_guest(name)
+    if guest_namespace:  # a holder from another namespace, such as `@team-a/load`
         return holder_url(namespace, name)
     try:
         ref = ObjectRef.parse(name, namespace)

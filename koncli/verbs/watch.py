@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from koncli.follow import Follower
+from koncli.follow import NO_CHANGE_DUE, Follower
 from koncli.output.formats import message, pad, width
 from koncli.output.views import view_of
 from konductor_core.errors import NotFound, WaitTimeout
@@ -56,7 +56,7 @@ def _change_batches(app: App, target: ObjectRef, timeout: str | None) -> Iterato
     pending: list[Change] = []
 
     def read(kind_and_name: tuple[Kind, str]) -> int:
-        """Note the changes of one object. Return the ms until time alone changes it, as by an expiry, or -1."""
+        """Note the changes of one object. Return the ms until time alone changes it, or `NO_CHANGE_DUE`."""
         ref = target if target.name else app.ref(*kind_and_name)
         try:
             current: list[Change] = [(status.ref, status) for status in app.states(ref)]
@@ -68,7 +68,7 @@ def _change_batches(app: App, target: ObjectRef, timeout: str | None) -> Iterato
                 last_fields[status_ref.target] = fields
                 pending.append((status_ref, status))
         delays_ms = [status.next_change_ms for _, status in current if status and status.next_change_ms >= 0]
-        return min(delays_ms, default=-1)
+        return min(delays_ms, default=NO_CHANGE_DUE)
 
     def is_watched(kind_and_name: tuple[Kind, str]) -> bool:
         kind, name = kind_and_name

@@ -10,7 +10,7 @@ import contextlib
 import threading
 from typing import TYPE_CHECKING, Any, Final
 
-from koncli.follow import Follower
+from koncli.follow import NO_CHANGE_DUE, Follower
 from konductor_core.errors import Denied, NotFound, Unavailable
 from konductor_core.flows.maintenance.reclaiming import reclaim
 from konductor_core.storage.keys import ObjectKeys
@@ -136,19 +136,27 @@ class RunObjects:
 
     def _follower(self, namespace: str) -> Follower:
         """Return a `Follower` that reads the manifests' objects of one namespace, and no others, when they change."""
+
+        def manifest_objects() -> list[tuple[Kind, str]]:
+            return [(Kind(ref.kind), ref.name) for ref in self.statuses if ref.namespace == namespace]
+
+        def read_changed(kind_and_name: tuple[Kind, str]) -> int:
+            kind, name = kind_and_name
+            return self._read(ObjectRef(kind, namespace, name))
+
         return Follower(
             self._client.in_namespace(namespace),
-            lambda: [(Kind(ref.kind), ref.name) for ref in self.statuses if ref.namespace == namespace],
-            lambda key: self._read(ObjectRef(key[0], namespace, key[1])),  # this `key` is a kind and a name
-            wants=lambda _key: False,
+            find=manifest_objects,
+            read=read_changed,
+            wants=lambda _other_object: False,  # by default, it would follow every object that changes
         )
 
     def _read(self, ref: ObjectRef) -> int:
-        """Read one object; return the milliseconds until it changes by itself, -1 if it does not."""
+        """Read one object; return the milliseconds until it changes by itself, or `NO_CHANGE_DUE`."""
         try:
             status: Status = self._handle(ref).status()
         except (NotFound, Unavailable):  # keep the last known status
-            return -1
+            return NO_CHANGE_DUE
         self.statuses[ref] = status
         self._on_change(status)
         return status.next_change_ms

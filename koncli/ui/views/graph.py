@@ -287,7 +287,7 @@ def _waypoints_by_edge(segments: list[tuple[int, int]], box_count: int) -> dict[
 
     The library splits such an edge into `segments` of one layer each. Nodes from `box_count` up are waypoints.
     """
-    successor = dict(segment for segment in segments if segment[0] >= box_count)
+    successor = {source: target for source, target in segments if source >= box_count}
     waypoints = {}
     for source, first in segments:
         if source < box_count <= first:
