@@ -64,6 +64,11 @@ class ApplyPhase(NamedTuple):
     """True for a hook that is created again in a later phase of the operation."""
 
     @property
+    def stage(self) -> int:
+        """Whether the document comes before (0), among (1) or after (2) the ordinary resources."""
+        return self.rank[0]
+
+    @property
     def follows_deletion(self) -> bool:
         """True for a hook that runs when the ordinary resources have been deleted."""
         return self.hook in {"post-delete", "PostDelete"}
@@ -87,6 +92,11 @@ class Deployer(NamedTuple):
     """The annotations and values that delete a hook after its success."""
     update: str
     """The operation that brings the next release."""
+
+    @property
+    def install_operation(self) -> str:
+        """The operation that brings the first release."""
+        return self.operations[0]
 
     def delete_policy(self, document: Document) -> str:
         """Return the policy by which the tool deletes a hook after its success, or nothing."""

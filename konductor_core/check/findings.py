@@ -69,9 +69,14 @@ class Search:
     @property
     def unhindered(self) -> Reach:
         """How far the workloads get in the best of all orders."""
-        if self._unhindered is None or self._unhindered[0] != len(self.explained):
-            self._unhindered = len(self.explained), self.reach()
-        return self._unhindered[1]
+        if self._unhindered is not None:
+            explained_count, cached_reach = self._unhindered
+            if explained_count == len(self.explained):
+                return cached_reach
+        explained_count = len(self.explained)
+        reach = self.reach()
+        self._unhindered = explained_count, reach
+        return reach
 
     def trial(self, **assumptions: Any) -> Reach:  # noqa: ANN401 - the fields of Assumptions
         """Return how far the workloads get in the order of events that these `Assumptions` describe.

@@ -77,7 +77,7 @@ def _deleted_first(pipeline: Pipeline, deployer: Deployer, wait: JobWait) -> Ite
         jobs = [job for job in wait.jobs if deployer.phase(job.document, operation)]
         if waiter_phase.hook and not jobs:
             # A hook is a new workload, for which no deleted Job of the installation is remembered.
-            jobs = [job for job in wait.jobs if deployer.phase(job.document, deployer.operations[0])]
+            jobs = [job for job in wait.jobs if deployer.phase(job.document, deployer.install_operation)]
         settings = [(job, _deleted_before(pipeline, deployer, operation, job, waiter_phase)) for job in jobs]
         gone = [(job, setting) for job, setting in settings if setting]
         if not gone or len(jobs) - len(gone) >= wait.needed:
@@ -107,7 +107,7 @@ def _deleted_before(
         return ""
     if deployer is HELM:
         # Helm waits only for Jobs that are hooks, and deletes them when all hooks of their phase have ended.
-        is_gone = bool(phase.hook) and (setting == _ZERO_TTL or phase.rank[0] < waiter_phase.rank[0])
+        is_gone = bool(phase.hook) and (setting == _ZERO_TTL or phase.stage < waiter_phase.stage)
     else:
         # Argo CD deletes hooks when the sync ends, and does not wait for the ordinary resources of its last wave.
         all_phases = (deployer.phase(document, operation) for _, document in pipeline.definitions)
@@ -160,7 +160,7 @@ def _in_next_release(deployer: Deployer, wait: JobWait) -> Iterator[str]:
     for job in wait.jobs:
         phase = deployer.phase(job.document, deployer.update)
         if waiter.run and job.run_pattern:
-            if not is_repeated and deployer.phase(job.document, deployer.operations[0]):
+            if not is_repeated and deployer.phase(job.document, deployer.install_operation):
                 yield (
                     f"{waits}, a hook that {deployer.name} does not create during {deployer.update}, so the pods of "
                     f"the next run wait for ever: take it out of {Annotation.WAIT_FOR} before then"

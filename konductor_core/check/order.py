@@ -8,6 +8,8 @@ It lists what is still absent then, and computes how far the workloads get witho
 that gets less far than otherwise is stuck. A *waiter* is a workload that waits, and workloads are identified by their
 index in `Pipeline.workloads`.
 
+A phase's *stage* is before, among or after the ordinary resources, which are those that are no hooks.
+
 The results are warnings, because the manifests do not say which tool applies them.
 """
 
@@ -69,7 +71,8 @@ def _stuck(search: Search, deployer: Deployer, operation: str) -> Iterator[tuple
             # the same whether they name the late resource or need it indirectly.
             waiter_phase = deployer.phase(waiter.document, operation)
             cause = late, waiter_phase.hook if waiter_phase else None
-            yield index, CheckWarning(waiter.document, step.anchors_for(named)[0], text, cause=cause)
+            line_anchor, _name = step.anchors_for(named)  # the text by which the warning finds its line
+            yield index, CheckWarning(waiter.document, line_anchor, text, cause=cause)
 
 
 def _phases(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[ObjectRef, ApplyPhase]:
@@ -91,24 +94,39 @@ def _waiters_by_absent(pipeline: Pipeline, deployer: Deployer, operation: str) -
     created_by_commands = {step.ref for step in steps if step.verb == "define"}
     never_created = {ref for ref, _ in pipeline.definitions} - phases.keys() - earlier_phases.keys()
 
-    # Group the workloads by their phase, and by whether they run only once a release has been installed.
-    groups: dict[tuple[ApplyPhase, bool], list[int]] = defaultdict(list)
-    for index, workload in enumerate(pipeline.workloads):
-        phase = deployer.phase(workload.document, operation)
-        if phase and any(step.is_unconditional for step in workload.steps):
-            relies_on_release = deployer.phase(workload.document, deployer.operations[0]) is None
-            groups[phase, relies_on_release].append(index)
-
     waiters_by_absent: dict[frozenset[ObjectRef], list[int]] = defaultdict(list)
-    for (phase, relies_on_release), waiters in groups.items():
+    for (phase, relies_on_release), waiters in _waiters_by_phase(pipeline, deployer, operation).items():
         later = {ref for ref, other in phases.items() if phase.blocks and other.rank > phase.rank}
-        # Ordinary resources that an earlier operation has created exist already. Its hooks are assumed to exist only
-        # for a waiter that no installation runs, such as a `pre-upgrade` hook.
-        later -= {ref for ref, other in earlier_phases.items() if relies_on_release or not other.hook}
+        later -= _existing_already(earlier_phases, relies_on_release=relies_on_release)
         deleted = _deleted(pipeline, deployer) - phases.keys() if phase.follows_deletion else set()
         if absent := (never_created | later | deleted) - created_by_commands:
             waiters_by_absent[frozenset(absent)] += waiters
     return waiters_by_absent
+
+
+def _waiters_by_phase(
+    pipeline: Pipeline, deployer: Deployer, operation: str
+) -> dict[tuple[ApplyPhase, bool], list[int]]:
+    """Group the waiters of an operation by their phase, and by whether they rely on an installed release.
+
+    A waiter relies on one if the installation does not run it, as is the case for a `pre-upgrade` hook.
+    """
+    groups: dict[tuple[ApplyPhase, bool], list[int]] = defaultdict(list)
+    for index, workload in enumerate(pipeline.workloads):
+        phase = deployer.phase(workload.document, operation)
+        if phase and any(step.is_unconditional for step in workload.steps):
+            relies_on_release = deployer.phase(workload.document, deployer.install_operation) is None
+            groups[phase, relies_on_release].append(index)
+    return groups
+
+
+def _existing_already(earlier_phases: Mapping[ObjectRef, ApplyPhase], *, relies_on_release: bool) -> set[ObjectRef]:
+    """Return the resources of earlier operations that a waiter can count on, such as those of `install` in `upgrade`.
+
+    Every waiter can count on their ordinary resources. Their hooks are assumed to exist only for a waiter that the
+    installation does not run (`relies_on_release`), such as a `pre-upgrade` hook.
+    """
+    return {ref for ref, phase in earlier_phases.items() if relies_on_release or not phase.hook}
 
 
 def _deleted(pipeline: Pipeline, deployer: Deployer) -> set[ObjectRef]:
@@ -116,7 +134,7 @@ def _deleted(pipeline: Pipeline, deployer: Deployer) -> set[ObjectRef]:
     keep_annotation, keep_value = deployer.keeping
     deleted = set()
     for ref, document in pipeline.definitions:
-        install_phase = deployer.phase(document, deployer.operations[0])
+        install_phase = deployer.phase(document, deployer.install_operation)
         if install_phase and not install_phase.hook and keep_value not in document.listed(keep_annotation):
             deleted.add(ref)
     return deleted
@@ -161,7 +179,7 @@ def _reason(
         return f"a hook that {deployer.name} does not create during {operation}: take its hook annotation off"
     awaited_state = "is ready" if waiter.endless else "has ended"
     after = f"only after {waiter_id} {awaited_state}"
-    if waiter_phase.rank[0] == late_phase.rank[0]:  # only their weights, waves or names set the order
+    if waiter_phase.stage == late_phase.stage:  # only their weights, waves or names set the order
         return f"which {deployer.name} creates {after}: give {name} a lower {deployer.level} than {waiter_id}"
     if not waiter_phase.hook:  # the waiter is an ordinary resource, and `late` is a hook that follows those
         creator, remedy = deployer.name, "take its hook annotation off"

@@ -65,6 +65,8 @@ STAGES_SHOWN: Final = 6
 COMMANDS_SHOWN: Final = 2
 """The number of remedies in the short form of a cause."""
 _TYPES_WORST_FIRST: Final = get_args(RootType)
+_TYPES_NEEDING_ACTION: Final = _TYPES_WORST_FIRST[: _TYPES_WORST_FIRST.index("stopped") + 1]
+"""The types of roots that do not end by themselves, except for a pause with a time limit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -226,17 +228,17 @@ class Diagnosis:
         """Describe a root, with all that it blocks and its remedies."""
         blockers = self._blockers
         home = self._graph.namespace
-        graph = blockers.graphs.get(root.namespace, self._graph)
+        root_graph = blockers.graphs.get(root.namespace, self._graph)  # that of a host, if the root is there
         evidence: list[Any] = [*dict.fromkeys(blockers.evidence[root])]
         # The first evidence decides the text and the remedies, so put the failures that say least at the end.
         evidence.sort(key=_has_failed_in_own_container)
 
         # Walk back from the root to everything that it blocks.
         behind = distances([root], blockers.blocks)
+        # Roots, obstacles and last pods refer to no object. All other nodes do.
         refs = [node.ref for node in behind if not isinstance(node, Root | Obstacle | LastPod)]
         waits = [node for node in behind if isinstance(node, Wait)]
-        closed_statuses = (blockers.status(node.ref) for node in behind if isinstance(node, Closed))
-        statuses = [status for status in closed_statuses if status]
+        statuses = self._blocked_statuses(behind)
         failed_victims = [node for node in behind if isinstance(node, FailedWork) and node not in evidence]
         victims = self._victims(root, {node: steps for node, steps in behind.items() if node not in evidence})
 
@@ -245,15 +247,10 @@ class Diagnosis:
             remedies = [*starting_controller(root.name)]
         elif root.type == "superseded":
             needs_action = not self._is_over(root)
-            remedies = [*ending_waits(graph, self._stranded(root))]
+            remedies = [*ending_waits(root_graph, self._stranded(root))]
         else:
-            is_timed_pause = root.type == "paused" and resumes_by_itself(statuses[0])
-            is_lasting_type = _TYPES_WORST_FIRST.index(root.type) <= _TYPES_WORST_FIRST.index("stopped")
-            needs_action = (is_lasting_type and not is_timed_pause) or bool(failed_victims)
-            if isinstance(evidence[0], Unmet):
-                remedies = [*meeting(graph, evidence[0])]
-            else:
-                remedies = [*remedies_of(graph, root, evidence, behind)]
+            needs_action = _lasts_until_repaired(root, statuses) or bool(failed_victims)
+            remedies = _remedies_for_root(root_graph, root, evidence, behind)
             # What has failed because of the root must be started again too. The rerun of a failed root covers that.
             if root.type != "failed" and not any(remedy.is_giving_up for remedy in remedies):
                 remedies += recovery(self._graph, failed_victims, statuses)
@@ -262,7 +259,7 @@ class Diagnosis:
         if self._graph.is_local:
             remedies = [*for_local_run(remedies)]
 
-        line = _describe_root(graph, root, evidence)
+        line = _describe_root(root_graph, root, evidence)
         return Cause(
             type=root.type,
             text=line if root.namespace == home else sentences.elsewhere(root.namespace, line),
@@ -275,6 +272,11 @@ class Diagnosis:
             advice=advice_for(self._graph, waits),
             deadlock=evidence[0] if root.type == "deadlock" else None,
         )
+
+    def _blocked_statuses(self, behind: Iterable[Node]) -> list[Status]:
+        """Return the statuses of the `Closed` objects among some nodes, in their order. An object may have none."""
+        statuses = (self._blockers.status(node.ref) for node in behind if isinstance(node, Closed))
+        return [status for status in statuses if status]
 
     def _stranded(self, root: Root) -> list[Node]:
         """Return the nodes that can never proceed because of superseded work.
@@ -331,6 +333,21 @@ class Diagnosis:
         if work.failure and work.failure.job:
             return Origin("Job", work.failure.job).group
         return self._graph.origins.of(work.name).group
+
+
+def _lasts_until_repaired(root: Root, blocked_statuses: list[Status]) -> bool:
+    """Return whether a root stays until somebody acts. `blocked_statuses` begin with the object nearest to the root."""
+    if root.type == "paused":
+        paused_object = blocked_statuses[0]
+        return not resumes_by_itself(paused_object)
+    return root.type in _TYPES_NEEDING_ACTION
+
+
+def _remedies_for_root(graph: WaitGraph, root: Root, evidence: list[Any], behind: dict[Node, int]) -> list[Remedy]:
+    """Return the remedies for the root itself. `behind` has the nodes that it blocks."""
+    if isinstance(evidence[0], Unmet):  # a condition of `wait-for`
+        return [*meeting(graph, evidence[0])]
+    return [*remedies_of(graph, root, evidence, behind)]
 
 
 def _first_deadline_ms(statuses: Iterable[Status]) -> int | None:

@@ -66,14 +66,27 @@ def work_of(run: Run, past: History) -> dict[str, list[WorkSpan]]:
             # Compare the times too: an old pod whose own arrival Redis has forgotten would match a later run's arrival.
             belongs = _next_activity(activities[actor], origin) in run_activities and end_ms + PAUSE >= run.start_ms
         else:
-            is_during = origin.started_ms <= run_end_ms and end_ms >= run.start_ms
-            is_of_run = origin.run == run.name if origin.run else is_during and not run.is_keyed
-            belongs = origin.kind == "Job" and is_of_run
+            belongs = _belongs_by_origin(origin, run, pod_end_ms=end_ms, run_end_ms=run_end_ms)
         if belongs:
-            is_job = origin.kind == "Job" and (actor != pod or len(run_activities) == len(activities.get(pod, ())))
+            # A pod that its Job stands for has no activities. For any other, equal counts mean all are in this run.
+            has_no_other_run = actor != pod or len(run_activities) == len(activities.get(pod, ()))
+            is_job = origin.kind == "Job" and has_no_other_run
             span = WorkSpan(origin.started_ms, max(origin.started_ms, end_ms), origin.result, is_job)
             work[actor] += _without_waits(span, activities.get(actor, ()))
     return work
+
+
+def _belongs_by_origin(origin: Origin, run: Run, *, pod_end_ms: int, run_end_ms: int) -> bool:
+    """Return whether a pod without activities belongs to a run. Only the pod of a Job can.
+
+    A pod that names its run belongs to that one. Any other belongs to the runs that it overlaps, unless they are keyed.
+    """
+    if origin.kind != "Job":
+        return False
+    if origin.run:
+        return origin.run == run.name
+    overlaps_run = origin.started_ms <= run_end_ms and pod_end_ms >= run.start_ms
+    return overlaps_run and not run.is_keyed
 
 
 def _next_activity(activities: Iterable[Activity], origin: Origin) -> Activity | None:
