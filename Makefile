@@ -13,7 +13,7 @@ WITHOUT_CALLS := tests/controller/rules tests/webhook/test_patches.py tests/webh
 # How many histories `make test-histories` plays, and their seed. The time gives each run other histories.
 HISTORIES ?= 5000
 HISTORIES_SEED := $(shell date +%s)
-# Which mutants `make mutants` draws from, how many of them it tests, and the seed. All of them would take days.
+# Which mutants `make mutants` draws from, how many of them it tests, and the seed. All of them would take many hours.
 MUTANTS ?= *
 MUTANTS_SAMPLE ?= 400
 MUTANTS_SEED := $(shell date +%s)
