@@ -142,7 +142,7 @@ def expiry_text(status: PermitStatus, holder: Holder) -> str:
     if holder.pending:  # the waiter has yet to confirm its grant
         return "when not confirmed"
     if holder.expires_ms is None:
-        # A `grace_ms` marks a lease that lasts as long as its pod. Any other lasts until it is released.
+        # A `grace_ms` marks a lease that is bound to its pod. Any other lease without an expiry has `ttl: 0`.
         return "with its pod" if holder.grace_ms else "never"
     left = holder.expires_ms - status.now_ms
     return f"in {about(left)}" if left > 0 else "expired"

@@ -83,7 +83,7 @@ def fit(columns: Sequence[Column], natural: Sequence[int], room: int) -> dict[in
     widths = dict(enumerate(natural))
 
     def total(max_flexible_width: int) -> int:
-        """Return the table's width if no flexible column is wider than `least`."""
+        """Return the table's width if no flexible column is wider than `max_flexible_width`."""
         sizes = (min(wish, max_flexible_width) if columns[i].flexible else wish for i, wish in widths.items())
         return sum(sizes) + GAP * (len(widths) - 1)
 

@@ -149,7 +149,7 @@ def _expiry(holder: Holder, at_ms: int) -> Span:
     if holder.pending:  # the waiter has yet to confirm its grant
         return Span("not confirmed", "yellow")
     if holder.expires_ms is None:
-        # A `grace_ms` marks a lease that lasts as long as its pod. Any other lasts until it is released.
+        # A `grace_ms` marks a lease that is bound to its pod. Any other lease without an expiry has `ttl: 0`.
         return Span("with its pod" if holder.grace_ms else "never")
     left_ms = holder.expires_ms - at_ms
     return Span(_duration_text(left_ms) if left_ms > 0 else "due", "yellow" if left_ms < 10 * SECOND else "")

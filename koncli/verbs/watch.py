@@ -50,7 +50,10 @@ def changes(app: App, target: ObjectRef, timeout: str | None) -> Iterator[Change
 
 
 def _change_batches(app: App, target: ObjectRef, timeout: str | None) -> Iterator[list[Change]]:
-    """Yield what `changes` does, in a list for each read. The first list has the present state of everything."""
+    """Yield what `changes` does, in one list for each round that finds a change.
+
+    For a named object, the first list has its present state, or that of its listed keys.
+    """
     deadline = None if timeout is None else time.monotonic() + to_ms(timeout) / 1000
     last_fields: dict[str, dict[str, object] | None] = {}
     pending: list[Change] = []

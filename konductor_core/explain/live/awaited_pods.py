@@ -3,7 +3,8 @@
 If `web` waits for `service/db`, the useful answer is that the pod `db-0` crashes. koncli reads the pods of the objects
 that `targets_with_pods` names, and `pod_in_the_way` picks the one with the worst problem.
 
-A condition's `outlook` is `pending` if its object may yet meet it, and its `summary` is the object's state in a word.
+A condition's `outlook` is `pending` if its object may yet meet it. Its `summary` is the object's state without counts,
+such as `Running`.
 """
 
 from __future__ import annotations

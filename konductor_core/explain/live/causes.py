@@ -66,7 +66,7 @@ COMMANDS_SHOWN: Final = 2
 """The number of remedies in the short form of a cause."""
 _TYPES_WORST_FIRST: Final = get_args(RootType)
 _TYPES_NEEDING_ACTION: Final = _TYPES_WORST_FIRST[: _TYPES_WORST_FIRST.index("stopped") + 1]
-"""The types of roots that do not end by themselves, except for a pause with a time limit."""
+"""The types of roots that need action, except for a pause with a time limit. `_cause` decides on `superseded`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
