@@ -148,6 +148,31 @@ def test_a_link_that_is_followed_while_the_user_types_leads_to_its_page(cli: Cli
     assert urlsplit(page.url).query == "key=orders"
 
 
+def test_skipping_to_the_content_keeps_the_open_folds(cli: Cli, page: Page) -> None:
+    deadlock(cli.k)
+    page.goto(serve(cli).page("/etl/mutex/orders"))
+    page.get_by_text("More remedies").click()
+    page.get_by_role("link", name="Skip to the content").press("Enter")
+    expect(page.get_by_role("main")).to_be_focused()
+
+    queue(cli.k, "mutex/orders", "latecomer")
+    expect(page.get_by_role("main")).to_contain_text("latecomer")  # so the page was rendered again
+    expect(page.locator("details.rest")).to_have_attribute("open", "")
+
+
+def test_back_and_forward_show_the_page_of_their_address(cli: Cli, page: Page) -> None:
+    cli.k.mutex("m").define()
+    page.goto(serve(cli).page("/etl"))
+    heading = page.get_by_role("heading", level=1)
+    page.get_by_role("link", name="Skip to the content").press("Enter")
+    page.get_by_role("link", name="mutex/m").click()
+    expect(heading).to_have_text("mutex/m")
+    page.go_back()
+    expect(heading).to_have_text("Namespace etl")
+    page.go_forward()
+    expect(heading).to_have_text("mutex/m")
+
+
 def test_a_reloaded_page_keeps_its_scroll_position(cli: Cli, page: Page, faults: list[str]) -> None:
     for number in range(60):
         cli.k.mutex(f"m{number}").define()

@@ -7,6 +7,7 @@ const NO_ANSWER = "koncli ui does not answer. This is the last known state.";
 const page = document.getElementById("page");
 const notice = document.getElementById("notice");
 let stream = null;
+let shown = ""; // the address of the page, without its fragment
 let silence = 0; // the timer of the next event
 let typing = 0; // the timer of a change of the filter
 let ahead = 0; // the server's clock less this one, in ms
@@ -29,6 +30,7 @@ addEventListener("storage", (event) => event.key === "secret" && show());
 function show(top = null) {
   clearTimeout(typing);
   stop();
+  shown = address();
   const source = new URL(location);
   source.searchParams.set("secret", localStorage.getItem("secret") ?? "");
   source.hash = "";
@@ -61,6 +63,10 @@ function show(top = null) {
       ? "This page opens with the address that koncli ui has printed: run koncli ui, or open its address again."
       : NO_ANSWER);
   };
+}
+
+function address() {
+  return location.pathname + location.search;
 }
 
 function stop() {
@@ -171,7 +177,11 @@ document.addEventListener("click", (event) => {
   }
 });
 history.scrollRestoration = "manual"; // the page is not there yet when browsers restore it
-addEventListener("popstate", (event) => show(event.state?.top ?? 0));
+// "Skip to the content" fires popstate too. To open the same page again would take the focus and close the folds.
+addEventListener("popstate", (event) => {
+  if (address() !== shown) show(event.state?.top ?? 0);
+  else if (event.state) scrollTo(0, event.state.top);
+});
 addEventListener("beforeunload", () => history.replaceState({ top: scrollY }, ""));
 
 function copy(button) {
@@ -194,6 +204,7 @@ document.addEventListener("input", (event) => {
 });
 document.addEventListener("submit", (event) => event.preventDefault());
 
+shown = address();
 setClock(page);
 tick();
 // A document that has its content is painted first.
