@@ -243,6 +243,9 @@ class Runner:
         # Run the pods, and then stop those that are left.
         try:
             outcome = await self._until_over(cluster, self._standstill, background)
+            if self._outcome is None:  # after a signal, stop without waiting for Redis
+                with contextlib.suppress(Unavailable):
+                    await gates.evaluate_now()  # its loop may not have seen the change that has ended the run
             still_running = cluster.unfinished() + ([] if self.options.settings else ["the embedded server"])
             if self.options.stay and self._outcome is None and still_running:
                 outcome = await self._stay(outcome, still_running)

@@ -46,6 +46,7 @@ class GateLoop:
         self._existing = existing
         self._wake = asyncio.Event()
         self._conditions = conditions
+        self._evaluating = asyncio.Lock()
 
     def wake(self) -> None:
         """Evaluate again: an object or a pod has changed."""
@@ -57,10 +58,7 @@ class GateLoop:
             self._wake.clear()
             state_reader = LocalStateReader(self._k, self._cluster)
             try:
-                for namespace in self._cluster.namespaces.names:
-                    for kind, name in await self._k.in_namespace(namespace).objects(Kind.GATE):
-                        if (gate := ObjectRef(kind, namespace, name)) not in self._existing:
-                            await self._evaluate(gate, state_reader)
+                await self._evaluate_all(state_reader)
                 await self._conditions.judge(state_reader)
             except Unavailable:
                 state_reader.due_ms = round(RETRY_S * 1000)
@@ -69,6 +67,17 @@ class GateLoop:
             await asyncio.wait({waiting}, timeout=state_reader.due_ms / 1000)
             waiting.cancel()
             await asyncio.sleep(_BATCH_S)
+
+    async def evaluate_now(self) -> None:
+        """Evaluate all gates, without waiting for the loop's next round. Raises `Unavailable`."""
+        await self._evaluate_all(LocalStateReader(self._k, self._cluster))
+
+    async def _evaluate_all(self, state_reader: LocalStateReader) -> None:
+        async with self._evaluating:  # or an older verdict of the loop could be stored after that of `evaluate_now`
+            for namespace in self._cluster.namespaces.names:
+                for kind, name in await self._k.in_namespace(namespace).objects(Kind.GATE):
+                    if (gate := ObjectRef(kind, namespace, name)) not in self._existing:
+                        await self._evaluate(gate, state_reader)
 
     async def _evaluate(self, gate: ObjectRef, state_reader: LocalStateReader) -> None:
         """Evaluate a Gate, or each of its keys, if it still waits and no custom resource owns it."""

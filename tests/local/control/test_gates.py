@@ -6,11 +6,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.local.control.annotated import annotated
+from tests.local.control.annotated import annotated, k, run_on
 from tests.local.running import bare_pod, deployment, job, konductor
 
 if TYPE_CHECKING:
+    from konductor_core import Konductor
     from tests.local.running import Local, Manifest
+
+__all__ = ["k"]
 
 
 def gate(name: str, *conditions: tuple[Any, ...], **spec: Any) -> Manifest:
@@ -46,6 +49,13 @@ def test_a_gate_fails_when_an_object_of_its_conditions_has_failed(local: Local) 
     assert done.code == 0, done
     assert "error: gate/ready has failed: barrier/loaded: Failed, 0/2 arrived" in done.out
     assert "ended with 6" in done.said()
+
+
+@pytest.mark.parametrize("script, phase", [("true", "Open"), ("false", "Failed")])
+def test_a_gate_follows_the_job_that_ends_the_run(k: Konductor, local: Local, script: str, phase: str) -> None:
+    manifests = local.write(gate("finished", ("Job", "last")), job("last", script, job={"backoffLimit": 0}))
+    run_on(k, local, str(manifests))
+    assert k.gate("finished").status().phase == phase
 
 
 def test_a_gate_can_be_opened_manually_in_a_run(local: Local) -> None:
