@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 from typing import Final
 
-__all__ = ["EIGHTH", "FIFTH", "FIRST", "FOURTH", "SECOND", "SEVENTH", "SIXTH", "THIRD", "releases", "since"]
+__all__ = ["EIGHTH", "FIFTH", "FIRST", "FOURTH", "NINTH", "SECOND", "SEVENTH", "SIXTH", "THIRD", "releases", "since"]
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 
@@ -19,11 +19,12 @@ FIFTH: Final = "1a0a83f"  # 0.3.0: installations, hold records and history
 SIXTH: Final = "c0dd69f"  # 0.4.0: WaitRecords and bound leases
 SEVENTH: Final = "ac4b9be"  # 0.5.0: partial WaitRecords, and selectors in them
 EIGHTH: Final = "dbce9f9"  # 0.6.0: outcomes and proofs
+NINTH: Final = "3cdd092"  # 0.7.0: the mark of a lease that was renewed by its holder's name
 
 
 def releases() -> list[str]:
     """Return the commit or the tag of every release, the oldest first."""
-    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, *_tags()]
+    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, *_tags()]
 
 
 def since(release: str) -> list[str]:

@@ -5,8 +5,10 @@ from contextlib import ExitStack
 import pytest
 
 from konductor_core import Konductor
+from konductor_core.flows.acquisition import permits
+from konductor_core.values.process import new_request_id
 from tests.releases.programs import mutex, old
-from tools.releases import FOURTH, since
+from tools.releases import FOURTH, NINTH, since
 
 __all__ = ["mutex", "old"]
 
@@ -52,6 +54,14 @@ def test_an_old_renewal_by_name_counts_for_each_acquire(old, mutex):
     old("mutex.renew(ttl='50m')")
     end(first)
     assert minutes_left(mutex) == 50
+
+
+def test_a_late_retry_of_a_release_spares_a_lease_that_the_old_client_has_renewed_by_name(old, mutex, release):
+    lease = mutex.lock("10m")
+    old("mutex.renew(ttl='50m')")
+    mutex._driver.call(permits.leave_call(lease._state, 5.0, "retry", new_request_id()))
+    # The guarantee: "Neither do renewals by name from koncli or the library up to 0.6.0, so the retry can undo those."
+    assert minutes_left(mutex) == (50 if release in since(NINTH) else 0)
 
 
 def test_the_acquires_of_a_lease_that_the_old_client_has_ended_do_not_return(old, mutex):
