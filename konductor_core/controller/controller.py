@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core import __version__
 from konductor_core.controller.datastore.functions import FunctionLoader
+from konductor_core.controller.datastore.history import HistoryReader
 from konductor_core.controller.datastore.redis_tls import RedisTls
 from konductor_core.controller.datastore.redis_users import RedisUserManager
 from konductor_core.controller.datastore.store import RedisStore
@@ -164,6 +165,7 @@ class Controller:
             restored=self._namespace_restored,
             bound=self.bound_leases.records,
         )
+        self.history = HistoryReader(store)
         self.events = EventWriter(api, store, settings.instance)
         self.attempt_cache = AttemptCache(cache, api, store.system, self._is_redis_down)
         self.state_reader = ObservedStateReader(
@@ -175,6 +177,7 @@ class Controller:
             cache,
             api,
             store,
+            history=self.history,
             events=self.events,
             recorder=recorder,
             hold_times=self.metrics.hold_times,
@@ -225,7 +228,7 @@ class Controller:
         self.long_waits = LongWaitReporter(
             cache, store, self.error_reporter, recorder, stalls=self.stalls, redis=self.redis_check
         )
-        self.events.event_handlers.append(self.lost_leases.hear)
+        self.history.event_handlers.append(self.lost_leases.hear)
         self.lease_audit = LeaseAuditor(cache, store, self.lost_leases)
         self.obstacles = ObstacleReporter(cache, api, store, recorder, self.stalls, nodes=self._nodes)
         self.idle_reports = IdleWorkReporter(cache, self.attempt_cache.living, store)
@@ -336,6 +339,7 @@ class Controller:
                     self.quotas,
                     self.gates,
                     self.sweep,
+                    self.events,
                     self._nodes,
                     # Pods that wait:
                     self.scheduling_gates,
@@ -468,6 +472,7 @@ class Controller:
         ):
             part.note(key, status)
         if status is None:
+            self.history.forget(key)
             self.events.forget(key)
         else:
             self._reconciled_at_ms[key.namespace][key] = status.now_ms

@@ -37,6 +37,7 @@ from konductor_core.values.installation import INHERITED_OWNER
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
+    from konductor_core.controller.datastore.history import HistoryReader
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.objects.limits import ObjectLimit
     from konductor_core.controller.observability.events import EventRecorder, EventWriter
@@ -69,6 +70,7 @@ class Reconciler:
         api: KubernetesClient,
         store: RedisStore,
         *,
+        history: HistoryReader,
         events: EventWriter,
         recorder: EventRecorder,
         hold_times: HoldTimeRecorder,
@@ -84,6 +86,7 @@ class Reconciler:
         self._cache = cache
         self._api = api
         self._store = store
+        self._history = history
         self._events = events
         self._recorder = recorder
         self._hold_times = hold_times
@@ -182,14 +185,40 @@ class Reconciler:
     async def _update_status(
         self, resource: Resource, status: Status | None, problem: Problem | None = None
     ) -> float | None:
-        """Pass on the snapshot, patch the resource's status if it differs, and write Events for the object's history.
+        """Pass on the object's snapshot and its new history, and patch the resource's status if it differs.
 
         `status` is None if the resource has no usable object. Return the seconds until the object is due again, or
         None.
         """
         key = resource.key
-        keys = await self._read_keys(status) if status is not None and status.spec.keyed else None
+        keys = None
+        if status is not None and status.spec.keyed:
+            keys = await self._read_keys(status)
+        else:
+            self._forget_keys(key)  # the object may have replaced a keyed one
         self._observe(key, _with_phase_of_newest_run(keys, status))
+        if status is None:
+            await self._write_status(resource, None, None, problem)
+            return None
+
+        # The history may stop a pod, so it comes before the calls of the API, which may hang or be refused.
+        try:
+            page = await self._history.read(resource)
+        except Unreadable:
+            await self._write_status(resource, status, keys, problem)  # the status does not depend on the history
+            raise
+        self._events.note(resource, status, page)
+
+        if not await self._write_status(resource, status, keys, problem):
+            return None  # deleted or changed: its watch makes the key due again
+        await self._store.run(self._hold_times.follow(status))  # for the metric of how long leases were held
+        return 0.0 if page.is_full else _seconds_to_next_change(status, keys)
+
+    async def _write_status(
+        self, resource: Resource, status: Status | None, keys: KeysStatus | None, problem: Problem | None
+    ) -> bool:
+        """Patch a resource's status if it differs. Return False if the resource was deleted or has changed."""
+        key = resource.key
         loss = self.degraded.pop(key, "")
         if loss and status:
             # An Event, not a status condition: Helm, Flux and Argo CD would wait for such a condition to clear.
@@ -201,15 +230,9 @@ class Reconciler:
             new_status = self._status_from_snapshot(resource, status, keys, problem)
         if patch := status_patch(resource.status, new_status):
             if await self._patch(resource, {"status": patch}, part="status") is None:
-                return None  # deleted or changed: its watch makes the key due again
+                return False
             self._sizes.wrote(key, new_status)
-        if status is None:
-            return None
-
-        await self._store.run(self._hold_times.follow(status))  # for the metric of how long leases were held
-        next_events_in = await self._events.write(resource, status)
-        next_change_in = _seconds_to_next_change(status, keys)
-        return min((seconds for seconds in (next_change_in, next_events_in) if seconds is not None), default=None)
+        return True
 
     async def _status_without_object(self, resource: Resource, problem: Problem | None) -> dict[str, Any]:
         """Return the new status of a resource that has no usable object in Redis."""

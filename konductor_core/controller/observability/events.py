@@ -9,18 +9,19 @@ resource records how far its history was reported. Old history, whose Events may
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections import defaultdict
 from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
-from itertools import groupby, product
+from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
 
-from konductor_core.controller.datastore.store import keys_of
+from konductor_core.controller.datastore.history import read_page
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.observability.token_bucket import TokenBucket
-from konductor_core.flows.protocol import objects
+from konductor_core.controller.work_queue import object_queue
 from konductor_core.kube_client import ApiError, Conflict, Forbidden, KubernetesClient, ObjectMissing, api_version
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.rule_flows.superseded import are_superseded
@@ -28,8 +29,9 @@ from konductor_core.values.durations import MINUTE, rfc3339, to_text
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
+    from konductor_core.controller.datastore.history import HistoryPage
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.watches.cluster_cache import Resource
     from konductor_core.models import Event
@@ -66,8 +68,6 @@ REASONS_OF_GATES: Final[Mapping[str, tuple[str, Severity, str]]] = {
 
 OLDEST: Final = 30 * MINUTE
 """The age in ms beyond which history is not reported. Clusters keep Events for an hour."""
-HISTORY_PAGE: Final = 500
-"""How many history events are read at a time."""
 ONE_BY_ONE: Final = 3
 """More events of one type than this are reported as one Event with a count."""
 BURST: Final = 20
@@ -78,6 +78,9 @@ NAMESPACE_BURST: Final = 500
 """How many Events one namespace may get at once. Its objects share one such limit, and the other reports another."""
 NAMESPACE_REFILL: Final = 1.0
 """After a burst, a namespace gets one Event in this many seconds."""
+EMIT_TIMEOUT_SECONDS: Final = 10.0
+"""How long a step waits for its own Event. With all its retries, a call that hangs would outlast the limit of a work
+queue, and the step after the Event would never be taken."""
 
 
 class _Writer:
@@ -160,33 +163,43 @@ class EventRecorder(_Writer):
         now_ms = wall_clock_ms()
         identity = f"{about.kind} {uid} {reason} {identity or message}"
         try:
-            await self._create(about, uid, (reason, severity), message, (now_ms, now_ms), identity=identity)
-        except ApiError as error:
-            log.debug("%s: cannot write an Event: %s", about, error)
+            async with asyncio.timeout(EMIT_TIMEOUT_SECONDS):
+                await self._create(about, uid, (reason, severity), message, (now_ms, now_ms), identity=identity)
+        except (ApiError, TimeoutError) as error:
+            log.debug("%s: cannot write an Event: %r", about, error)
 
 
 @dataclass(slots=True)
 class _EventCursor:
     """How far the history of one resource's object was reported, and the object's rate limit for Events."""
 
+    ref: ObjectRef
     uid: str
     """The UID of the resource. A new resource of the same name gets a new cursor."""
     reported: str
     """The stream ID of the last history event that was reported. Empty before the first."""
     token_bucket: TokenBucket
-    first_ms: int | None = None
-    """History from before this time belongs to an earlier object of the same name. None until history is read."""
+    oldest_ms: int = 0
+    """History from before this time is not reported: it is too old, or of an earlier object of the same name."""
+
+    def reportable(self, page: HistoryPage) -> list[Event]:
+        """Return the recent events of a page whose type is worth an Event."""
+        reasons = _reasons_for(self.ref)
+        return [event for event in page.events if event.type in reasons and event.at_ms >= self.oldest_ms]
 
 
 class EventWriter(_Writer):
-    """Reports the history of objects as Events on their custom resources."""
+    """Reports the history of objects as Events on their custom resources.
+
+    It has a work queue of its own, so that a slow or refused Event delays no reconciliation.
+    """
 
     def __init__(self, api: KubernetesClient, store: RedisStore, instance: str) -> None:
         super().__init__(api, instance)
         self._store = store
         self._cursors: dict[ObjectRef, _EventCursor] = {}
-        self.event_handlers: list[Callable[[ObjectRef, Event], None]] = []
-        """Called with every history event, and with some of them more than once."""
+        self._queue = object_queue(self._report_history, workers=4)
+        self.run = self._queue.run
 
     def cursor(self, resource: Resource) -> dict[str, str]:
         """Return the field that records in a resource's status how far its history was reported."""
@@ -197,66 +210,68 @@ class EventWriter(_Writer):
         """Remove the cursor of a deleted object."""
         self._cursors.pop(ref, None)
 
-    async def write(self, resource: Resource, status: Status) -> float | None:
-        """Report new history; return the seconds until the rest may be reported, or None if nothing is left."""
+    def note(self, resource: Resource, status: Status, page: HistoryPage) -> None:
+        """Have an object's history reported, given its snapshot `status` and the page that was just read of it."""
         cursor = self._cursor_of(resource)
-        if cursor.token_bucket.left < 1:
-            return REFILL
-        history = objects.events(keys_of(resource.key), HISTORY_PAGE, cursor.reported or "0")
-        events = await self._store.run(history)
-        if not events:
-            return None
-        for event, handler in product(events, self.event_handlers):
-            handler(resource.key, event)
-
-        # Report the recent events of this object whose type is worth an Event, grouped by type.
-        if cursor.first_ms is None:
-            # If nothing was reported yet, skip the history from before the object's creation.
-            cursor.first_ms = 0 if cursor.reported else status.created_ms
-        oldest_ms = max(status.now_ms - OLDEST, cursor.first_ms)
-        reasons = _reasons_for(resource.key)
-        reportable = [event for event in events if event.type in reasons and event.at_ms >= oldest_ms]
-        reportable.sort(key=_event_type)
-        for _, group in groupby(reportable, key=_event_type):
-            for batch in _batches(list(group)):
-                if self._namespace_budgets[resource.key.namespace].left < 1:
-                    return REFILL  # the retry repeats no Event, because the API refuses a second of one name
-                cursor.token_bucket.use()
-                if not await self._write_event(resource, batch):
-                    return None
-        cursor.reported = events[-1].id
-        # After a full page, more history may follow at once.
-        return 0.0 if len(events) == HISTORY_PAGE else None
+        cursor.oldest_ms = max(cursor.oldest_ms, status.now_ms - OLDEST)
+        is_first_page = not page.after_id
+        if is_first_page:  # skip the history from before the object's creation
+            cursor.oldest_ms = max(cursor.oldest_ms, status.created_ms)
+        has_backlog = cursor.reported != page.after_id
+        if has_backlog or cursor.reportable(page):
+            self._queue.add(resource.key)
+        else:  # most history is grants and releases, which need no second read
+            cursor.reported = page.last_id
 
     def _cursor_of(self, resource: Resource) -> _EventCursor:
         """Return a resource's cursor. A new cursor starts at the `observedEvent` in the resource's status."""
         cursor = self._cursors.get(resource.key)
         if cursor is None or cursor.uid != resource.uid:
-            reported = str(resource.status.get("observedEvent", ""))
-            cursor = self._cursors[resource.key] = _EventCursor(resource.uid, reported, TokenBucket(BURST, 1 / REFILL))
+            cursor = _EventCursor(resource.key, resource.uid, resource.observed_event, TokenBucket(BURST, 1 / REFILL))
+            self._cursors[resource.key] = cursor
         return cursor
 
-    async def _write_event(self, resource: Resource, events: Sequence[Event]) -> bool:
-        """Write one Event for history events of the same type. Return False if the namespace is being deleted."""
+    async def _report_history(self, ref: ObjectRef) -> float | None:
+        """Report a page of history; return the seconds until the rest may be reported, or None if nothing is left."""
+        cursor = self._cursors.get(ref)
+        if cursor is None:
+            return None
+        if cursor.token_bucket.left < 1:
+            return REFILL
+        page = await read_page(self._store, ref, cursor.reported)
+        reportable = sorted(cursor.reportable(page), key=_event_type)
+        for _, group in groupby(reportable, key=_event_type):
+            for batch in _batches(list(group)):
+                if self._namespace_budgets[ref.namespace].left < 1:
+                    return REFILL  # the retry repeats no Event, because the API refuses a second of one name
+                cursor.token_bucket.use()
+                if not await self._write_event(cursor, batch):
+                    return None
+        cursor.reported = page.last_id
+        return 0.0 if page.is_full else None
+
+    async def _write_event(self, cursor: _EventCursor, events: Sequence[Event]) -> bool:
+        """Write one Event for history events of the same type. Return False if the namespace takes no Events."""
+        ref = cursor.ref
         first, last = events[0], events[-1]
-        reason, severity, text = _reasons_for(resource.key)[first.type]
+        reason, severity, text = _reasons_for(ref)[first.type]
         if first.type == "failed":
             # No warning is needed if the only cause is *superseded* work, which a mutex's `onConflict` has cancelled.
-            failed_ids = {resource.key._replace(key=event.key or "").id for event in events}
-            if await self._store.run(are_superseded(resource.key.namespace, failed_ids)):
+            failed_ids = {ref._replace(key=event.key or "").id for event in events}
+            if await self._store.run(are_superseded(ref.namespace, failed_ids)):
                 severity = NORMAL
         try:
             await self._create(
-                resource.key,
-                resource.uid,
+                ref,
+                cursor.uid,
                 (reason, severity),
                 _message(text, events),
                 (first.at_ms, last.at_ms),
-                identity=f"{resource.uid} {first.type} {first.id}",
+                identity=f"{cursor.uid} {first.type} {first.id}",
                 count=len(events),
             )
         except (ObjectMissing, Forbidden) as error:
-            log.debug("%s: cannot write an Event: %s", resource.key, error)
+            log.debug("%s: cannot write an Event: %s", ref, error)
             return False
         return True
 

@@ -83,6 +83,11 @@ class Resource:
         return any(self.status.get(name) for name in ("holdersTotal", "waiting", "keysBusy"))
 
     @property
+    def observed_event(self) -> str:
+        """The stream ID up to which Events have reported the object's history. Empty if they have reported none."""
+        return str(self.status.get("observedEvent", ""))
+
+    @property
     def own_labels(self) -> dict[str, str]:
         """The labels that the object in Redis has too: all but the mirror label."""
         return {name: value for name, value in self.labels.items() if name != MIRROR_LABEL}

@@ -218,8 +218,8 @@ class MemoryApi(KubernetesClient):
         assert ("status" in body) == (part == "status")
         if (verb, key.kind) == ("delete", "WaitRecord"):
             self.put(key, None)
-        else:
-            self.put(key, merged(present, DELETING if verb == "delete" else body), watched=self.has_watch)
+        elif (changed := merged(present, DELETING if verb == "delete" else body)) != present:  # else no new version
+            self.put(key, changed, watched=self.has_watch)
 
 
 class World:
@@ -256,9 +256,9 @@ class World:
         self.cache.namespaces.put(name, Namespace.of({"metadata": metadata}))
         self.k.driver.run(namespace_markers.mark(self.store.system, name))
 
-    def add_resource(self, name, spec, status=None):
+    def add_resource(self, name, spec, status=None, *, uid="uid-resource"):
         key = ref(name)
-        metadata = {"name": key.name, "namespace": key.namespace, "uid": "uid-resource"}
+        metadata = {"name": key.name, "namespace": key.namespace, "uid": uid}
         self.api.put(key, {"metadata": metadata, "spec": spec, "status": status})
         self.cache.resources.put(key, Resource.of(Kind(key.kind), self.api.objects[key]))
 
