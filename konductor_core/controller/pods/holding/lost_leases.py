@@ -241,7 +241,6 @@ class LostLeaseHandler:
 
     async def _report_and_stop(self, ref: ObjectRef) -> None:
         """Write an Event for each lease that a pod has lost, and delete the pod if it must stop."""
-        self._queue.forget(ref)
         pod = self._cache.pod(ref)
         if pod is None or pod.ended or pod.uid not in self._lost:
             return
