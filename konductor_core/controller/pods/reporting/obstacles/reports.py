@@ -83,8 +83,10 @@ class ObstacleReporter:
 
     async def _check(self, namespace: str) -> float | None:
         """Collect the obstacles of a namespace for its note. Return the seconds until the next check, or None."""
-        namespace_obstacles = [*await self._workloads.check(namespace), *await self._stuck_pods.check(namespace)]
-        namespace_obstacles += self._stranded.check(namespace)
+        # This comes first, because it also enforces `start-timeout`, which a failure of a mere report must not prevent.
+        stuck_pods = await self._stuck_pods.check(namespace)
+        refused_workloads = await self._workloads.check(namespace)
+        namespace_obstacles = [*refused_workloads, *stuck_pods, *self._stranded.check(namespace)]
         self._notes.put(namespace, "all", namespace_obstacles or None)  # the note has a single entry
         if namespace_obstacles or self._workloads.concerns(namespace):
             return CHECK_INTERVAL_S
