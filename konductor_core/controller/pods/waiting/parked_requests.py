@@ -363,25 +363,28 @@ class ParkedRequestManager:
         """Send the heartbeats of these pods in one call, and react to the states in the reply."""
         for parked_pod in parked_pods:
             parked_pod.due_at = inf  # before the call, so that a message during the call makes it due again
+        done_count = 0
         try:
             parked_states = await self._store.run(
                 parked.heartbeat(namespace, [pod.request.request for pod in parked_pods])
             )
-        except BaseException:
-            for parked_pod in parked_pods:
+            for parked_pod, parked_state in zip(parked_pods, parked_states, strict=True):
+                await self._apply_state(parked_pod, parked_state)
+                done_count += 1
+        finally:
+            # After a failure or a cancellation, no further call would be planned for the remaining pods.
+            for parked_pod in parked_pods[done_count:]:
                 parked_pod.due_at = 0.0
-            raise
-        for parked_pod, parked_state in zip(parked_pods, parked_states, strict=True):
-            if parked_pod.state in {BOUND, Code.SUPERSEDED}:  # only its scheduling gate is left to deal with
-                parked_pod.due_at = inf
-                continue
-            # `look_ms` is the time after which Redis wants the next heartbeat. Negative means the regular interval.
-            next_heartbeat_s = parked_state.look_ms / SECOND if parked_state.look_ms >= 0 else HEARTBEAT
-            parked_pod.due_at = min(parked_pod.due_at, self._now() + min(HEARTBEAT, next_heartbeat_s))
-            await self._apply_state(parked_pod, parked_state)
 
     async def _apply_state(self, parked_pod: _ParkedPod, parked_state: ParkedState) -> None:
-        """React to the state that a heartbeat has returned for a pod's request."""
+        """React to the state that a heartbeat has returned for a pod's request, and plan its next call."""
+        if parked_pod.state in {BOUND, Code.SUPERSEDED}:  # only its scheduling gate is left to deal with
+            parked_pod.due_at = inf
+            return
+        # `look_ms` is the time after which Redis wants the next heartbeat. Negative means the regular interval.
+        next_heartbeat_s = parked_state.look_ms / SECOND if parked_state.look_ms >= 0 else HEARTBEAT
+        parked_pod.due_at = min(parked_pod.due_at, self._now() + min(HEARTBEAT, next_heartbeat_s))
+
         is_gated = SCHEDULING_GATE in parked_pod.pod.gates
         was_granted = parked_pod.state == Code.GRANTED
         parked_pod.state = parked_state.state
