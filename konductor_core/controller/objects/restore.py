@@ -85,6 +85,9 @@ class NamespaceRestorer:
         self._bound_leases = bound
         """Returns an object's *bound* leases: those of running pods without a sidecar."""
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._restored: defaultdict[str, set[ObjectRef]] = defaultdict(set)
+        """By namespace, the objects that an unfinished restore has written, or may have. Its next attempt finds them in
+        Redis, and would else take them for objects that were never lost."""
 
     async def run(self) -> None:
         """Check the markers until cancelled."""
@@ -122,22 +125,22 @@ class NamespaceRestorer:
             resources = [
                 resource for ref, resource in self._cache.resources.items.items() if ref.namespace == namespace
             ]
-            restored_count = 0
             for resource in resources:
-                restored_count += await self._restore_object(resource)
+                await self._restore_object(resource)
+            if restored := self._restored.pop(namespace, None):
+                log.warning("%s: Redis had lost this namespace; restored %d of its objects", namespace, len(restored))
+                self._on_restored(namespace)
+            for resource in resources:
+                self._add(resource.key)
+            # No step may follow this one: if its reply is lost, the marker prevents another attempt.
             await self._store.run(namespace_markers.mark(self._store.system, namespace))
-        if restored_count:
-            log.warning("%s: Redis had lost this namespace; restored %d of its objects", namespace, restored_count)
-            self._on_restored(namespace)
-        for resource in resources:
-            self._add(resource.key)
 
-    async def _restore_object(self, resource: Resource) -> bool:
-        """Restore one object. Return False if it exists, if its spec is invalid, or if its status has no state."""
+    async def _restore_object(self, resource: Resource) -> None:
+        """Restore one object, unless it exists, its spec is invalid, or its status has no state."""
         try:
             spec = resource.checked_spec()
         except InvalidInput:
-            return False  # reported when the spec is applied
+            return  # reported when the spec is applied
         if isinstance(spec, GateSpec):
             now_ms = await self._store.now_ms(resource.key.namespace)
             resource = replace(resource, status=restorable_status(resource, spec, self._cache.installation, now_ms))
@@ -149,19 +152,23 @@ class NamespaceRestorer:
         else:
             state, losses = recover(self._without_released(resource.key, resource.status), spec)
         if state is None:
-            return False
+            return
         if bound_leases := self._bound_leases(resource.key):
             state.lists["bound"] = bound_leases
             if losses:
                 losses += "; pods without a sidecar have kept their leases"
         flow = recovery.restore(keys_of(resource.key), spec, resource.own_labels, owner, state)
-        if not await self._store.run(flow):
-            return False
+        restored = self._restored[resource.key.namespace]
+        was_attempted = resource.key in restored
+        restored.add(resource.key)  # before the call, whose reply may be lost
+        was_missing = await self._store.run(flow)
+        if not was_missing and not was_attempted:
+            restored.discard(resource.key)
+            return
         await self._restore_superseded(resource, spec)
         if losses:
             log.warning("%s: restored, but %s", resource.key, losses)
             self._on_incomplete(resource.key, f"Redis had lost it, and {losses}")
-        return True
 
     async def _restore_superseded(self, resource: Resource, spec: Spec) -> None:
         """Report to Redis again which participants of a restored object, or of its keys, were superseded."""
