@@ -258,6 +258,7 @@ class Controller:
             # An adopted namespace may have objects that were made with koncli. The sweep creates resources for them.
             adopted=self.check_all,
             recorder=recorder,
+            error_reporter=self.error_reporter,
             settings=settings.redis,
             tenancy=settings.tenancy,
             scripts=settings.script_rights,

@@ -62,6 +62,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.datastore.redis_users import RedisUserManager
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.observability.faults import ErrorReporter
     from konductor_core.controller.script_rights import ScriptRights
     from konductor_core.controller.tenants.network import RedisPolicy
     from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace, Pod, Resource
@@ -148,6 +149,7 @@ class ConnectionSecretManager:
         await_move: Callable[[str], Awaitable[None]],
         adopted: Callable[[], None],
         recorder: EventRecorder,
+        error_reporter: ErrorReporter,
         settings: Settings,
         tenancy: Literal["isolated", "shared"],
         scripts: ScriptRights,
@@ -163,6 +165,7 @@ class ConnectionSecretManager:
         self._await_move = await_move
         self._adopted = adopted
         self._recorder = recorder
+        self._error_reporter = error_reporter
         self._settings = settings
         self._isolated = tenancy == "isolated"
         self._scripts = scripts
@@ -172,6 +175,8 @@ class ConnectionSecretManager:
         """The uid that each namespace had when it got its user, or `INHERITED` or `UNRECORDED`."""
         self._outdated: set[str] = set()
         """The namespaces whose user must be created again."""
+        self._maybe_deleted: set[str] = set()
+        """The namespaces with a user on a server that was away, until they are compared with the cluster."""
         self._reported: dict[str, str] = {}
         """The last problem that an Event has reported in each namespace."""
         self._queue: WorkQueue[str] = WorkQueue(self._work, workers=4, outages=(Unavailable, ApiUnavailable, NoRights))
@@ -214,6 +219,7 @@ class ConnectionSecretManager:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._queue.run())
             authority = self._tls.authority
+            has_policy = bool(self._uids)
             while True:
                 await asyncio.sleep(USERS_INTERVAL)
                 if self._isolated and self._logins:
@@ -222,7 +228,8 @@ class ConnectionSecretManager:
                     authority = self._tls.authority
                     for namespace in self._logins:
                         self._queue.add(namespace)
-                if self._uids:
+                has_policy |= bool(self._uids)  # the policy must also lose its last namespace
+                if has_policy:
                     with suppress(ApiError):
                         await self._policy.admit(self._uids)
 
@@ -310,18 +317,26 @@ class ConnectionSecretManager:
         if self._isolated:
             await self._users.delete(namespace)
         self._logins.pop(namespace, None)
+        is_system = namespace == self._store.system  # a reinstall keeps the records and the election
+        if self._uids[namespace] != UNRECORDED and not is_system:
+            # Damaged data must not keep a new namespace of this name from getting its user.
+            async with self._error_reporter.contained(namespace, "cannot delete the data of the former namespace"):
+                await self._delete_objects(namespace, keep_leases=was_shared)
+
+        # Forget the namespace only now. Its recorded uid is what makes this replica, or the next, try again.
         await self._store.run(namespace_markers.note_user(self._store.system, namespace, ""))  # no uid: no entry
-        uid = self._uids.pop(namespace)
+        del self._uids[namespace]
         await self._policy.admit(self._uids)
-        if uid == UNRECORDED or namespace == self._store.system:  # a reinstall keeps the records and the election
-            return
+
+    async def _delete_objects(self, namespace: str, *, keep_leases: bool) -> None:
+        """Delete the objects of a namespace, and then its other keys."""
         for key in await self._store.objects(namespace):
             # A deletion must name the object's owner, which is stored with its epoch (its present life).
             epoch = await self._store.run(object_metadata.epoch_of(keys_of(key)))
             with suppress(Owned):  # a resource of the new namespace has taken the object over
                 await self._store.delete(key, epoch.owner if epoch else "")
         with suppress(NoRights):
-            await self._clear(namespace, keep_leases=was_shared)
+            await self._clear(namespace, keep_leases=keep_leases)
 
     async def _repair(self, namespace: str, uid: str) -> None:
         """Create a namespace's user and Secret, or restore their content."""
@@ -446,7 +461,9 @@ class ConnectionSecretManager:
             user_names = {namespace: login.user for namespace, login in self._logins.items()}
             outdated, with_users = await self._users.outdated(user_names)
             self._outdated |= outdated
-            await self._note_deleted(with_users)
+            self._maybe_deleted |= with_users  # `outdated` reports them only once
+            await self._note_deleted(self._maybe_deleted)
+            self._maybe_deleted.clear()
             if self._outdated:
                 log.info("a server of Redis lacks users, or was away: creating %d users again", len(self._outdated))
             for namespace in tuple(self._outdated):
