@@ -9,6 +9,7 @@ import asyncio
 import logging
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from konductor_core.errors import Unavailable
 from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import CONNECTION_SECRET, QUOTA_LABEL
 from konductor_core.values.durations import DAY, SECOND, to_text
@@ -62,6 +63,8 @@ class UserSuspender:
         self._recorder = recorder
         self._metrics = metrics
         self._disabled: set[str] = set()
+        self._unconfirmed: set[str] = set()
+        """Those of `_disabled` for which Redis has not answered, so that their users may still be enabled."""
         self._suspensions: dict[str, _Suspension] = {}
         """The latest suspension of each namespace, even if it has ended."""
         self.event_handlers: list[Callable[[], None]] = []
@@ -95,12 +98,21 @@ class UserSuspender:
         `user` is the Redis user that has caused the excess, if that is known. Nothing happens if it is not the
         namespace's own, because an administrator's user may have a similar name.
         """
-        if namespace in self._disabled or self.is_exempt(namespace):
+        is_confirmed = namespace in self._disabled and namespace not in self._unconfirmed
+        if is_confirmed or self.is_exempt(namespace):
             return
         own_user = await self._users.name_of(namespace)
         if not own_user or user not in {"", own_user}:
             return
-        await self._users.disable(namespace)
+        try:
+            await self._users.disable(namespace)
+            self._unconfirmed.discard(namespace)
+        except Unavailable as error:
+            # Only the reply may be lost. Without a suspension, nothing would ever enable the user again.
+            log.debug("%s: Redis has not confirmed that its user is disabled: %s", namespace, error)
+            self._unconfirmed.add(namespace)
+        if namespace in self._disabled:
+            return  # this was a repetition, and the suspension has begun already
         seconds = self._note(namespace)
         await self._refuse()
         message = (
@@ -115,6 +127,7 @@ class UserSuspender:
             await self._users.enable(namespace)
             log.info("%s: its pods may use Redis again", namespace)
         self._disabled.discard(namespace)
+        self._unconfirmed.discard(namespace)
         self._metrics.disabled.remove(namespace)
         await self._refuse()
 

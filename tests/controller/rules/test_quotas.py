@@ -12,6 +12,7 @@ from konductor_core.controller.settings import quota
 from konductor_core.controller.tenants.disabled_users import FIRST_SUSPENSION, UserSuspender
 from konductor_core.controller.tenants.quotas import INTERVAL, SCAN_INTERVAL, QuotaEnforcer
 from konductor_core.controller.watches.cluster_cache import Namespace
+from konductor_core.errors import Unavailable
 from konductor_core.pods.annotations import QUOTA_LABEL
 
 pytestmark = pytest.mark.skipping_loop
@@ -87,3 +88,33 @@ async def test_a_new_leader_enables_each_disabled_user_after_a_break_unless_it_s
     assert servers.off == refused[-1] == {"a", "b", "c"}
     await world.wait(INTERVAL)
     assert servers.off == refused[-1] == {"b"}
+
+
+class FlakyServers(Servers):
+    """The first call to disable a user gets no answer. With `is_carried_out`, only its reply is lost."""
+
+    def __init__(self, *, is_carried_out):
+        super().__init__()
+        self._is_carried_out = is_carried_out
+        self.calls = 0
+
+    async def disable(self, namespace):
+        self.calls += 1
+        if self.calls > 1 or self._is_carried_out:
+            await super().disable(namespace)
+            del self.connections["first"][namespace]
+        if self.calls == 1:
+            raise Unavailable("ACL SAVE has timed out")
+
+
+@pytest.mark.parametrize("is_carried_out", [False, True])
+async def test_a_suspension_without_an_answer_takes_effect_is_reported_and_ends(world, is_carried_out):
+    servers = FlakyServers(is_carried_out=is_carried_out)
+    world.add_namespace("a")
+    servers.connections["first"]["a"] = 80
+    refused = start(world, servers)
+    await world.wait(2 * INTERVAL)
+    assert servers.off == refused[-1] == {"a"}
+    assert [notice.reason for notice in world.recorder] == ["OverQuota"]
+    await world.wait(FIRST_SUSPENSION)
+    assert servers.off == refused[-1] == set()
