@@ -217,10 +217,12 @@ class ShortageDetector:
     async def _publish(self, namespace: str, shortages_by_host: dict[str, list[Shortage]]) -> None:
         """Replace the shortages of one namespace's pods. A host's note also has those of its other guests."""
         hosts = {*self._published.get(namespace, ()), *shortages_by_host}
-        self._published[namespace] = shortages_by_host
+        # Keep a host that has no shortages left until its note is written, so that a retry still writes it.
+        self._published[namespace] = {host: shortages_by_host.get(host, []) for host in hosts}
         for host in hosts:
             host_shortages = [shortage for by_host in self._published.values() for shortage in by_host.get(host, ())]
             await self._store.run(shortages.publish(host, host_shortages))
+        self._published[namespace] = shortages_by_host
 
 
 def _lacks_node(pod: Pod | None) -> bool:
