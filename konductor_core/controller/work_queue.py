@@ -134,6 +134,20 @@ class WorkQueue(Generic[K]):
         self._due.pop(key, None)
         self._backoffs.pop(key, None)
         self._low_priority.pop(key, None)
+        # Only `run` takes entries from the heap, and a standby never runs some queues.
+        is_mostly_stale = len(self._heap) > 2 * len(self._due)
+        if is_mostly_stale:
+            self._drop_stale_entries()
+
+    def _drop_stale_entries(self) -> None:
+        """Leave in the heap only the entries that agree with `_due`."""
+        entries = []
+        for entry in self._heap:
+            due_at, _order, key = entry
+            if key in self._due and self._due[key][0] == due_at:
+                entries.append(entry)
+        heapq.heapify(entries)
+        self._heap = entries
 
     def backlog(self) -> int:
         """Return the number of keys that are due, queued with low priority, or being worked on."""
@@ -160,7 +174,7 @@ class WorkQueue(Generic[K]):
         return key in self._due or key in self._running or key in self._low_priority
 
     async def run(self) -> None:
-        """Work until cancelled. Keys that are due then stay due for the next run."""
+        """Work until cancelled. Keys that are due or being worked on then are due in the next run."""
         self._progressed_at = asyncio.get_running_loop().time()
         try:
             async with asyncio.TaskGroup() as tasks:
@@ -169,9 +183,13 @@ class WorkQueue(Generic[K]):
                     tasks.create_task(self._handle(key, wanted_at, self._begin(key, wanted_at)))
         finally:
             self._progressed_at = None
+            # A task that is cancelled before its first step runs no code, so `_handle` could not do this.
+            interrupted_keys = list(self._running)
             self._running.clear()
             self._running_low_priority.clear()
             self._running_per_group.clear()
+            for key in interrupted_keys:
+                self.add(key)
 
     async def _next(self) -> tuple[K, float]:
         """Wait for a free worker and a due key. Return the key and the time for which it was requested."""
@@ -269,11 +287,6 @@ class WorkQueue(Generic[K]):
         try:
             async with asyncio.timeout(WORK_TIMEOUT_SECONDS):
                 requeue_after = await self._work(key)
-        except asyncio.CancelledError:
-            # Keep the key due for the next `run`.
-            due_at, _wanted_at = self._due.setdefault(key, (started, wanted_at))
-            heapq.heappush(self._heap, (due_at, 0, key))
-            raise
         except Exception as error:  # noqa: BLE001 - a failure of one key must not stop the others
             requeue_after = self._note_failure(key, backoff, error)
         else:
@@ -292,7 +305,15 @@ class WorkQueue(Generic[K]):
             again_at = min(again_at or loop.time() + requeue_after, loop.time() + requeue_after)
         if again_at is not None:
             self.add(key, again_at - loop.time())
+        else:
+            loop.call_at(started + backoff.interval, self._end_backoff, key, started)
         self._changed.set()
+
+    def _end_backoff(self, key: K, started: float) -> None:
+        """Forget a key that has been idle since its call at `started`, because it may never come again."""
+        backoff = self._backoffs.get(key)
+        if backoff is not None and backoff.started == started and key not in self:
+            del self._backoffs[key]
 
     def _note_failure(self, key: K, backoff: _Backoff, error: Exception) -> float:
         """Count a failure, log it unless it is a repeat, and return the seconds until the next attempt."""

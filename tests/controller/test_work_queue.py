@@ -280,3 +280,36 @@ async def test_a_key_that_falls_due_during_its_routine_work_waits_for_the_end_of
         await asyncio.sleep(5)
     first, second = (moment for moment, _ in desk.done)
     assert second - first == pytest.approx(1, abs=0.1)
+
+
+async def test_a_key_whose_task_is_cancelled_before_it_has_begun_is_worked_on_in_the_next_run():
+    desk = Desk()
+    desk.queue.add("a")
+    async with desk:
+        await asyncio.sleep(0)  # `run` has taken the key, and its task has not begun
+        for task in asyncio.all_tasks() - {asyncio.current_task()}:
+            task.cancel()
+    assert (desk.done, "a" in desk.queue) == ([], True)
+    async with desk:
+        await desk.times(1)
+
+
+async def test_a_queue_that_never_runs_keeps_only_the_keys_that_are_not_forgotten():
+    desk = Desk()
+    for key in ("stays", *map(str, range(100))):
+        desk.queue.add(key, 1.0)
+    for key in map(str, range(100)):
+        desk.queue.forget(key)
+    assert len(desk.queue._heap) <= 2
+    async with desk:
+        await desk.times(1)
+    assert [key for _, key in desk.done] == ["stays"]
+
+
+async def test_an_idle_key_is_forgotten_when_its_backoff_is_over():
+    async with Desk(spacing=2.0) as desk:
+        desk.queue.add("a")
+        await asyncio.sleep(1.9)
+        assert list(desk.queue._backoffs) == ["a"]
+        await asyncio.sleep(0.2)
+        assert not desk.queue._backoffs

@@ -118,12 +118,25 @@ class LostLeaseHandler:
 
     def note(self, ref: ObjectRef, status: Status | None) -> None:
         """Record which pods hold leases of an object, and find the leases that a new epoch has ended."""
+        self._drop_unknown_pods(ref)
         if not isinstance(status, PermitStatus):
             return
         for lease in sorted(status.holders, key=attrgetter("token")):
             for user in lease.users:
                 self.hold(user.uid, ref, lease.holder, lease.token, lease.since_ms)
         self._check_epoch(ref, status)
+
+    def _drop_unknown_pods(self, ref: ObjectRef) -> None:
+        """Forget the leases of an object whose pods are not in the cluster cache.
+
+        No watch will report the deletion of such a pod if it is gone already, or is of another cluster. If the watch
+        only lags, the next snapshot records the lease again.
+        """
+        if ref not in self._objects:
+            return
+        uids = set().union(*self._objects[ref].uids.values())
+        for uid in uids - self._pod_refs.keys():
+            self._forget_lease(uid, ref)
 
     def _check_epoch(self, ref: ObjectRef, status: PermitStatus) -> None:
         """If an object has a new epoch, treat the leases from before that it no longer lists as lost."""
@@ -166,13 +179,19 @@ class LostLeaseHandler:
     def _forget(self, uid: str) -> None:
         self._lost.pop(uid, None)
         self._pod_refs.pop(uid, None)
-        for ref, lease in self._held.pop(uid, {}).items():
-            uids = self._objects[ref].uids
-            uids[lease.holder].discard(uid)
-            if not uids[lease.holder]:
-                del uids[lease.holder]
-            if not uids:
-                del self._objects[ref]
+        for ref in tuple(self._held.get(uid, ())):
+            self._forget_lease(uid, ref)
+
+    def _forget_lease(self, uid: str, ref: ObjectRef) -> None:
+        lease = self._held[uid].pop(ref)
+        if not self._held[uid]:
+            del self._held[uid]
+        uids = self._objects[ref].uids
+        uids[lease.holder].discard(uid)
+        if not uids[lease.holder]:
+            del uids[lease.holder]
+        if not uids:
+            del self._objects[ref]
 
     def _live_pod(self, uid: str) -> Pod | None:
         """Return the pod with this UID, or None if it is gone or has ended."""
