@@ -138,14 +138,26 @@ class Reconciler:
             resource = self._cache.resource(key)
         if resource is not None and not resource.is_mirror:
             return await self._reconcile_resource(resource)
-        requeue_after = await self._reconcile_mirror(key, resource)
+        try:
+            requeue_after = await self._reconcile_mirror(key, resource)
+        except Unreadable:
+            self._forget_if_deleted(key)  # else the metrics of a damaged object would outlive its resource
+            raise
+        self._forget_if_deleted(key)
+        return requeue_after
+
+    def _forget_if_deleted(self, key: ObjectRef) -> None:
+        """If an object has no resource, tell `observe` that the object and its keys are gone."""
         if self._cache.resource(key) is None:
             self._observe(key, None)
             self._sizes.forget(key)
-            observed_refs, _skip = self._observed_keys.pop(key, (set(), 0))
-            for ref in observed_refs:
-                self._observe(ref, None)
-        return requeue_after
+            self._forget_keys(key)
+
+    def _forget_keys(self, key: ObjectRef) -> None:
+        """Tell `observe` that all keys are gone that it has seen of an object."""
+        observed_refs, _skip = self._observed_keys.pop(key, (set(), 0))
+        for ref in observed_refs:
+            self._observe(ref, None)
 
     async def _reconcile_resource(self, resource: Resource) -> float | None:
         """Apply the spec of a resource that owns its object, and update its status."""

@@ -23,7 +23,7 @@ from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitS
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Collection, Mapping
 
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
@@ -96,6 +96,11 @@ class StallDetector:
         """Record the awaited objects of a namespace that do not exist, each with the seconds that it was waited for."""
         now = self._clock()
         self._undefined_since[namespace] = {ref: now - seconds for ref, seconds in waited.items()}
+
+    def keep_undefined(self, namespaces: Collection[str]) -> None:
+        """Forget the waits for absent objects in all namespaces but these."""
+        for namespace in self._undefined_since.keys() - namespaces:
+            del self._undefined_since[namespace]
 
     def note_deadlocks(self, namespace: str, locks: set[ObjectRef]) -> None:
         """Record the locks whose waiters occupy the node or quota that a `hold-until` hold of the namespace needs."""

@@ -223,7 +223,9 @@ class ArrivalReporter:
             except NotFound:
                 is_missing = True
             except InvalidInput:
-                pass  # the key is wrong or missing, and the pods get an Event about that when they arrive
+                # The key is wrong or missing, and the pods get an Event about that when they arrive. The place may have
+                # been valid, and unable to open, before its object was replaced.
+                await self._blocked.note(place, 0)
         self._unreported.discard(place)
 
         if is_missing:

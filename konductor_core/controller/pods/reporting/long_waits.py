@@ -88,8 +88,13 @@ class LongWaitReporter:
     async def run(self) -> None:
         """Check until cancelled."""
         while True:
+            in_use = self._cache.namespaces_in_use(ENABLED_LABEL)
+            # No check will find that the waits of another namespace have ended, so its alert would fire for ever.
+            self._stalls.keep_undefined(in_use)
+            for namespace in self._reported_waits.keys() - in_use:
+                del self._reported_waits[namespace]
             try:
-                for namespace in await self._namespaces():
+                for namespace in await self._with_waits(in_use):
                     async with self._error_reporter.contained(namespace, "cannot read what waits"):
                         await self._check(namespace)
                         await self._report_refusal(namespace)
@@ -99,9 +104,8 @@ class LongWaitReporter:
                 self._uids_told_of_refusal.clear()
             await asyncio.sleep(INTERVAL)
 
-    async def _namespaces(self) -> set[str]:
-        """Return the namespaces that may have something to report."""
-        namespaces = self._cache.namespaces_in_use(ENABLED_LABEL)
+    async def _with_waits(self, namespaces: set[str]) -> set[str]:
+        """Return those of the namespaces that may have something to report."""
         # One call shows whether any namespace has waits for missing objects, so quiet namespaces cost no reads.
         if self._redis.refusal or self._stalls.undefined() or await self._store.has_awaited(namespaces):
             return namespaces
