@@ -483,7 +483,8 @@ class Annotation(StrEnum):
         (
             "Sets the requests and limits of each container that Konductor adds. `cpu=10m:200m` requests 10m with "
             "a limit of 200m. A single amount, as in `memory=64Mi`, is both the request and the limit.\n\n"
-            "In a Guaranteed pod, Konductor raises the added containers' CPU and memory requests to their limits. "
+            "In a Guaranteed pod, Konductor raises the added containers' CPU and memory requests to their limits, "
+            "and has a [lower default for CPU](how-injection-works.md#other-changes-to-the-pod). "
             "In any pod, Konductor raises a memory limit below 48Mi to 48Mi, with a warning."
         ),
         "cpu=10m:200m, memory=64Mi",

@@ -13,7 +13,8 @@ from tests.webhook.pods import admitted
 
 PAGE = (ROOT / "docs/how-injection-works.md").read_text(encoding="utf-8")
 
-BEFORE, AFTER = (yaml.safe_load(block) for block in re.findall(r"^```yaml\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL))
+BLOCKS = re.findall(r"^```yaml\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
+BEFORE, AFTER = (yaml.safe_load(block) for block in BLOCKS[:2])
 DEFAULTS = Defaults(image=f"{SLIM_IMAGE}:{__version__}")
 
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from konductor_core.values.quantities import Amount
 from konductor_webhook.injection.inject import inject
 from konductor_webhook.injection.limits import Limits
 from tests.webhook.pods import DEFAULTS, admitted, container, injected, named, pod
@@ -25,7 +26,29 @@ def test_a_guaranteed_pod_stays_guaranteed(own: dict[str, Any]) -> None:
     found = injected(ASKED, containers=[container(**own)], initContainers=[container("own", **resources())])
     for name in ADDED:
         added = named(found, name)["resources"]
-        assert added == {"limits": {"cpu": "500m", "memory": "128Mi"}, "requests": {"cpu": "500m", "memory": "128Mi"}}
+        assert added == {"limits": {"cpu": "100m", "memory": "128Mi"}, "requests": {"cpu": "100m", "memory": "128Mi"}}
+
+
+@pytest.mark.parametrize(
+    "annotations, settings, cpu",
+    [
+        ({"api": "true"}, {}, "500m"),
+        ({"resources": "cpu=10m:500m"}, {}, "500m"),
+        ({"resources": "cpu=50m"}, {}, "50m"),
+        ({"resources": "memory=64Mi"}, {}, "100m"),
+        ({}, {"resources": (Amount("cpu", "500m", "500m"),)}, "500m"),
+        ({}, {"resources": (Amount("cpu", "10m", "300m"),)}, "300m"),
+        ({}, {"resources": (Amount("cpu", "10m", "500m"), Amount("memory", "64Mi", "64Mi"))}, "100m"),
+        ({}, {"resources": (Amount("memory", "64Mi", "64Mi"),)}, "100m"),
+        ({}, {"limits": Limits(minimum={"cpu": "200m"})}, "200m"),
+    ],
+)
+def test_a_guaranteed_pod_gets_less_cpu_only_in_place_of_the_default_and_without_the_api(annotations, settings, cpu):
+    sent = pod({**ASKED, **annotations}, containers=[container(**resources())])
+    found = dict(admitted(sent, replace(DEFAULTS, **settings)).pod)
+    for name in ("konductor-keeper", "konductor-acquire"):
+        added = named(found, name)["resources"]
+        assert (added["requests"]["cpu"], added["limits"]["cpu"]) == (cpu, cpu)
 
 
 def test_in_a_guaranteed_pod_the_limits_of_the_annotation_are_the_requests_too() -> None:

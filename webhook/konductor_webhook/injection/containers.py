@@ -96,7 +96,13 @@ REGISTRY: Final = "ghcr.io/konductor"
 """The registry of Konductor's images; `make generate` copies it from the chart's `image.registry`."""
 SLIM_IMAGE: Final = f"{REGISTRY}/konductor-slim"
 """The image of added containers, without a tag."""
-RESOURCES: Final = (Amount("cpu", "10m", "500m"), Amount("memory", "32Mi", "128Mi"))
+_DEFAULT_CPU: Final = Amount("cpu", "10m", "500m")
+RESOURCES: Final = (_DEFAULT_CPU, Amount("memory", "32Mi", "128Mi"))
+_GUARANTEED_CPU: Final = Amount("cpu", "100m", "100m")
+"""Replaces `_DEFAULT_CPU` in a Guaranteed pod, where the idle keeper reserves its whole limit for the pod's life.
+
+With 500m, an app at its limit of one CPU would show only 66 % to its autoscaler. Less than 100m slows the pod's start.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -348,21 +354,29 @@ _QOS_RESOURCES: Final = ("cpu", "memory")
 """Resources that determine the quality of service class."""
 
 
-def resources_for(spec: Json, defaults: Iterable[Amount], requested: Iterable[Amount]) -> tuple[Amount, ...]:
+def resources_for(
+    spec: Json, defaults: Iterable[Amount], requested: Iterable[Amount], *, has_api: bool
+) -> tuple[Amount, ...]:
     """Return the resources of each added container: `defaults`, overridden by those that the pod `requested`.
 
     In a Guaranteed pod each request equals its limit, so that the pod keeps its quality of service class. Defaults are
-    left out for resources that the pod sets as a whole: see `pod_resources`.
+    left out for resources that the pod sets as a whole: see `pod_resources`. `has_api` is true if the keeper serves the
+    local API.
     """
     pod_resources = mapping(spec, "resources", "spec.")
     pod_level_names = {
         name for key in ("requests", "limits") for name in mapping(pod_resources, key, "spec.resources.")
     }
     chosen = {amount.resource: amount for amount in defaults if amount.resource not in pod_level_names}
-    chosen |= {amount.resource: amount for amount in requested}
+    annotated = {amount.resource: amount for amount in requested}
+    chosen |= annotated
     if pod_resources or not _is_guaranteed(spec):
         return tuple(chosen.values())
     complete = {amount.resource: amount for amount in RESOURCES} | chosen
+    has_default_cpu = "cpu" not in annotated and complete["cpu"] == _DEFAULT_CPU
+    # A keeper that serves the API is not idle: a low limit would slow down the app's requests.
+    if has_default_cpu and not has_api:
+        complete["cpu"] = _GUARANTEED_CPU
     return tuple(
         replace(amount, request=amount.limit) if amount.resource in _QOS_RESOURCES else amount
         for amount in complete.values()

@@ -241,7 +241,7 @@ def _with_connect(requested: ParsedAnnotations, annotations: Json, namespace: Js
 
 def _resources(spec: Json, requested: ParsedAnnotations, defaults: Defaults) -> tuple[tuple[Amount, ...], list[str]]:
     """Return the resources of added containers, and warnings about them."""
-    wanted_amounts = resources_for(spec, defaults.resources, requested.resources)
+    wanted_amounts = resources_for(spec, defaults.resources, requested.resources, has_api=requested.api)
     amounts, warnings = enough_memory(fitted(wanted_amounts, defaults.limits, own=requested.resources), defaults.limits)
     amounts, conflicts = within_pod(spec, amounts, defaults, has_sidecar=requested.keeper)
     return amounts, [*warnings, *conflicts]
