@@ -1,4 +1,4 @@
-"""Decides whether to delete a StatefulSet's pod that waits for a Job, and has an outdated revision. Does no I/O.
+"""Decides whether to delete a StatefulSet's pod that has an unmet `wait-for` and an outdated revision. Does no I/O.
 
 Kubernetes does not update a StatefulSet's pod that is not ready. If `db-0` waits for a failed migration, it would
 therefore block the corrected release.

@@ -8,7 +8,7 @@ from konductor_core.rules.wait_for.stateful_sets import judge_outdated
 from konductor_core.values.identity import ObjectRef
 from tests.controller.rules.replica import Replica, _without_sockets
 from tests.controller.rules.waiting.revisions import SOON, create, revision
-from tests.controller.rules.waiting.shop import job, starts
+from tests.controller.rules.waiting.shop import DB, database, job, starts
 from tests.controller.rules.world import DELETING, merged
 
 __all__ = ["_without_sockets"]
@@ -76,22 +76,44 @@ async def failed_release(world, state="Failed", wait_for="job/migrate"):
 
 
 @pytest.mark.parametrize(
-    "state, wait_for, is_deleted",
+    "state, wait_for, unmet",
     [
-        ("Failed", "job/migrate", True),
-        (None, "job/migrate", True),
-        ("Running", "job/migrate", True),
-        ("Running", "job[stage=migrate]", True),
-        ("Complete", "job/migrate, svc/db", False),
-        (None, "svc/db", False),
+        ("Failed", "job/migrate", "job/migrate"),
+        (None, "job/migrate", "job/migrate"),
+        ("Running", "job/migrate", "job/migrate"),
+        ("Running", "job[stage=migrate]", "job[stage=migrate]"),
+        ("Complete", "job/migrate, svc/db", "service/db"),
+        (None, "svc/db", "service/db"),
+        (None, "deployment/db", "deployment/db"),
+        (None, "gate/approval", "gate/approval"),
     ],
 )
-async def test_the_next_release_deletes_the_pod_that_waits_for_a_job(world, state, wait_for, is_deleted):
+async def test_the_next_release_deletes_the_pod_whatever_it_waits_for(world, state, wait_for, unmet):
     await failed_release(world, state, wait_for)
     create(world, WEB, OF_RELEASE_3)
     await world.wait(SOON)
-    assert world.deleted() == ["uid-web-1"] * is_deleted
-    assert [event["reason"] for event in world.events()].count("PodOutdated") == is_deleted
+    assert world.deleted() == ["uid-web-1"]
+    (message,) = (event["message"] for event in world.events() if event["reason"] == "PodOutdated")
+    assert message.startswith(f"waits for {unmet}, and statefulset/web has moved on")
+
+
+async def test_a_release_without_wait_for_deletes_the_pod_too(world):
+    await failed_release(world, None, "svc/db")
+    create(world, WEB, merged(OF_RELEASE_3, {"spec": {"template": {"metadata": {"annotations": None}}}}))
+    await world.wait(SOON)
+    assert world.deleted() == ["uid-web-1"]
+
+
+@pytest.mark.parametrize("change", [strategy(type="OnDelete"), strategy(rollingUpdate={"partition": 2})])
+async def test_a_pod_that_must_stay_is_called_outdated_only_once_its_deployment_is_missing(world, change):
+    await database(world, is_ready=False)
+    await failed_release(world, None, "deployment/db")
+    create(world, WEB, merged(OF_RELEASE_3, change))
+    await world.wait(60)
+    assert {event["reason"] for event in world.events()} == {"Waiting"}
+    create(world, DB, None)
+    await world.wait(SOON)
+    assert ("the pod is outdated" in world.events()[-1]["message"], world.deleted()) == (True, [])
 
 
 async def test_a_pod_that_has_lost_its_gate_unseen_is_not_deleted(world):

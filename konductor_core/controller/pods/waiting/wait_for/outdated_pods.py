@@ -1,7 +1,7 @@
-"""Deletes a StatefulSet's pod that waits for a Job, once the StatefulSet has moved on to another pod template.
+"""Deletes a StatefulSet's pod with an unmet `wait-for`, once the StatefulSet has moved on to another pod template.
 
-Kubernetes does not update a pod that is not ready. If `db-0` waits for a failed migration, it would block both a
-corrected release and a rollback.
+Kubernetes does not update a pod that is not ready. If `db-0` waits for a failed migration, or for the Service of a
+failed release, it would block both a corrected release and a rollback.
 
 A *revision* is one version of the StatefulSet's pod template. A pod is *outdated* if the StatefulSet has moved on
 from its revision.
@@ -32,13 +32,13 @@ class OutdatedPodDeleter:
         self._recorder = recorder
 
     async def check(self, pod: Pod, unmet: list[Unmet]) -> list[Unmet]:
-        """Delete the pod if it is outdated and waits for a Job. Raises `ApiError`.
+        """Delete the pod if it is outdated and has `unmet` conditions. Raises `ApiError`.
 
         Return the conditions to report: `unmet`, with a remedy added if the pod is outdated but has to stay.
         """
-        # A running Job counts too: the migration of a withdrawn release may hang for ever.
-        job_waits = [condition for condition in unmet if condition.check.type == "Job"]
-        if not job_waits or pod.revision is None or pod.revision.stateful_set is None:
+        # A `pending` condition counts too: the migration of a withdrawn release may hang for ever, and the Service of
+        # that release may never become ready.
+        if not unmet or pod.revision is None or pod.revision.stateful_set is None:
             return unmet
         # Look the pod up before the StatefulSet is read. If the pod changes after that, the deletion fails.
         current_pod = self._cache.pod(pod.key)
@@ -53,17 +53,17 @@ class OutdatedPodDeleter:
             return unmet
         if outdated.remedy:
             # We must not delete the pod: the user keeps it at its revision on purpose, as with `OnDelete` or a
-            # `partition`. So only advise, and only for Jobs that are missing or have failed, not for `pending` ones.
-            futile_waits = [condition for condition in job_waits if condition.outlook != "pending"]
+            # `partition`. So only advise, and only for objects that are missing or have failed, not for `pending` ones.
+            futile_waits = [condition for condition in unmet if condition.outlook != "pending"]
             return _with_remedy(unmet, futile_waits, outdated.remedy)
         message = (
-            f"waits for {job_waits[0].check.ref.relative_to(pod.key.namespace)}, and "
+            f"waits for {unmet[0].check.ref.relative_to(pod.key.namespace)}, and "
             f"{pod.revision.stateful_set.id} has moved on to the revision {outdated.newer}, so the pod is being deleted"
         )
         await self._recorder.emit(pod.key, pod.uid, _REASON, message, identity="once", is_normal=True)
         if refusal := await delete_gated_pod(self._api, current_pod):
             command = f"kubectl -n {pod.key.namespace} delete pod {pod.key.name}"
-            return _with_remedy(unmet, job_waits, f"{command}, as Konductor {refusal}")
+            return _with_remedy(unmet, unmet, f"{command}, as Konductor {refusal}")
         return unmet
 
 
@@ -74,7 +74,7 @@ def _with_remedy(unmet: list[Unmet], blocked: list[Unmet], remedy: str) -> list[
     for condition in unmet:
         check = condition.check
         if condition in blocked:
-            # The Job's own remedy is of no use to an outdated pod.
+            # The condition's own remedy is of no use to an outdated pod.
             state = check.message.removesuffix(f": {check.remedy}")
             check = replace(check, message=f"{state}; {remedy}", remedy=remedy)
         conditions.append(condition._replace(check=check))

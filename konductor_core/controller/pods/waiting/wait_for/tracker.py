@@ -301,10 +301,10 @@ class WaitForTracker:
 def _targets(pod: Pod) -> list[ObjectRef]:
     """Return the objects after whose changes a pod is judged again.
 
-    Besides the awaited objects, that is the StatefulSet of a pod that awaits a Job: a new template outdates the pod.
+    Besides the awaited objects, that is the pod's StatefulSet, if it has one: a new template outdates the pod.
     """
     targets = [reference_of(condition, pod.key.namespace) for condition in pod.requested.conditions]
-    if pod.revision and pod.revision.stateful_set and any(target.kind == "Job" for target in targets):
+    if pod.revision and pod.revision.stateful_set:
         targets.append(pod.revision.stateful_set)
     return targets
 
