@@ -12,9 +12,10 @@ import pytest
 from tests.e2e.cluster import IMAGE, SYSTEM, Namespace, lose_everything
 from tests.e2e.leaders import kill_controller
 from tests.recipes.apps import soon
-from tests.recipes.pages import block, manifests
+from tests.recipes.pages import block, manifests, replaced
 from tests.recipes.tasks import postgres
 from tests.recipes.tasks.shop import pods
+from tests.support import needs
 
 PAGE = "start-replicas-in-turn"
 REPLICAS = 5
@@ -182,6 +183,7 @@ def test_the_replicas_of_the_page_start_one_at_a_time_and_then_hold_no_lock(foll
             assert reader.types("kubectl get pods").count("SchedulingGated") == REPLICAS - turn
             reader.ends("web")
         rollout.result()
+        reader.skips("kubectl delete service")
     namespace.until_status("mutex/schema", {"phase": "Unlocked"})
     for pod in pods(namespace, "app=web").values():
         assert pod["metadata"]["annotations"]["grant.konductor.io/released"] == "ready"
@@ -255,6 +257,91 @@ def test_the_workers_of_each_release_start_after_its_migration(follow, namespace
             reader.ends("web")
             for name in ("web", "worker"):
                 namespace("rollout", "status", f"deployment/{name}", "--timeout=120s")
+        reader.skips("kubectl delete service")
+
+
+class Chart:
+    """The page's manifests as a Helm chart, with one replica of `web`, and a worker of the given kind."""
+
+    def __init__(self, reader, worker_kind):
+        self._reader = reader
+        web = (reader.folder / "web.yaml").read_text().replace("replicas: 5", "replicas: 1")
+        worker = block(f"../tasks/{PAGE}", "kind: Service").replace("busybox:1.37", IMAGE)
+        worker = replaced(
+            worker,
+            {
+                "kind: Deployment": f"kind: {worker_kind}",
+                "      containers:": "      terminationGracePeriodSeconds: 1\n      containers:",
+            },
+        )
+        if worker_kind == "StatefulSet":
+            worker += "\n  serviceName: worker\n"
+        (reader.folder / "shop/templates").mkdir(parents=True)
+        (reader.folder / "shop/Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0}")
+        text = f"{web}---\n{worker}".replace("v1-4-0", "{{ .Values.release }}")
+        (reader.folder / "shop/templates/all.yaml").write_text(text)
+
+    def helm(self, arguments):
+        self._reader.types(f"{needs.program('helm')} {arguments}")
+
+    def release(self, version, exit_code=0):
+        """Upgrade to a version, whose migration then ends with an exit code."""
+        self.helm(f"upgrade --install shop ./shop --set release={version}")
+        soon(lambda: pods(self._reader.namespace, f"app=web,release={version}"), "web has a new pod")
+        (web,) = pods(self._reader.namespace, f"app=web,release={version}")
+        self._reader.ends(web, exit_code)
+
+
+def worker_becomes(namespace, version, phase):
+    """Wait for a worker of a version in a phase, and return its name."""
+
+    def names():
+        workers = pods(namespace, f"app=worker,release={version}")
+        return [name for name, pod in workers.items() if pod["status"]["phase"] == phase]
+
+    soon(names, f"a worker of {version} is {phase}")
+    return names()[0]
+
+
+def test_under_helm_the_old_worker_comes_back_after_a_failed_upgrade(follow, namespace):
+    with follow(PAGE, {"name!=web-v1-4-0": "name!=web-v3"}) as reader:
+        reader.skips("kubectl apply")
+        chart = Chart(reader, "Deployment")
+        chart.release("v1")
+        old_worker = worker_becomes(namespace, "v1", "Running")
+
+        chart.release("v2", exit_code=1)
+        namespace("delete", "pod", old_worker)
+        assert worker_becomes(namespace, "v1", "Running") != old_worker
+        worker_becomes(namespace, "v2", "Pending")
+
+        chart.helm("rollback shop 1")
+        soon(lambda: not pods(namespace, "release=v2"), "the failed release is gone")
+        chart.release("v3")
+        assert len(namespace.rows("services")[1:]) == 3
+        reader.runs("kubectl delete service")
+        assert namespace("get", "services", "-o", "name").split() == ["service/web-v3"]
+        worker_becomes(namespace, "v3", "Running")
+
+
+def test_a_stateful_worker_follows_a_rollback_and_a_correction_of_a_failed_upgrade(follow, namespace):
+    with follow(PAGE) as reader:
+        reader.skips("kubectl apply")
+        chart = Chart(reader, "StatefulSet")
+        chart.release("v1")
+        worker_becomes(namespace, "v1", "Running")
+
+        chart.release("v2", exit_code=1)
+        worker_becomes(namespace, "v2", "Pending")
+        chart.helm("rollback shop 1")
+        worker_becomes(namespace, "v1", "Running")
+
+        chart.release("v3", exit_code=1)
+        worker_becomes(namespace, "v3", "Pending")
+        chart.release("v4")
+        worker_becomes(namespace, "v4", "Running")
+        assert events(namespace, "PodOutdated") == {"worker-0"}
+        reader.skips("kubectl delete service")
 
 
 def test_the_record_shows_overlaps_without_the_annotations(namespace):
