@@ -79,6 +79,21 @@ def test_a_superseded_job_ends_by_its_usual_rule(namespace):
     assert status == "Superseded"
 
 
+def test_a_pod_whose_image_is_on_the_node_outlasts_its_start_timeout_in_a_hook(namespace):
+    def pod(name):
+        return annotated(name, CONTAINER["command"][2], acquire_mutex="m", sidecar="false", start_timeout="15s")
+
+    slow = pod("slow")
+    # The hook lasts for the timeout and two further checks of the controller.
+    slow["spec"]["containers"][0]["lifecycle"] = {"postStart": {"exec": {"command": ["sleep", "30"]}}}
+    namespace.apply(konductor("Mutex", "m"), slow)
+    namespace.until_status("mutex/m", {"holder": "slow"})
+    namespace.apply(pod("next"))
+    App(namespace, "slow").starts()
+    namespace.until_status("mutex/m", {"holder": "slow", "waiting": 1})
+    assert "StartTimedOut" not in namespace("get", "events")
+
+
 def test_a_pod_whose_gate_a_user_removes_is_reported_and_deleted(namespace):
     def pod(name):
         return annotated(name, CONTAINER["command"][2], acquire_mutex="m", sidecar="false", on_lost="delete-pod")

@@ -121,7 +121,7 @@ class FailedStart(NamedTuple):
     refusals: int | None = None
     """How many requests the pod's objects had refused when the pod was first seen to hold them."""
     has_pulled: bool = False
-    """True once an Event has shown a pull of one of the pod's images."""
+    """True once an Event has shown that the kubelet pulls one of the pod's images, or has it on the node."""
 
 
 class StartVerdict(NamedTuple):

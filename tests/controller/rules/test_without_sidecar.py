@@ -159,15 +159,16 @@ async def test_a_pod_that_does_not_start_is_deleted_only_if_others_wait(world, p
     assert timeout.replace("_", "-") in events(world)["StartTimedOut"]
 
 
-async def test_a_slow_pull_is_progress(world):
+@pytest.mark.parametrize("reason, is_progress", [("Pulling", True), ("Pulled", True), ("FailedMount", False)])
+async def test_a_slow_pull_is_progress_and_so_is_a_hook_after_the_image_was_found(world, reason, is_progress):
     await leading(world)
     await add(world, start_timeout="3s")
     world.change_pod("p", ON_NODE)
-    pulling = {"metadata": {"namespace": "etl", "name": "e"}, "involvedObject": {"uid": "uid-p"}, "reason": "Pulling"}
-    world.api.put(ObjectRef("Event", "etl", "e"), pulling)
+    event = {"metadata": {"namespace": "etl", "name": "e"}, "involvedObject": {"uid": "uid-p"}, "reason": reason}
+    world.api.put(ObjectRef("Event", "etl", "e"), event)
     await add(world, "next")
     await world.wait(2 * RECHECK_INTERVAL_S)
-    assert world.deleted() == []
+    assert world.deleted() == ([] if is_progress else ["uid-p"])
 
 
 # ---- the end

@@ -40,6 +40,8 @@ log = logging.getLogger(__name__)
 
 RECHECK_INTERVAL_S: Final = 5.0
 """Seconds between two checks whether others need the permits of a pod that is past its timeout."""
+_PULL_REASONS: Final = frozenset({"Pulling", "Pulled"})
+"""The reasons of the kubelet's Events about an image. An image that is already on the node gets only `Pulled`."""
 
 
 class UnstartedHolderChecker:
@@ -245,17 +247,19 @@ async def judge_with_events(
 
 
 async def _has_pulled(api: KubernetesClient, pod: Pod) -> bool:
-    """Return whether an Event shows that the kubelet has begun to pull one of the pod's images.
+    """Return whether an Event shows that the kubelet has begun to pull one of the pod's images, or has found it.
 
-    The pod's status cannot show that, because the kubelet does not update it during the first pull.
+    The pod's status cannot show that, because the kubelet does not update it during the first pull, nor until the
+    `postStart` hooks of the first containers have returned.
     """
-    scope = Scope("Event", pod.key.namespace, fields=f"involvedObject.uid={pod.uid},reason=Pulling")
+    # A field selector cannot ask for one of two reasons.
+    scope = Scope("Event", pod.key.namespace, fields=f"involvedObject.uid={pod.uid}")
     try:
         reasons, _ = await api.snapshot(scope, lambda event: event.get("reason"))
     except ApiError as error:
         log.warning("%s: cannot read its Events: %s", pod.key, error)
         return False
-    return "Pulling" in reasons
+    return not _PULL_REASONS.isdisjoint(reasons)
 
 
 def _timeout_message(held: Sequence[PermitStatus], verdict: StartVerdict) -> str:

@@ -521,7 +521,14 @@ async def test_a_pod_that_is_not_scheduled_in_time_gives_its_permits_back(world,
 
 @pytest.mark.parametrize(
     "sign,keeps",
-    [("none", False), ("sandbox", True), ("pull", True), ("pull of another pod", False), ("API away", False)],
+    [
+        ("none", False),
+        ("sandbox", True),
+        ("pull", True),
+        ("image on the node", True),
+        ("pull of another pod", False),
+        ("API away", False),
+    ],
 )
 async def test_a_scheduled_pod_keeps_its_permits_only_if_its_node_begins_to_start_it(world, sign, keeps):
     started(world)
@@ -531,7 +538,8 @@ async def test_a_scheduled_pod_keeps_its_permits_only_if_its_node_begins_to_star
         world.change_pod("p", {"status": {"conditions": [{"type": "PodReadyToStartContainers", "status": "True"}]}})
     elif sign != "none":
         about = {"uid": "uid-other" if "another" in sign else "uid-p"}
-        world.api.put(ObjectRef("Event", "etl", "e"), {"involvedObject": about, "reason": "Pulling"})
+        reason = "Pulled" if sign == "image on the node" else "Pulling"
+        world.api.put(ObjectRef("Event", "etl", "e"), {"involvedObject": about, "reason": reason})
     world.api.is_down = sign == "API away"
     await world.wait(29.9)
     assert world.holders(M) == ["p"]
