@@ -269,6 +269,7 @@ class Annotation(StrEnum):
             "With `wait-mode: schedule`, a pod gets its permits before it has a node. If the pod finds no node "
             "within `schedule-timeout` (10 minutes by default), the permits go to others, and the pod queues again "
             'once it has a node. A pod with `sidecar: "false"` is deleted instead, if others are waiting. '
+            "Its Job [can ignore that failure](without-a-sidecar.md#jobs-that-wait-for-a-node). "
             "The timeout also applies if the API server refuses to remove the pod's scheduling gate."
         ),
         "30m",

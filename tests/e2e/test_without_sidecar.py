@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from tests.e2e.cluster import lose_everything, new_namespace
+from tests.e2e.cluster import kubectl, lose_everything, new_namespace
 from tests.e2e.installation import CONTROLLER
 from tests.e2e.pods import annotated, job
 from tests.e2e.programs import konductor
@@ -77,6 +77,57 @@ def test_a_superseded_job_ends_by_its_usual_rule(namespace):
     namespace("wait", "--for=condition=Failed", "job/late", "--timeout=60s")
     ((_, _, status, _),) = namespace.rows("pods", "-l", "job-name=late")[1:]
     assert status == "Superseded"
+
+
+def job_with_the_rules_of_the_page(name, template):
+    (rules,) = manifests(PAGE, "PodScheduled")
+    return job(name, template, backoffLimit=0, **rules)
+
+
+def test_a_job_outlasts_an_empty_node_pool_only_with_the_rules_of_the_page(namespace):
+    spot = annotated("spot", "true", acquire_mutex="m", sidecar="false", schedule_timeout="3s")
+    spot["spec"]["nodeSelector"] = {namespace.name: "spot"}
+    usual = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
+    namespace.apply(konductor("Mutex", "m"), job("usual", spot, backoffLimit=0, podFailurePolicy=usual))
+    namespace.until_status("mutex/m", {"phase": "Locked"})
+    namespace.apply(job_with_the_rules_of_the_page("patient", spot))
+    namespace("wait", "--for=condition=Failed", "job/usual", "--timeout=60s")
+
+    # This pod gets the mutex only when the pod of `patient` has been deleted too.
+    namespace.apply(annotated("other", CONTAINER["command"][2], acquire_mutex="m", sidecar="false"))
+    App(namespace, "other").starts()
+    namespace.until_status("mutex/m", {"holder": "other", "waiting": 1})
+    assert namespace("get", "events", "--field-selector=reason=StartTimedOut").count("pod/patient-") == 1
+    kubectl("label", "nodes", "--all", f"{namespace.name}=spot")
+    try:
+        App(namespace, "other").exits()
+        namespace("wait", "--for=condition=Complete", "job/patient", "--timeout=60s")
+    finally:
+        kubectl("label", "nodes", "--all", f"{namespace.name}-")
+    assert "failed" not in namespace.get("job/patient")["status"]
+
+
+def test_a_skipped_job_stays_failed_with_the_rules_of_the_page(namespace):
+    holder = annotated("holder", CONTAINER["command"][2], acquire_mutex="m", sidecar="false")
+    namespace.apply(konductor("Mutex", "m", onConflict="Skip"), holder)
+    App(namespace, "holder").starts()
+    namespace.apply(job_with_the_rules_of_the_page("late", holder))
+    namespace("wait", "--for=condition=Failed", "job/late", "--timeout=60s")
+    assert {condition["reason"] for condition in namespace.get("job/late")["status"]["conditions"]} == {
+        "PodFailurePolicy"
+    }
+    ((_, _, status, _),) = namespace.rows("pods", "-l", "job-name=late")[1:]
+    assert status == "Superseded"
+
+
+def test_the_rules_of_the_page_would_keep_a_job_from_failing_with_its_barrier(namespace):
+    waiter = annotated("waiter", "true", wait_barrier="b", sidecar="false")
+    namespace.apply(konductor("Barrier", "b", expected=2, timeout="1s"))
+    namespace.apply(annotated("first", "true", arrive_barrier="b"))
+    namespace.until_status("barrier/b", {"phase": "Failed"})
+    namespace.apply(job_with_the_rules_of_the_page("endless", waiter))
+    failed_pods = "pods", "-l", "job-name=endless", "--field-selector=status.phase=Failed"
+    soon(lambda: len(namespace.rows(*failed_pods)[1:]) > 1, "the Job replaces its failed pod")
 
 
 def test_a_pod_whose_image_is_on_the_node_outlasts_its_start_timeout_in_a_hook(namespace):
