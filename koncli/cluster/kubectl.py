@@ -15,6 +15,7 @@ import subprocess
 import threading
 from typing import TYPE_CHECKING, Final
 
+from koncli.cluster.kuberc import with_built_in_defaults
 from koncli.output.formats import message
 from konductor_core.values.clock import boottime
 
@@ -46,8 +47,11 @@ class KubectlError(OSError):
 def output_of(command: Sequence[str], env: Mapping[str, str], *, is_quiet: bool = False) -> str:
     """Run kubectl and return its stdout. Raises `KubectlError`.
 
-    Unless `is_quiet`, messages such as a login prompt are shown while kubectl runs.
+    The default options in the user's preferences do not apply. Unless `is_quiet`, messages such as a login prompt are
+    shown while kubectl runs.
     """
+    program, *arguments = command
+    command = [program, *with_built_in_defaults(arguments)]
     try:
         process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=env)  # noqa: S603 - no shell
     except OSError as error:

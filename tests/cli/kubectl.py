@@ -26,6 +26,7 @@ import threading
 import time
 from base64 import b64encode
 from contextlib import suppress
+from itertools import dropwhile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -105,6 +106,11 @@ def _fail(text: str) -> NoReturn:
 def _main(folder: Path, context: str, timeout: str, *arguments: str) -> None:
     if not (context.startswith("--context=") and timeout.startswith("--request-timeout=")):
         _fail(f"error: unexpected {context} {timeout}")
+    if arguments[0] == "get":
+        # The user's preferences give `get` an output format, which only an option overrides.
+        if arguments[1] != "--output=":
+            _fail("error: --raw and --output are mutually exclusive")
+        arguments = ("get", *dropwhile(lambda word: word.endswith(("=", "=false")), arguments[1:]))
     with (folder / "calls").open("a") as calls:
         calls.write(" ".join((context, *arguments)) + "\n")
     if (login := folder / "login").exists():

@@ -13,6 +13,7 @@ from tests.e2e.nights import barrier, ends, job, soon
 from tests.e2e.pods import annotated
 from tests.e2e.pods import job as job_of
 from tests.e2e.programs import STAY, eventually, konductor
+from tests.support.kuberc import USUAL, home_with
 
 RULES = [
     {"apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["get", "list", "create", "delete"]},
@@ -58,7 +59,8 @@ def with_few_rights(namespace, folder):
 
 
 @pytest.mark.parametrize("is_admin", [True, False])
-def test_what_a_job_owns_survives_its_rerun(namespace, tmp_path, is_admin):
+def test_what_a_job_owns_survives_its_rerun(namespace, tmp_path, monkeypatch, is_admin):
+    monkeypatch.setenv("HOME", home_with(tmp_path, USUAL))  # kubectl's preferences must not matter
     train = job("train", '[ "$FIXED" = yes ]', {"arrive-barrier": "b"})
     train["spec"]["template"]["spec"]["containers"][0]["envFrom"] = [{"configMapRef": {"name": "mode"}}]
     namespace.apply(barrier("b", expected=1), config_map("mode", FIXED="no"), train)
