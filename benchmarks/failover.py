@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from benchmarks import report
 from benchmarks.figures import Line, at_most, line
+from koncli.cluster.kuberc import with_built_in_defaults
 from konductor_core import Konductor, KonductorError
 from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.settings.config import Settings
@@ -118,8 +119,9 @@ def _master_node() -> str:
     script = ". /etc/redis/settings.sh; cli ROLE"
 
     def role(pod: str) -> list[str]:
-        command = ["kubectl", "-n", SYSTEM, "exec", "--request-timeout=5s", pod, "-c", "redis", "--", "sh", "-c"]
-        return subprocess.run([*command, script], capture_output=True, text=True, check=False).stdout.split()
+        arguments = ["-n", SYSTEM, "exec", "--request-timeout=5s", pod, "-c", "redis", "--", "sh", "-c", script]
+        command = ["kubectl", *with_built_in_defaults(arguments)]
+        return subprocess.run(command, capture_output=True, text=True, check=False).stdout.split()
 
     def whole() -> list[str]:
         followed = [each[1].partition(".")[0] for each in map(role, pods) if each[3:4] == ["connected"]]

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 import yaml
 
+from koncli.cluster.kuberc import with_built_in_defaults
 from konductor_webhook.injection.containers import SLIM_IMAGE
 from tests.deploy.rendering import BASE, ROOT
 from tests.support import needs
@@ -49,7 +50,7 @@ TIMEOUT: Final = 600
 
 def kubectl(*arguments: str, given: str = "", check: bool = True) -> str:
     """Run kubectl with `given` on its input; return what it prints, complaints included, or fail if it fails."""
-    command = [needs.program("kubectl"), *arguments]
+    command = [needs.program("kubectl"), *with_built_in_defaults(arguments)]
     done = subprocess.run(
         command, input=given, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
     )

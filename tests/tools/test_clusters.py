@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from tests.support import needs
+from tests.support.kuberc import without_built_in_defaults
 
 pytestmark = pytest.mark.server
 
@@ -18,8 +19,8 @@ def test_probe():
 """
 
 
-def probe(folder):
-    (folder / "test_probe.py").write_text(PROBE)
+def probe(folder, source=PROBE):
+    (folder / "test_probe.py").write_text(source)
     return (
         "--",
         "-s",
@@ -58,9 +59,19 @@ def test_the_tests_get_the_named_context_and_no_other(machine, tmp_path):
     assert (done.returncode, done.stdout) == (1, "")
 
 
+@pytest.mark.parametrize("options", [(), ("--context=test",)], ids=["kind", "named"])
+def test_the_kubectl_of_a_tests_shell_ignores_the_default_options_of_the_developer(machine, tmp_path, options):
+    source = """import os\ndef test_probe(): assert os.system("kubectl -n a delete job 'b c'") == 0"""
+    programs = ["docker", "kind", "kubectl", "make"]
+    done, calls = machine("tools.cluster", *options, *probe(tmp_path, source), programs=programs)
+    assert done.returncode == 0, done.stdout
+    (deletion,) = (call for call in calls if call.startswith("kubectl -n a"))
+    assert without_built_in_defaults(deletion) == "kubectl -n a delete job b c"
+
+
 def test_a_cluster_of_kind_gets_the_images_and_is_deleted_also_after_a_failure(machine, tmp_path):
     done, calls = machine(
-        "tools.cluster", "--kubernetes=1.30", *probe(tmp_path), programs=["docker", "kind", "make"], FAIL="1"
+        "tools.cluster", "--kubernetes=1.30", *probe(tmp_path), programs=["docker", "kind", "kubectl", "make"], FAIL="1"
     )
     assert done.returncode == 1
     create, load, delete = (each.split() for each in calls if each.startswith("kind"))
@@ -79,7 +90,9 @@ def test_a_cluster_of_kind_gets_the_images_of_the_release_that_an_upgrade_starts
     (release.parent / "deploy/images/Dockerfile").write_text("ARG PYTHON=3.13\n")
     (tmp_path / "git").write_text(f'#!/bin/sh\n[ "$1" != clone ] || {shutil.which("cp")} -r {release.parent} "$5"\n')
     (tmp_path / "git").chmod(0o755)
-    done, calls = machine("tools.cluster", "--release=abc", *probe(tmp_path), programs=["docker", "kind", "make"])
+    done, calls = machine(
+        "tools.cluster", "--release=abc", *probe(tmp_path), programs=["docker", "kind", "kubectl", "make"]
+    )
     assert done.returncode == 0, done.stderr
     built = [call for call in calls if call.startswith("docker build") and "VERSION=0.0.7" in call]
     (load,) = (call.split() for call in calls if call.startswith("kind load"))

@@ -9,6 +9,7 @@ import pytest
 
 from tests.cli.redis_pods import pod, stateful_set
 from tests.deploy.rendering import ROOT
+from tests.support.kuberc import without_built_in_defaults
 from tools.install.failures import causes
 from tools.install.platforms import choose_platform
 
@@ -83,7 +84,8 @@ def deploy(tmp_path):
         }
         command = ["make", "deploy", f"VENV={tmp_path}", "IMAGES=registry.example/a", *arguments]
         done = subprocess.run(command, cwd=ROOT, env=env, capture_output=True, text=True, check=False)
-        return done, calls.read_text()
+        lines = calls.read_text().splitlines(keepends=True)
+        return done, "".join(without_built_in_defaults(line) if line.startswith("kubectl") else line for line in lines)
 
     return run
 

@@ -7,6 +7,7 @@ import pytest
 
 from tests.deploy.rendering import ROOT
 from tests.support import needs
+from tests.support.kuberc import without_built_in_defaults
 from tools.cluster.images import OWN
 from tools.podman import DOCKERFILE, Podman
 from tools.tutorial import __main__ as tool
@@ -21,7 +22,7 @@ KUBECTL = """case "$*" in
 "config view"*) echo "$5" ;;
 *" get "*" namespace "*) echo "$NAMESPACE" ;;
 *" get "*" crd "*) echo "$CRD" ;;
-*" get nodes "*) echo "$LABELLED" ;;
+*" get "*" nodes "*) echo "$LABELLED" ;;
 *"rollout status"*) [ -z "$UNREADY" ] ;;
 esac"""
 OURS = "konductor-system konductor-tutorial"
@@ -37,7 +38,9 @@ def tutorial(machine, tmp_path):
         assert (tmp_path / "config").read_text() == before
         own = f"kubectl --kubeconfig={tmp_path / 'my files/kubeconfig.new'} "
         assert all(call.startswith((own, "kubectl config view")) for call in calls if call.startswith("kubectl"))
-        return done, [call.replace(own, "kubectl ") for call in calls]
+        return done, [
+            without_built_in_defaults(call.replace(own, "kubectl ")) if call.startswith(own) else call for call in calls
+        ]
 
     return run
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 import yaml
 
 from tools.binaries import find, from_conda, installer
+from tools.cluster.kubectl import write_wrapper
 from tools.deploy import CHART
 
 if TYPE_CHECKING:
@@ -72,11 +73,21 @@ def copy_context(context: str, kubeconfig: Path) -> None:
         subprocess.run(command, stdout=file, check=True)
 
 
+def _on_this_machine(folder: Path) -> list[str]:
+    """Return the words that run a command with the kubeconfig in `folder`, and with kubectl's own default options.
+
+    Such a command has the developer's home folder, and so their preferences for kubectl. One on `node` has neither.
+    """
+    write_wrapper(folder / "bin", find("kubectl"))
+    path = os.pathsep.join([str(folder / "bin"), os.environ["PATH"]])
+    return ["env", f"PATH={path}", f"KONDUCTOR_E2E_KUBECONFIG={folder / 'kubeconfig'}"]
+
+
 @contextmanager
 def named(context: str, folder: Path) -> Iterator[list[str]]:
     """Use a context of the caller's kubeconfig."""
     copy_context(context, folder / "kubeconfig")
-    yield ["env", f"KONDUCTOR_E2E_KUBECONFIG={folder / 'kubeconfig'}"]
+    yield _on_this_machine(folder)
 
 
 @contextmanager
@@ -87,7 +98,7 @@ def kind(name: str, folder: Path, images: Sequence[str], version: str) -> Iterat
     try:
         run("kind", "create", "cluster", *options, "--wait=3m", *([f"--image=kindest/node:v{full}"] if version else []))
         run("kind", "load", "docker-image", options[0], *images)
-        yield ["env", f"KONDUCTOR_E2E_KUBECONFIG={folder / 'kubeconfig'}"]
+        yield _on_this_machine(folder)
     finally:
         run("kind", "delete", "cluster", *options)
 

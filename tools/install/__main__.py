@@ -12,6 +12,7 @@ import subprocess
 import sys
 from typing import TYPE_CHECKING
 
+from koncli.cluster.kuberc import with_built_in_defaults
 from koncli.doctor.redis_pods import QUERY, stuck_redis
 from tools.binaries import MissingProgramError, find
 from tools.deploy import CHART, NAMESPACE
@@ -28,6 +29,10 @@ def _output(*command: str) -> str:
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.strip()  # noqa: S603 - the caller's programs
 
 
+def _kubectl(*arguments: str) -> str:
+    return _output(find("kubectl"), *with_built_in_defaults(arguments))
+
+
 def _run(*command: str) -> None:
     subprocess.run(command, check=True)  # noqa: S603 - as above
 
@@ -41,22 +46,21 @@ def _list(context: str, *query: str) -> list[Json]:
     """Return what `kubectl get` lists, or nothing after kubectl has printed why it cannot."""
     place = (f"--context={context}", "-n", NAMESPACE, "--request-timeout=10s")
     try:
-        return list(json.loads(_output(find("kubectl"), *place, "get", *query, "-o", "json"))["items"])
+        return list(json.loads(_kubectl(*place, "get", *query, "-o", "json"))["items"])
     except subprocess.CalledProcessError:
         return []
 
 
 def check(context: str) -> str:
     """Name the context, by default the current one, and return it if the chart can be installed there."""
-    kubectl = find("kubectl")
     try:
-        context = context or _output(kubectl, "config", "current-context")
+        context = context or _kubectl("config", "current-context")
     except subprocess.CalledProcessError:
         raise SystemExit("kubectl has no current context: choose one with make deploy CONTEXT=NAME") from None
     print(f"Konductor goes to the context {context}, namespace {NAMESPACE}", file=sys.stderr)
     shown = "jsonpath={.metadata.name} {.metadata.annotations.meta\\.helm\\.sh/release-name}"
     get = ("get", "deployment/konductor-controller", "--ignore-not-found", "--request-timeout=10s", "-o", shown)
-    if _output(kubectl, f"--context={context}", "-n", NAMESPACE, *get).split()[-1:] not in ([], ["konductor"]):
+    if _kubectl(f"--context={context}", "-n", NAMESPACE, *get).split()[-1:] not in ([], ["konductor"]):
         raise SystemExit(
             f"the Konductor in {context} is not the Helm release konductor: update it as it was installed, "
             "or hand it over to Helm: see docs/install.md#change-from-kubectl-to-helm"

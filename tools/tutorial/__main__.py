@@ -13,6 +13,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
+from koncli.cluster.kuberc import with_built_in_defaults
 from tools.binaries import MissingProgramError, find
 from tools.cluster import clusters, images
 from tools.podman import BuildError, Podman
@@ -33,6 +34,11 @@ def _output(*command: str) -> str:
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
 
 
+def _command(kubectl: list[str], *arguments: str) -> list[str]:
+    """Return a call of `kubectl` to which the default options in the user's preferences do not apply."""
+    return [*kubectl, *with_built_in_defaults(arguments)]
+
+
 def start_kind(kubeconfig: Path, kubectl: list[str]) -> None:
     """Create the kind cluster unless an earlier call has, and write its kubeconfig, which `kubectl` reads."""
     if lacks := clusters.kind_lacks():
@@ -43,10 +49,11 @@ def start_kind(kubeconfig: Path, kubectl: list[str]) -> None:
     options = (f"--name={NAME}", f"--kubeconfig={kubeconfig}")
     if NAME not in _output("kind", "get", "clusters").split():
         clusters.run("kind", "create", "cluster", *options, "--wait=3m")
-        clusters.run(*kubectl, "label", "nodes", "--all", LABEL)
+        clusters.run(*_command(kubectl, "label", "nodes", "--all", LABEL))
         return
     clusters.run("kind", "export", "kubeconfig", *options)
-    if not _output(*kubectl, "get", "nodes", "--request-timeout=10s", "-o", "name", f"--selector={LABEL}"):
+    get_nodes = _command(kubectl, "get", "nodes", "--request-timeout=10s", "-o", "name", f"--selector={LABEL}")
+    if not _output(*get_nodes):
         raise RefusedError(
             f"kind has a cluster {NAME} without the label that make tutorial gives its own, so nothing was changed. "
             "If that cluster is yours, and Konductor may be installed in it, run: "
@@ -57,7 +64,7 @@ def start_kind(kubeconfig: Path, kubectl: list[str]) -> None:
 def is_installed(kubectl: list[str]) -> bool:
     """Tell whether an earlier call has installed Konductor. Raises `RefusedError` for anybody else's installation."""
     shown = "jsonpath={.metadata.name} {.metadata.labels.app\\.kubernetes\\.io/managed-by}"
-    get = (*kubectl, "get", "--ignore-not-found", "--request-timeout=10s")
+    get = _command(kubectl, "get", "--ignore-not-found", "--request-timeout=10s")
     found = _output(*get, "namespace", SYSTEM, "-o", shown)
     if found.split() == [SYSTEM, NAME]:
         return True
@@ -88,12 +95,12 @@ def build_and_load(load: list[str]) -> None:
 
 def install(kubectl: list[str], *, again: bool) -> None:
     """Apply the manifests, and wait until the controller and the webhook are ready."""
-    clusters.run(*kubectl, "apply", "--kustomize", KUSTOMIZATION)
+    clusters.run(*_command(kubectl, "apply", "--kustomize", str(KUSTOMIZATION)))
     if again:
         # The images have the same names as before, so nothing else would replace the pods.
-        clusters.run(*kubectl, "-n", SYSTEM, "rollout", "restart", "deployment")
+        clusters.run(*_command(kubectl, "-n", SYSTEM, "rollout", "restart", "deployment"))
     try:
-        clusters.run(*kubectl, "-n", SYSTEM, "rollout", "status", "deployment", "--timeout=5m")
+        clusters.run(*_command(kubectl, "-n", SYSTEM, "rollout", "status", "deployment", "--timeout=5m"))
     except subprocess.CalledProcessError:
         raise RefusedError(
             f"Konductor is not ready: {shlex.join(kubectl)} -n {SYSTEM} describe pods says why. If the nodes lack the "
@@ -131,7 +138,7 @@ def prepare(context: str, load: list[str], folder: Path) -> str:
     again = is_installed(kubectl)
     build_and_load(load)
     install(kubectl, again=again)
-    _output(*kubectl, "config", "set-context", "--current", f"--namespace={NAME}")
+    _output(*_command(kubectl, "config", "set-context", "--current", f"--namespace={NAME}"))
     candidate.replace(kubeconfig)
     write_env(folder / "env", kubeconfig)
     return (
