@@ -33,7 +33,7 @@ def notes(*values: str) -> str:
 
 def command_in(text: str) -> str:
     """Return the command that lists the loaded alerts, on one line, or nothing."""
-    match = re.search(r"kubectl get --raw .*\\\n.*", text)
+    match = re.search(r"kubectl get --output= --raw .*\\\n.*", text)
     return re.sub(r"\\\n +", "", match[0]) if match else ""
 
 

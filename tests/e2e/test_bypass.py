@@ -12,6 +12,7 @@ from tests.e2e.pods import annotated, job
 from tests.e2e.programs import STAY, eventually, konductor
 from tests.e2e.way_out import app, commands, release, replace_pods, run, running_pods
 from tests.support import needs
+from tests.support.kuberc import USUAL, home_with
 
 PAGE = "bypass.md"
 PARTS = {"statefulset/konductor-redis": 1, "deployment/konductor-webhook": 2, "deployment/konductor-controller": 2}
@@ -41,7 +42,8 @@ def start_migration(namespace):
     eventually("it migrates", lambda: namespace("get", "pods", "-l", "app=migrating", "-o", started) == "true")
 
 
-def test_a_bypass_starts_every_app_and_going_back_strands_none(namespace):
+def test_a_bypass_starts_every_app_and_going_back_strands_none(namespace, tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", home_with(tmp_path, USUAL))  # kubectl's preferences must not matter
     release(namespace)
     start_migration(namespace)
     namespace.apply(konductor("Mutex", "m"), konductor("Barrier", "b", expected=1))
