@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from konductor_core.values.quantities import Amount
-from konductor_webhook.injection.limits import Limits, fitted, limits_of
+from konductor_webhook.injection.limits import Limits, fitted, limits_of, problems
 from tests.webhook.cluster import JOB, _resource, api_with, warnings, webhook
 from tests.webhook.pods import container, named, pod
 from tests.webhook.serving import applied, review
@@ -92,24 +92,38 @@ async def test_resources_that_the_pod_names_stay() -> None:
                 "lower that in konductor.io/resources"
             ),
         ),
-        (
-            {"quota": {"hard": {"requests.ephemeral-storage": "1Gi"}}},
-            (
-                "konductor: ResourceQuota team wants requests.ephemeral-storage of each container, "
-                "which Konductor's lack: "
-                "add it to konductor.io/resources"
-            ),
-        ),
     ],
 )
 @pytest.mark.server
 async def test_a_template_is_warned_of_limits_that_only_the_added_containers_exceed(
     objects: dict[str, Any], warning: str
 ) -> None:
-    amounts = {"cpu": "800m", "ephemeral-storage": "1Mi"}
+    amounts = {"cpu": "800m"}
     app = container(resources={"requests": amounts, "limits": amounts})
     api = api_with(mutex_m={}, **objects)
     assert await warnings(api, {"acquire-mutex": "m"}, containers=[app]) == [warning]
+
+
+@pytest.mark.parametrize("prefix", ["", "requests.", "limits."])
+@pytest.mark.parametrize("resource, is_wanted", [("cpu", True), ("memory", True), ("ephemeral-storage", False)])
+def test_a_quota_wants_only_cpu_and_memory_of_each_container(prefix: str, resource: str, *, is_wanted: bool) -> None:
+    limits = limits_of([], [{"metadata": {"name": "team"}, "spec": {"hard": {prefix + resource: "9"}}}])
+    own = {"containers": [container(resources={"limits": {resource: "1"}})]}
+    injected = {**own, "initContainers": [container("konductor-acquire")]}
+    warning = (
+        f"ResourceQuota team wants {prefix or 'requests.'}{resource} of each container, which Konductor's lack: "
+        "add it to konductor.io/resources"
+    )
+    assert list(problems(own, injected, limits)) == [warning] * is_wanted
+
+
+@pytest.mark.server
+async def test_a_quota_for_ephemeral_storage_gives_a_warning_only_if_the_added_containers_exceed_it() -> None:
+    quota = {"hard": {"requests.ephemeral-storage": "1Gi"}}
+    assert await warnings(api_with(mutex_m={}, quota=quota), {"acquire-mutex": "m"}) == []
+    too_much = {"acquire-mutex": "m", "resources": "ephemeral-storage=2Gi"}
+    (warning,) = await warnings(api_with(mutex_m={}, quota=quota), too_much)
+    assert "more requests.ephemeral-storage than ResourceQuota team allows" in warning
 
 
 @pytest.mark.server

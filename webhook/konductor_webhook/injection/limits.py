@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 __all__ = ["Limits", "enough_memory", "fit", "fitted", "limits_of", "problems", "quantity", "size_of", "starved"]
 
 _PARTS: Final = ("requests", "limits")
+_WANTED_BY_QUOTAS: Final = ("cpu", "memory")
+"""The resources that each container must name if a ResourceQuota bounds them. Of others, a container may name none."""
 
 KONCLI_MEMORY: Final = "32Mi"
 """The least memory limit under which `koncli exec` of Konductor's images runs a small command."""
@@ -208,11 +210,8 @@ def problems(before: Json, after: Json, limits: Limits) -> Iterator[str]:
     for total in limits.totals:
         name = total.resource
         most = size_of(total.most)
-        if (
-            total.is_quota
-            and name not in limits.filled
-            and any(_container_amount(container, total) == 0 for container in added)
-        ):
+        must_be_named = total.is_quota and name in _WANTED_BY_QUOTAS and name not in limits.filled
+        if must_be_named and any(_container_amount(container, total) == 0 for container in added):
             yield (
                 f"{total.source} wants {total.part}.{name} of each container, which Konductor's lack: "
                 f"add it to {Annotation.RESOURCES}"
