@@ -514,11 +514,40 @@ def test_a_pod_that_may_run_on_linux_is_injected(spec: dict[str, Any]) -> None:
     assert init_names(injected({"wait-barrier": "a"}, **spec)) == ["konductor-wait-barrier-a"]
 
 
+@pytest.mark.parametrize("spec", [{"os": {"name": "windows"}}, *(spec for _, spec in WINDOWS)])
+@pytest.mark.parametrize("annotations", [{"wait-for": "job/a"}, {"wait-barrier": "b", "wait-mode": "schedule"}])
+def test_a_windows_pod_may_wait_behind_the_scheduling_gate(annotations: dict[str, str], spec: dict[str, Any]) -> None:
+    gated = injected(annotations, **spec)
+    assert gated["spec"]["schedulingGates"] == [{"name": "konductor.io/wait"}]
+    assert "initContainers" not in gated["spec"]
+
+
+def test_a_windows_pod_of_a_complete_index_keeps_its_containers_because_the_stand_in_needs_linux() -> None:
+    annotations = {"wait-for": "job/a", DONE_INDEXES: "0", "batch.kubernetes.io/job-completion-index": "0"}
+    containers = injected(annotations, os={"name": "windows"})["spec"]["containers"]
+    assert [container["name"] for container in containers] == ["app"]
+
+
 SIGNAL = {"acquire-semaphore": "s", "on-lost": "signal"}
+VAULT_AGENT = container("vault-agent", securityContext={"runAsUser": 100})
 REFUSED: list[tuple[dict[str, str], dict[str, Any], str]] = [
     (SIGNAL, {}, "needs one user other than root for all containers: give the pod a securityContext with runAsUser"),
-    (SIGNAL, {"securityContext": {"runAsUser": 0}}, "needs one user other than root"),
-    (SIGNAL, {"containers": [container(securityContext={"runAsUser": 7}), container("b")]}, "needs one user other"),
+    (SIGNAL, {"securityContext": {"runAsUser": 0}}, "but 'app' has runAsUser 0: give all the same runAsUser above 0"),
+    (
+        SIGNAL,
+        {"containers": [container(securityContext={"runAsUser": 7}), container("b")]},
+        "but 'app' has runAsUser 7, and 'b' has no runAsUser",
+    ),
+    (
+        SIGNAL,
+        {"securityContext": {"runAsUser": 1000}, "containers": [container(), container("b"), VAULT_AGENT]},
+        "but 'app' has runAsUser 1000, and 'vault-agent' has runAsUser 100: give all the same",
+    ),
+    (
+        SIGNAL | {"acquire-for": "*"},
+        {"securityContext": {"runAsUser": 1000}, "initContainers": [VAULT_AGENT]},
+        "but 'vault-agent' has runAsUser 100, and 'app' has runAsUser 1000",
+    ),
     (SIGNAL, {"securityContext": {"runAsUser": 7}, "hostPID": True}, "leave out spec.hostPID"),
     (SIGNAL, {"securityContext": {"runAsUser": 7}, "shareProcessNamespace": False}, "or use delete-pod"),
     (
@@ -527,8 +556,17 @@ REFUSED: list[tuple[dict[str, str], dict[str, Any], str]] = [
         "which restartPolicy Always prevents: use OnFailure or Never",
     ),
     ({"wait-barrier": "a", "wait-mode": "schedule"}, {"nodeName": "n"}, "take out spec.nodeName, or use init"),
-    ({"api": "true"}, {"os": {"name": "windows"}}, "has no containers of Konductor: leave out the annotations"),
-    *(({"api": "true"}, spec, f"{field} asks for Windows, which has no") for field, spec in WINDOWS),
+    *(({"api": "true"}, spec, f"{field} asks for Windows, where a pod can only") for field, spec in WINDOWS),
+    *(
+        (annotations, {"os": {"name": "windows"}}, "keep only konductor.io/wait-for")
+        for annotations in (
+            {"wait-for": "job/a", "wait-barrier": "b"},
+            {"wait-for": "job/a", "acquire-mutex": "m"},
+            {"acquire-mutex": "m", "sidecar": "false"},
+            {"arrive-barrier": "b"},
+            {"done-waitgroup": "g"},
+        )
+    ),
     (
         {"api": "true"},
         {"containers": [container("konductor-keeper")]},

@@ -25,14 +25,29 @@ if TYPE_CHECKING:
     from konductor_core.pods.plan import Plan
     from konductor_core.values.shapes import Json
 
-__all__ = ["check_pod", "dns_warnings", "overrun", "summary", "unknown_containers", "user_of", "warnings_about"]
+__all__ = [
+    "check_pod",
+    "dns_warnings",
+    "overrun",
+    "summary",
+    "unknown_containers",
+    "user_of",
+    "warnings_about",
+    "windows_field",
+]
 
 
 def check_pod(plan: Plan, spec: Json) -> None:
     """Raise `InvalidInput` if the pod's spec contradicts its annotations."""
     requested = plan.requested
-    if field := _windows_field(spec):
-        raise InvalidInput(f"{field} asks for Windows, which has no containers of Konductor: leave out the annotations")
+    # Konductor's containers need Linux. The scheduling gate does not depend on the node.
+    only_waits_unscheduled = not (plan.adds_containers or requested.acquires or requested.arrives)
+    field = windows_field(spec)
+    if field and not only_waits_unscheduled:
+        raise InvalidInput(
+            f"{field} asks for Windows, where a pod can only wait before it is scheduled: keep only "
+            f"{Annotation.WAIT_FOR}, or other waits with {Annotation.WAIT_MODE}: schedule"
+        )
     if requested.arrives and requested.arrive_on == "success" and spec.get("restartPolicy", "Always") == "Always":
         annotation = ARRIVES[requested.arrives[0].kind]
         raise InvalidInput(
@@ -76,7 +91,7 @@ _WINDOWS_BUILD: Final = "node.kubernetes.io/windows-build"
 _WINDOWS_OPTIONS: Final = "securityContext.windowsOptions"
 
 
-def _windows_field(spec: Json) -> str | None:
+def windows_field(spec: Json) -> str | None:
     """Return the field that selects Windows nodes; None if the pod may run on Linux."""
     selector = mapping(spec, "nodeSelector", "spec.")
     os_by_field = {"spec.os.name": mapping(spec, "os", "spec.").get("name")}

@@ -53,6 +53,7 @@ from konductor_webhook.injection.checks import (
     unknown_containers,
     user_of,
     warnings_about,
+    windows_field,
 )
 from konductor_webhook.injection.containers import (
     FILES,
@@ -143,7 +144,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     if not requested.inject:  # the pod has opted out
         return Injection(original, requested)
     typos = typo_warnings(resolved)
-    if _is_index_done(annotations):
+    if _is_index_done(annotations) and not windows_field(spec):  # the container of an idle pod needs Linux
         return Injection(_as_idle_pod(pod, requested, defaults), ParsedAnnotations())
     # The pod's arrival ID depends on its Job, which the API has not shown. `job.scheduled` then has the reason.
     if job.is_unread and (requested.arrives or any(step.verb == "arrive" for step in called(spec, ""))):
