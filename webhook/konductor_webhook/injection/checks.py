@@ -19,7 +19,7 @@ from konductor_webhook.injection.containers import VOLUME_NAME
 from konductor_webhook.injection.grant_volume import GRANTS_NAME
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
+    from collections.abc import Collection, Sequence
 
     from konductor_core.pods.parsed_annotations import Acquire, ParsedAnnotations
     from konductor_core.pods.plan import Plan
@@ -167,18 +167,32 @@ def user_of(requested: ParsedAnnotations, spec: Json, default: int | None, cover
             "share: leave out spec.hostPID and spec.shareProcessNamespace, or use delete-pod"
         )
     init = [container for container in named(spec, "initContainers", "spec.") if container["name"] in covered]
+    containers = [*init, *named(spec, "containers", "spec.")]
     users = [
-        mapping(container, "securityContext", "spec.containers.").get("runAsUser", pod_user)
-        for container in (*init, *named(spec, "containers", "spec."))
+        mapping(container, "securityContext", "spec.containers.").get("runAsUser", pod_user) for container in containers
     ]
     are_all_equal = bool(users) and users.count(users[0]) == len(users)
     user = users[0] if are_all_equal else None
     if not isinstance(user, int) or isinstance(user, bool) or user <= 0:
-        raise InvalidInput(
-            f"annotation {Annotation.ON_LOST} 'signal' needs one user other than root for all containers: "
-            "give the pod a securityContext with runAsUser, or use delete-pod"
-        )
+        raise InvalidInput(_user_refusal([container["name"] for container in containers], users))
     return user
+
+
+def _user_refusal(names: Sequence[str], users: Sequence[object]) -> str:
+    """Return why `on-lost: signal` cannot work in containers with these `runAsUser` values, and the remedy.
+
+    The text names the first container of each user. Another webhook may have added that container, so that the manifest
+    shows only one user.
+    """
+    rule = f"annotation {Annotation.ON_LOST} 'signal' needs one user other than root for all containers"
+    if all(user is None for user in users):
+        return f"{rule}: give the pod a securityContext with runAsUser, or use delete-pod"
+    name_by_setting: dict[str, str] = {}
+    for name, user in zip(names, users, strict=True):
+        setting = "no runAsUser" if user is None else f"runAsUser {user}"
+        name_by_setting.setdefault(setting, name)
+    settings = ", and ".join(f"{quoted(name)} has {setting}" for setting, name in name_by_setting.items())
+    return f"{rule}, but {settings}: give all the same runAsUser above 0, or use delete-pod"
 
 
 _ARRIVAL_VERBS: Final = {Kind.BARRIER: "arrives at", Kind.WAITGROUP: "is done in"}
