@@ -25,6 +25,7 @@ from konductor_core.check import (
     runs,
     sharing,
     start_in_turn,
+    success_policy,
     wait_for,
 )
 from konductor_core.check.documents import Document
@@ -84,6 +85,7 @@ _WARNING_SEARCHES: Final = (
     priorities.with_default_max_bypass,
     conflicts.replaced_forever,
     conflicts.skipped_arrivals,
+    success_policy.missing_arrivals,
     wait_for.selected_without_run,
     order.created_too_late,
     wait_for.forgotten_failures,
@@ -165,6 +167,9 @@ def _surely_finishes(search: Search) -> bool:
     if any(getattr(spec, "on_conflict", "Queue") != "Queue" for spec in pipeline.objects.values()):
         return False
     if any(step.verb == "pause" for step in steps):
+        return False
+    # Nor does it cover a Job that completes without some of its pods.
+    if any(success_policy.endangered_barriers(search)):
         return False
     timeouts_ms = [step.timeout_ms for step in steps if step.blocks]
     timeouts_ms += [workload.deadline_ms for workload in workloads]

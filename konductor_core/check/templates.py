@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -79,7 +80,24 @@ def pod_counts(kind: str, template: PodTemplate) -> dict[str, Any]:
     parallelism = max(1, whole_in(maker, "parallelism", 1))
     completions = whole_in(maker, "completions", parallelism)
     is_renewed = completions > 1 and maker.get("completionMode") != "Indexed" and spec.get("restartPolicy") == "Never"
-    return {"pods": copies * completions, "at_once": copies * min(parallelism, completions), "renewed": is_renewed}
+    return {
+        "pods": copies * completions,
+        "optional_pods": copies * (completions - _fewest_successes(maker, completions)),
+        "at_once": copies * min(parallelism, completions),
+        "renewed": is_renewed,
+    }
+
+
+def _fewest_successes(job_spec: Json, completions: int) -> int:
+    """Return how many pods must succeed for a Job to complete. Any one rule of its `successPolicy` is enough."""
+    fewest = completions
+    for rule in items_in(mapping_in(job_spec, "successPolicy"), "rules"):
+        ranges = re.findall(r"(\d{1,10})(?:-(\d{1,10}))?", str(rule.get("succeededIndexes", "")))  # as in `0,2-4`
+        listed_count = sum(int(last or first) - int(first) + 1 for first, last in ranges)
+        needed = whole_in(rule, "succeededCount", listed_count)
+        if needed > 0:  # the API server refuses any other rule
+            fewest = min(fewest, needed)
+    return fewest
 
 
 def _unavailable(strategy: Json, replicas: int) -> int:

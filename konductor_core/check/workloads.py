@@ -31,6 +31,8 @@ class Workload:
     """How many of the steps a pod must do: those before its app starts if the workload is `endless`, else all."""
     pods: int = 1
     """The replicas or completions. `COUNT_MAX` if that number is unknown, as for a DaemonSet."""
+    optional_pods: int = 0
+    """How many of the `pods` a Job can complete without, because of its `successPolicy`."""
     at_once: int = 1
     """How many pods can start at the same time: a Job's parallelism, or 1 for an ordered StatefulSet."""
     needed: int = 1
