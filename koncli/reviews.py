@@ -16,6 +16,7 @@ from konductor_core.check.documents import mapping_in
 from konductor_core.check.findings import Finding, finding
 from konductor_core.check.templates import JOB_MAKERS, templates_in
 from konductor_core.check.warnings import CheckWarning
+from konductor_core.conditions.cycles import CYCLE_ADVICE
 from konductor_core.errors import InvalidInput
 from konductor_core.models.manifests import is_of_other_group
 from konductor_core.values.identity import API_VERSION
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.check.templates import PodTemplate
     from konductor_core.values.identity import ObjectRef
+    from konductor_webhook.validation.gate_cycles import GateTargets
 
 __all__ = ["Reviews", "reviews_of"]
 
@@ -73,6 +75,8 @@ class Reviews:
         # give the label to the pods.
         own_labels = _labels_by_warning(document) if self.is_whole else {}
         for text in texts:
+            if text.endswith(CYCLE_ADVICE):  # the check reports a cycle of Gates as a finding
+                continue
             if text in own_labels:
                 self.findings.append(_misplaced_label_finding(document, own_labels[text]))
             elif text not in self.known and text not in texts_of_lone_check:
@@ -85,7 +89,7 @@ def reviews_of(documents: Sequence[Document], pipeline: Pipeline) -> Reviews:
     `pipeline` is what the check has read from the same documents: their objects, workloads and namespaces.
     """
     reviews = Reviews({text for *_, text in pipeline.typos}, is_whole=pipeline.is_whole)
-    gates: dict[ObjectRef, list[ObjectRef]] = {}  # `review` collects the Gates here, to find cycles among them
+    gates: dict[ObjectRef, GateTargets] = {}  # `review` collects the Gates here, to find cycles among them
     defaults_by_namespace = _defaults(pipeline)
     namespaces = {id(document): ref.namespace for ref, document in pipeline.definitions}
     for document in documents:
@@ -101,7 +105,7 @@ def reviews_of(documents: Sequence[Document], pipeline: Pipeline) -> Reviews:
 
 
 def _review_document(
-    reviews: Reviews, document: Document, defaults: Defaults, gates: dict[ObjectRef, list[ObjectRef]]
+    reviews: Reviews, document: Document, defaults: Defaults, gates: dict[ObjectRef, GateTargets]
 ) -> None:
     """Add the refusal of one document, or else its warnings."""
     templates = list(templates_in(document.body))

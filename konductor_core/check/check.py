@@ -60,6 +60,7 @@ _FINDING_SEARCHES: Final = (
     latches.too_few_arrivals,
     holds.without_arrivals,
     latches.unopened,
+    latches.gate_cycles,
     latches.cycles,
     locks.held_forever,
     locks.held_while_waiting,

@@ -5,15 +5,34 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.conditions.evaluate import reference_of
+from konductor_core.values.identity import Kind
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["CycleSearch"]
+__all__ = ["CYCLE_ADVICE", "CycleSearch", "gates_to_open"]
+
+CYCLE_ADVICE: Final = "none of them could open; take out one of these conditions"
+"""The end of a message about a cycle in manifests."""
 
 MOST_GATES: Final = 1_000
 """The search ends after this many gates: chains can be longer than a caller has time for."""
+
+
+def gates_to_open(conditions: Iterable[Condition], namespace: str) -> list[ObjectRef]:
+    """Return the gates that must open before a gate of `namespace` with these conditions can.
+
+    Keys are left out: all keys of a gate have the same conditions, so no key escapes a cycle.
+    """
+    return [
+        reference_of(condition, namespace).parent
+        for condition in conditions
+        if condition.type == Kind.GATE and condition.wanted == "Open"
+    ]
 
 
 class CycleSearch:

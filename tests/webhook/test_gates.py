@@ -72,6 +72,46 @@ async def test_a_gate_that_names_itself_is_refused_without_a_question() -> None:
     assert response["status"]["message"].startswith("gate/a waits for gate/a")
 
 
+def spelled(name: str, target: str, **fields: str) -> dict[str, Any]:
+    """Return a gate whose condition has these fields in place of `type: Gate`."""
+    return gate(name) | {"spec": {"conditions": [{"name": target, **fields}]}}
+
+
+BY_KIND: Final = {"apiVersion": API_VERSION, "kind": "Gate"}
+CYCLE: Final = "gate/a waits for gate/b, which waits for gate/a"
+
+
+@pytest.mark.parametrize(
+    "sent, present, cycle",
+    [
+        (spelled("a", "b", **BY_KIND), spelled("b", "a", **BY_KIND), CYCLE),
+        (gate("a", "b"), spelled("b", "a", **BY_KIND, condition="open"), CYCLE),
+        (spelled("a", "b", kind="Gate"), gate("b", "a"), CYCLE),
+        (spelled("a", "b", type="gates.konductor.io"), gate("b", "a"), CYCLE),
+        (spelled("a", "a", **BY_KIND), gate("b"), "gate/a waits for gate/a"),
+        (spelled("a", "b", **BY_KIND), gate("b"), None),
+        (spelled("a", "b", **BY_KIND, condition="Failed"), gate("b", "a"), None),
+        (spelled("a", "b", **BY_KIND, namespace="other"), gate("b", "a"), None),
+        (spelled("a", "b", apiVersion="example.com/v1", kind="Gate"), gate("b", "a"), None),
+        (gate("a", "b"), spelled("b", "a", kind="Gate", state="malformed"), None),
+    ],
+)
+async def test_a_cycle_with_a_condition_in_another_form_gets_one_warning(
+    sent: dict[str, Any], present: dict[str, Any], cycle: str | None
+) -> None:
+    response = await asked(api_with(present), sent)
+    assert response["allowed"]
+    warning = f"konductor: {cycle}: none of them could open; take out one of these conditions"
+    assert response.get("warnings", []) == ([warning] if cycle else [])
+
+
+async def test_a_shorter_cycle_that_only_gets_a_warning_does_not_hide_one_that_is_refused() -> None:
+    sent = gate("a", "b")
+    sent["spec"]["conditions"].insert(0, {"name": "a", **BY_KIND})
+    response = await asked(api_with(gate("b", "a")), sent)
+    assert response["status"]["message"].startswith(CYCLE)
+
+
 async def test_a_gate_whose_spec_stays_and_one_that_goes_are_let_through() -> None:
     api, sent = api_with(gate("b", "a")), gate("a", "b")
     assert (await asked(api, sent, operation="UPDATE", oldObject=sent))["allowed"]

@@ -16,11 +16,11 @@ from konductor_core.values.shapes import mapping, text
 from konductor_webhook.injection.environment import NO_JOB
 from konductor_webhook.injection.inject import inject
 from konductor_webhook.review import Request, Verdict, difference
-from konductor_webhook.validation.objects import check_deletion, check_object, referred, refuse_cycle, search_from
+from konductor_webhook.validation.gate_cycles import GateSearch, GateTargets
+from konductor_webhook.validation.objects import check_deletion, check_object
 from konductor_webhook.validation.templates import TEMPLATES, inspect, misplaced
 
 if TYPE_CHECKING:
-    from konductor_core.conditions.cycles import CycleSearch
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
     from konductor_webhook.injection.containers import Defaults
@@ -31,26 +31,26 @@ __all__ = ["gate_search", "is_new_pod", "mutate", "review", "validate"]
 _ALLOWED: Final = Verdict()
 
 
-def review(document: Json, defaults: Defaults, gates: dict[ObjectRef, list[ObjectRef]]) -> Verdict:
+def review(document: Json, defaults: Defaults, gates: dict[ObjectRef, GateTargets]) -> Verdict:
     """Mutate and validate a manifest without a cluster, as if it were created. Return the verdict without its patch.
 
     `gates` maps each Gate that was reviewed so far to the Gates that it waits for, so that dependency cycles are found.
     If the manifest is a Gate, it is added.
     """
+    cycle_warnings: tuple[str, ...] = ()
     try:
         group, _, _ = text(document, "apiVersion").rpartition("/")
         namespace = text(mapping(document, "metadata"), "namespace", "metadata.")
         request = Request("", (group, text(document, "kind")), "CREATE", namespace, "", "", document, {})
         if search := gate_search(request):
-            gates[search.start] = referred(document, namespace)
-            while search.pending:
-                gate = search.next()
-                search.add(gate, gates.get(gate, ()))
-            refuse_cycle(search)
+            gates[search.start] = search.targets[search.start]
+            for gate in search.unread():
+                search.targets[gate] = gates.get(gate, GateTargets())
+            cycle_warnings = search.conclude()
     except InvalidInput as error:
         return Verdict(refusal=error.message)
     mutated = mutate(request, defaults)
-    validated = validate(request, defaults)
+    validated = validate(request, defaults).with_new_warnings(cycle_warnings)
     return Verdict(mutated.refusal or validated.refusal, (*mutated.warnings, *validated.warnings))
 
 
@@ -84,10 +84,10 @@ def validate(request: Request, defaults: Defaults) -> Verdict:
     if not _is_stored(request):  # a refusal could block a deletion
         return _ALLOWED
     try:
-        if search := gate_search(request):
-            refuse_cycle(search)
         if group == GROUP:
-            return Verdict(warnings=check_object(kind, request.object, request.old))
+            search = gate_search(request)
+            cycle_warnings = search.conclude() if search else ()  # it has read no other Gate, but may name itself
+            return Verdict(warnings=(*check_object(kind, request.object, request.old), *cycle_warnings))
         if request.kind in TEMPLATES:
             return Verdict(warnings=inspect(TEMPLATES[request.kind], request.object, request.old, defaults))
         if is_new_pod(request):
@@ -97,7 +97,7 @@ def validate(request: Request, defaults: Defaults) -> Verdict:
     return _ALLOWED
 
 
-def gate_search(request: Request) -> CycleSearch | None:
+def gate_search(request: Request) -> GateSearch | None:
     """Return a search for dependency cycles if the request gives a Gate a new spec; None for any other request.
 
     A *mirror* is not searched. That is a Gate resource which the controller creates for a gate that exists in Redis
@@ -109,7 +109,7 @@ def gate_search(request: Request) -> CycleSearch | None:
         return None
     if request.old and request.old.get("spec") == request.object.get("spec"):
         return None
-    return search_from(request.object, request.namespace)
+    return GateSearch(request.object, request.namespace)
 
 
 def _is_stored(request: Request) -> bool:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from koncli.local.manifests.standins import Programs
     from konductor_core.values.identity import ObjectRef
     from konductor_webhook.injection.environment import PodJob
+    from konductor_webhook.validation.gate_cycles import GateTargets
 
 RUN_VARIABLE: Final = "KONDUCTOR_RUN_DIRECTORY"
 """The variable that tells the sidecar the path of its shared volume. Where mounts are not allowed, that path
@@ -42,7 +43,7 @@ class Admission:
         self.warnings: dict[str, None] = {}
         """The webhook's warnings in order, each only once, as kubectl prints them."""
         self._refusals = refusals
-        self._gates: dict[ObjectRef, list[ObjectRef]] = {}
+        self._gates: dict[ObjectRef, GateTargets] = {}
 
     def allows(self, document: Mapping[str, Any], where: str) -> bool:
         """Return whether the webhook admits the document; add its refusal otherwise."""

@@ -276,6 +276,14 @@ def test_gates_that_wait_for_each_other_are_refused_as_in_a_cluster(tmp_path: Pa
         read(tmp_path, GATES)
 
 
+def test_gates_that_name_each_other_by_kind_get_a_warning_as_in_a_cluster(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    gates = GATES.replace("type: Gate", "apiVersion: konductor.io/v1, kind: Gate")
+    read(tmp_path, f"{gates}---\n{json.dumps(job('work', 'true'))}")
+    assert "gate/c waits for gate/a, which waits for gate/b, which waits for gate/c" in capsys.readouterr().err
+
+
 def test_warnings_of_admission_are_printed_once_as_kubectl_prints_them(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

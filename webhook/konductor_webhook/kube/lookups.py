@@ -17,10 +17,9 @@ from konductor_core.rules.schedules import (
 from konductor_core.values.kube_objects import KubeJob, KubePod
 from konductor_webhook.injection.environment import NO_JOB, PodJob, job_of
 from konductor_webhook.kube.cluster import ApiError
-from konductor_webhook.validation.objects import referred, refuse_cycle
+from konductor_webhook.validation.gate_cycles import GateSearch, GateTargets, targets_of
 
 if TYPE_CHECKING:
-    from konductor_core.conditions.cycles import CycleSearch
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
     from konductor_webhook.kube.cluster import Cluster
@@ -111,20 +110,19 @@ class GateLookup:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
 
-    async def check(self, search: CycleSearch) -> None:
-        """Finish a search. Raises `InvalidInput` for a cycle; failed lookups are only logged."""
+    async def check(self, search: GateSearch) -> tuple[str, ...]:
+        """Finish a search, and return its warnings. Raises `InvalidInput` to refuse; failed lookups are only logged."""
         try:
             async with asyncio.timeout(SEARCH_TIMEOUT):
-                while search.pending:
-                    gate = search.next()
-                    search.add(gate, await self._targets(gate))
+                for gate in search.unread():
+                    search.targets[gate] = await self._targets(gate)
         except TimeoutError:
             log.warning("a gate was not checked for dependency cycles: no answer within %g s", SEARCH_TIMEOUT)
         except ApiError as error:
             log.warning("a gate was not checked for dependency cycles: %s", error)
-        refuse_cycle(search)
+        return search.conclude()
 
-    async def _targets(self, gate: ObjectRef) -> list[ObjectRef]:
+    async def _targets(self, gate: ObjectRef) -> GateTargets:
         """Return the Gates that a Gate waits for; none if it does not exist."""
         document = await self._cluster.object(gate)
-        return [] if document is None else referred(document, gate.namespace)
+        return GateTargets() if document is None else targets_of(document, gate.namespace)

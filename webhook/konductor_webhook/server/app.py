@@ -235,10 +235,10 @@ class Server:
         if search is None:
             return verdict
         try:
-            await self.gates.check(search)
+            cycle_warnings = await self.gates.check(search)
         except InvalidInput as error:
             return Verdict(refusal=error.message)
-        return verdict
+        return verdict.with_new_warnings(cycle_warnings)
 
     async def _with_references(self, objects: ObjectLookup, request: Request, verdict: Verdict) -> Verdict:
         """Return the verdict on a new or changed template, with the checks of the objects that it names.

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.conditions.cycles import CycleSearch
+from konductor_core.conditions.cycles import CYCLE_ADVICE, CycleSearch
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.models import SPECS, BarrierSpec, GateSpec, SemaphoreSpec
 from konductor_core.models.base import fields_of, json_name, shape_of
@@ -86,13 +86,13 @@ def check_deletion(kind: str, old: Json) -> tuple[str, ...]:
 
 
 def search_from(document: Json, namespace: str) -> CycleSearch:
-    """Return a search for dependency cycles that starts at a gate."""
+    """Return a search for dependency cycles that starts at a gate, along conditions with `type: Gate`."""
     name = mapping(document, "metadata").get("name")
     return CycleSearch(ObjectRef(Kind.GATE, namespace, str(name or "")), referred(document, namespace))
 
 
 def referred(document: Json, namespace: str) -> list[ObjectRef]:
-    """Return the gates that a gate of this namespace waits for. Malformed conditions are skipped."""
+    """Return the gates that a gate of this namespace names with `type: Gate`. Malformed conditions are skipped."""
     conditions = mapping(document, "spec").get("conditions")
     return [
         ObjectRef(Kind.GATE, str(condition.get("namespace") or namespace), str(condition.get("name")))
@@ -104,7 +104,7 @@ def referred(document: Json, namespace: str) -> list[ObjectRef]:
 def refuse_cycle(search: CycleSearch) -> None:
     """Raise `InvalidInput` if the search has found a dependency cycle."""
     if search.cycle:
-        raise InvalidInput(f"{search.describe()}: none of them could open; take out one of these conditions")
+        raise InvalidInput(f"{search.describe()}: {CYCLE_ADVICE}")
 
 
 def _old_spec(kind: str, old: Json) -> Spec | None:
