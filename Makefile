@@ -17,7 +17,7 @@ HISTORIES_SEED := $(shell date +%s)
 MUTANTS ?= *
 MUTANTS_SAMPLE ?= 400
 MUTANTS_SEED := $(shell date +%s)
-.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter test-histories faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
+.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter test-histories test-sweep faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -119,6 +119,9 @@ test-jitter: $(VENV)/.all ## run the tests of controller and webhook with random
 test-histories: $(VENV)/.test ## play new random histories against the model of wait-for; HISTORIES=5000, and HISTORIES_SEED repeats a run
 	@echo "to repeat this run: make test-histories HISTORIES=$(HISTORIES) HISTORIES_SEED=$(HISTORIES_SEED)"
 	KONDUCTOR_HISTORIES=$(HISTORIES) $(BIN)/python -m pytest --hypothesis-seed=$(HISTORIES_SEED) tests/controller/rules/waiting/histories $(PYTEST_ARGS)
+
+test-sweep: $(VENV)/.test ## let each call of the controller to the API or to Redis meet each fault, in virtual time
+	KONDUCTOR_SWEEP=all $(PYTEST) tests/controller/rules/fault_sweep $(PYTEST_ARGS)
 
 faults: $(VENV)/.all ## run the fault suite, RUNS times with a seed each; KONDUCTOR_FAULT_SEED repeats one
 	@for run in $$(seq $(RUNS)); do \

@@ -73,6 +73,11 @@ class Replica:
 
 @pytest.fixture(autouse=True)
 def _without_sockets(world, monkeypatch):
+    connect_to(world, monkeypatch)
+
+
+def connect_to(world, monkeypatch):
+    """Give the replicas that are created from now on the cache, the API and the Redis of a world."""
     monkeypatch.setattr(wiring, "ClusterCache", lambda: world.cache)
     monkeypatch.setattr(wiring, "RedisStore", lambda _: world.store)
     monkeypatch.setattr(wiring, "connect", lambda *_: world.api)

@@ -1,6 +1,6 @@
 """One call fails in the middle of a step that pods do not show. The retry does the rest.
 
-The sweep in `faults/` covers the steps on which pods depend.
+`fault_sweep/` covers the steps on which pods depend.
 """
 
 from unittest.mock import AsyncMock, Mock
