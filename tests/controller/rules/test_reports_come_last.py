@@ -1,4 +1,7 @@
-"""An Event or a status is only a report: whatever becomes of it, a pod that must stop is stopped."""
+"""An Event or a status is only a report: whatever becomes of it, a pod that must stop is stopped.
+
+A refused deletion is retried with backoff, and delays no other.
+"""
 
 import asyncio
 from unittest.mock import AsyncMock
@@ -17,6 +20,7 @@ __all__ = ["_without_sockets"]
 
 pytestmark = pytest.mark.skipping_loop
 
+NO_IMAGE = containers(app={"waiting": {"reason": "ImagePullBackOff"}})
 REFUSALS = [Forbidden("exceeded quota", 403), Invalid("denied by a policy", 422), ApiUnavailable("too many", 429)]
 
 
@@ -115,9 +119,40 @@ async def test_a_refused_deletion_is_retried_with_backoff_until_it_works(world):
 async def test_start_timeout_does_not_wait_for_the_report_on_refused_workloads(world):
     replica = await leading(world, S, permits=1)
     replica.controller.obstacles._workloads.check = AsyncMock(side_effect=REFUSALS[0])
-    no_image = containers(app={"waiting": {"reason": "ImagePullBackOff"}})
-    world.add_pod("p", no_image, acquire_semaphore="s", start_timeout="10s")
+    world.add_pod("p", NO_IMAGE, acquire_semaphore="s", start_timeout="10s")
     world.hold(S, "p")
     world.queue(S, "rival")
     await world.wait(20)
     assert world.deleted() == ["uid-p"]
+
+
+async def test_a_busy_semaphore_does_not_hasten_the_refused_deletion_of_an_overdue_holder(world):
+    replica = await leading(world, S, permits=5, maxHold="5s")
+    world.api.refusals["delete Pod"] = Forbidden("a policy protects this pod", 403)
+    world.add_pod("p", containers(), acquire_semaphore="s")
+    world.hold(S, "p")
+    for _ in range(120):
+        await replica.notice(S)
+    assert 0 < world.api.calls.count("delete Pod") < 12
+    world.api.refusals.clear()
+    await world.wait(30)
+    assert world.deleted() == ["uid-p"]
+
+
+async def test_the_refused_deletion_of_one_stuck_pod_does_not_protect_another(world, monkeypatch):
+    await leading(world, S, permits=2)
+    delete = world.api.delete
+
+    async def refuse_first(key, *arguments, **options):
+        if key.name == "protected":
+            raise Forbidden("a policy protects this pod", 403)
+        return await delete(key, *arguments, **options)
+
+    monkeypatch.setattr(world.api, "delete", refuse_first)
+    for name in ("protected", "p"):
+        world.add_pod(name, NO_IMAGE, acquire_semaphore="s", start_timeout="10s")
+        world.hold(S, name)
+    world.queue(S, "rival")
+    await world.wait(20)
+    assert world.deleted() == ["uid-p"]
+    assert len(world.retries()) == 1

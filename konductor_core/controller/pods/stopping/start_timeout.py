@@ -172,6 +172,7 @@ class StuckPodChecker:
         await self._record_unstarted(namespace)
         statuses: dict[ObjectRef, PermitStatus | None] = {}
         obstacles = []
+        refusal: ApiError | None = None
         stuck_pods = [start.pod for start in self._stuck.get(namespace, {}).values() if start.pod.containers.stuck]
         for pod in stuck_pods:
             held_objects = await self._held_by(pod, statuses)
@@ -180,7 +181,14 @@ class StuckPodChecker:
             if not pod.containers.runs_again:
                 holds_nothing = not held_objects
                 obstacles.append((holds_nothing, Obstacle(pod.key.name, pod.containers.reason)))
-            await self._enforce_timeout(pod, held_objects)
+            try:
+                await self._enforce_timeout(pod, held_objects)
+            except ApiError as error:
+                if not error.is_refusal:
+                    raise
+                refusal = error  # a policy may protect only this pod, so go on with the others
+        if refusal:
+            raise refusal  # the caller retries with backoff
         return [obstacle for _, obstacle in sorted(obstacles)]
 
     async def _record_unstarted(self, namespace: str) -> None:

@@ -71,9 +71,11 @@ class StopRequestHandler:
             for member in lease.users:
                 pod_ref = ObjectRef("Pod", lease.namespace or ref.namespace, member.pod)
                 if member.pod and member.uid:
+                    # A pod with a request is queued already. To add it for each snapshot would undo its backoff.
+                    if pod_ref not in self._stop_requests:
+                        self._queue.add(pod_ref)
                     # Make a new dict, so that `_handle_pod` can see whether a request has come while it worked.
                     self._stop_requests[pod_ref] = self._stop_requests.get(pod_ref, {}) | {ref: status}
-                    self._queue.add(pod_ref)
 
     async def _handle_pod(self, ref: ObjectRef) -> float | None:
         """Stop one pod; return the seconds until it must have ended, or None."""
@@ -88,6 +90,8 @@ class StopRequestHandler:
         # Keep a request that has come during the awaits above.
         if self._stop_requests.get(ref) is statuses:
             del self._stop_requests[ref]
+        elif ref in self._stop_requests:
+            self._queue.add(ref)
         if delay is None:
             self._expiries.pop(ref, None)
             self._queue.forget(ref)
