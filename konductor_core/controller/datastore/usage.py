@@ -59,7 +59,8 @@ _CLEAR_SCRIPT: Final = """
 local found = redis.call('SCAN', ARGV[1], 'MATCH', ARGV[2], 'COUNT', ARGV[3])
 for _, key in ipairs(found[2]) do
   local object = ARGV[4] == 'keep' and string.match(key, '^konductor:{[^}]+}:%a+:[^:/]+')
-  if not (object and redis.call('TYPE', object).ok == 'hash' and redis.call('HGET', object, 'former')) then
+  local has_leases = object and redis.call('TYPE', object).ok == 'hash' and redis.call('HGET', object, 'former')
+  if not has_leases and not (ARGV[4] == 'keep' and key == ARGV[5]) then
     redis.call('UNLINK', key)
   end
 end
@@ -158,6 +159,7 @@ class UsageReader:
 
         When a custom resource is deleted, its leases stay for a minute, so that a new one of the same name can take
         them over. `keep_leases` spares those. The script knows such an object by the field `former` in its hash.
+        It also spares the note that the namespace had guests, which tells a repeated clean-up to keep those leases.
         """
         for server, load in (await self.loads()).items():
             if not load.is_master:
@@ -165,7 +167,7 @@ class UsageReader:
             cursor = ""
             while cursor != "0":
                 words = (cursor or "0", keys.everything(namespace), str(KEYS_AT_ONCE), "keep" if keep_leases else "")
-                cursor = await self._run(server, "EVAL", _CLEAR_SCRIPT, "0", *words)
+                cursor = await self._run(server, "EVAL", _CLEAR_SCRIPT, "0", *words, keys.guests(namespace))
 
     async def _run(self, server: str, *words: str) -> Any:  # noqa: ANN401 - any reply
         try:

@@ -6,6 +6,7 @@ import redis
 from konductor_core import Konductor, NotShared, WouldBlock
 from konductor_core.controller.datastore.redis_users import RedisUserManager
 from konductor_core.controller.datastore.store import RedisStore
+from konductor_core.controller.datastore.usage import UsageReader
 from konductor_core.flows.maintenance import guests
 from konductor_core.storage import acl
 from konductor_core.storage.keys import ObjectKeys
@@ -225,6 +226,14 @@ async def test_a_shared_namespace_that_is_made_anew_keeps_the_leases_of_its_gues
             with pytest.raises(WouldBlock):
                 semaphore.acquire(holder="@etl/other", timeout=0)
             assert semaphore.renew("@etl/p").token == token
+
+
+@pytest.mark.parametrize("keep_leases", [False, True])
+async def test_a_clean_up_that_keeps_the_leases_of_guests_lets_its_repetition_keep_them_too(guarded, keep_leases):
+    async with Stage(guarded.url) as stage, stage.controller() as controller:
+        await controller.store.run(guests.note_guests("gone", {"etl"}))
+        await UsageReader(controller.redis_users).clear("gone", keep_leases=keep_leases)
+        assert await controller.store.run(guests.is_shared("gone")) == keep_leases
 
 
 async def test_a_new_password_keeps_the_access(guarded):
