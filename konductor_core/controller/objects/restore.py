@@ -130,10 +130,10 @@ class NamespaceRestorer:
             if restored := self._restored.pop(namespace, None):
                 log.warning("%s: Redis had lost this namespace; restored %d of its objects", namespace, len(restored))
                 self._on_restored(namespace)
-            for resource in resources:
-                self._add(resource.key)
-            # No step may follow this one: if its reply is lost, the marker prevents another attempt.
+            # If this reply is lost, the marker prevents another attempt. So all that a restore needs comes before it.
             await self._store.run(namespace_markers.mark(self._store.system, namespace))
+        for resource in resources:
+            self._add(resource.key)
 
     async def _restore_object(self, resource: Resource) -> None:
         """Restore one object, unless it exists, its spec is invalid, or its status has no state."""

@@ -319,24 +319,25 @@ class ConnectionSecretManager:
         self._logins.pop(namespace, None)
         is_system = namespace == self._store.system  # a reinstall keeps the records and the election
         if self._uids[namespace] != UNRECORDED and not is_system:
-            # Damaged data must not keep a new namespace of this name from getting its user.
-            async with self._error_reporter.contained(namespace, "cannot delete the data of the former namespace"):
-                await self._delete_objects(namespace, keep_leases=was_shared)
+            # Damaged data must keep neither the other keys in Redis, nor a new namespace of this name from its user.
+            async with self._error_reporter.contained(namespace, "cannot list the objects of the former namespace"):
+                for key in await self._store.objects(namespace):
+                    await self._delete_object(key)
+            with suppress(NoRights):
+                await self._clear(namespace, keep_leases=was_shared)
 
         # Forget the namespace only now. Its recorded uid is what makes this replica, or the next, try again.
         await self._store.run(namespace_markers.note_user(self._store.system, namespace, ""))  # no uid: no entry
         del self._uids[namespace]
         await self._policy.admit(self._uids)
 
-    async def _delete_objects(self, namespace: str, *, keep_leases: bool) -> None:
-        """Delete the objects of a namespace, and then its other keys."""
-        for key in await self._store.objects(namespace):
+    async def _delete_object(self, key: ObjectRef) -> None:
+        """Delete an object of a deleted namespace, unless its data is damaged."""
+        async with self._error_reporter.contained(key.namespace, "cannot delete an object of the former namespace"):
             # A deletion must name the object's owner, which is stored with its epoch (its present life).
             epoch = await self._store.run(object_metadata.epoch_of(keys_of(key)))
             with suppress(Owned):  # a resource of the new namespace has taken the object over
                 await self._store.delete(key, epoch.owner if epoch else "")
-        with suppress(NoRights):
-            await self._clear(namespace, keep_leases=keep_leases)
 
     async def _repair(self, namespace: str, uid: str) -> None:
         """Create a namespace's user and Secret, or restore their content."""

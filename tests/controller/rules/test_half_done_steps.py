@@ -7,11 +7,13 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.tenants.tenancy import USERS_INTERVAL
-from konductor_core.errors import Unavailable, Unreadable
+from konductor_core.errors import Unavailable
 from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.kube_client import ApiUnavailable
 from tests.controller.rules.replica import Replica, _without_sockets
+from tests.controller.rules.world import ref
 
 __all__ = ["_without_sockets"]
 
@@ -70,13 +72,32 @@ async def test_a_deleted_namespace_stays_recorded_for_the_next_leader_until_its_
     assert recorded(world) == {"gone": "uid-gone"}
 
 
-async def test_damaged_data_of_a_deleted_namespace_does_not_hold_up_a_new_one_of_its_name(world):
+async def test_damaged_data_of_a_deleted_namespace_holds_up_neither_its_clean_up_nor_a_new_one_of_its_name(world):
     secrets = after_deletion(world)
     world.add_namespace("gone")
-    secrets._clear.side_effect = Unreadable("a key has the wrong type")
+    world.handle("gone:mutex/sound").define()
+    world.redis.set(keys_of(ref("gone:mutex/m")).meta, "not a hash")
     await clean_up(world, secrets)
     secrets._repair.assert_any_await("gone", "")
     assert secrets._clear.await_count == 1
+    assert [name for _, name in world.k.in_namespace("gone").objects()] == ["m"]
+
+
+async def test_a_marker_that_cannot_be_written_is_retried_with_backoff(world):
+    await Replica(world).lead()
+    world.redis.delete(*world.redis.keys("konductor:{etl}:*"))
+    attempts = []
+
+    def refuse_marker(flow):
+        if flow.__name__ == "mark":
+            attempts.append(world.now)
+            raise Unavailable("Redis is full")
+
+    world.store.before_flow = refuse_marker
+    for number in range(10):
+        world.add_resource(f"mutex/m{number}", {})
+    await world.wait(120)
+    assert 0 < len(attempts) < 200
 
 
 async def test_the_user_of_a_deleted_namespace_on_a_returned_server_is_found_although_one_call_fails(world):
