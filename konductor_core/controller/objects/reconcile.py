@@ -213,7 +213,7 @@ class Reconciler:
             await self._write_status(resource, None, None, problem)
             return None
 
-        # The history may stop a pod, so it comes before the calls of the API, which may hang or be refused.
+        # The history may stop a pod, so it comes before the status, which the API may refuse.
         try:
             page = await self._history.read(resource)
         except Unreadable:

@@ -181,6 +181,10 @@ class _EventCursor:
     token_bucket: TokenBucket
     oldest_ms: int = 0
     """History from before this time is not reported: it is too old, or of an earlier object of the same name."""
+    unfinished_count: int | None = None
+    """The number of history events in a page whose report was interrupted. The retry must not take more: its Event
+    would have the name of one that may exist already, and the API would refuse it with the further events.
+    """
 
     def reportable(self, page: HistoryPage) -> list[Event]:
         """Return the recent events of a page whose type is worth an Event."""
@@ -239,6 +243,9 @@ class EventWriter(_Writer):
         if cursor.token_bucket.left < 1:
             return REFILL
         page = await read_page(self._store, ref, cursor.reported)
+        has_more = page.is_full or cursor.unfinished_count is not None
+        page = page._replace(events=page.events[: cursor.unfinished_count])
+        cursor.unfinished_count = len(page.events)
         reportable = sorted(cursor.reportable(page), key=_event_type)
         for _, group in groupby(reportable, key=_event_type):
             for batch in _batches(list(group)):
@@ -248,7 +255,8 @@ class EventWriter(_Writer):
                 if not await self._write_event(cursor, batch):
                     return None
         cursor.reported = page.last_id
-        return 0.0 if page.is_full else None
+        cursor.unfinished_count = None
+        return 0.0 if has_more else None
 
     async def _write_event(self, cursor: _EventCursor, events: Sequence[Event]) -> bool:
         """Write one Event for history events of the same type. Return False if the namespace takes no Events."""

@@ -81,6 +81,28 @@ async def test_refused_events_are_written_after_the_next_change(world):
     assert reported_releases(world) == 2
 
 
+async def test_history_that_comes_before_the_retry_of_a_counted_event_gets_an_event_of_its_own(world, monkeypatch):
+    replica, lock = await with_holder(world)
+    create = world.api.create
+
+    def force_release(numbers):
+        for number in numbers:
+            world.hold(lock, f"other-{number}", pod="", uid="")
+            world.handle(lock).force_release(f"other-{number}")
+
+    async def lose_reply(*arguments):
+        monkeypatch.setattr(world.api, "create", create)
+        await create(*arguments)
+        force_release(range(5, 8))
+        raise ApiUnavailable("no reply")
+
+    monkeypatch.setattr(world.api, "create", lose_reply)
+    force_release(range(5))
+    await replica.hear()
+    await world.wait(SOON)
+    assert reported_releases(world) == 8
+
+
 async def test_a_lost_lease_waits_only_briefly_for_its_own_event_if_all_events_hang(world, monkeypatch):
     replica, lock = await with_holder(world)
 
