@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["WorkQueue", "object_queue"]
+__all__ = ["MAX_RETRY_SECONDS", "WorkQueue", "object_queue"]
 
 log = logging.getLogger(__name__)
 

@@ -163,18 +163,19 @@ async def test_a_busy_semaphore_does_not_hasten_the_refused_deletion_of_an_overd
 
 async def test_the_refused_deletion_of_one_stuck_pod_does_not_protect_another(world, monkeypatch):
     await leading(world, S, permits=2)
-    delete = world.api.delete
+    delete, refused = world.api.delete, []
 
     async def refuse_first(key, *arguments, **options):
         if key.name == "protected":
+            refused.append(key.name)
             raise Forbidden("a policy protects this pod", 403)
         return await delete(key, *arguments, **options)
 
     monkeypatch.setattr(world.api, "delete", refuse_first)
-    for name in ("protected", "p"):
-        world.add_pod(name, NO_IMAGE, acquire_semaphore="s", start_timeout="10s")
+    for name, timeout in (("protected", "10s"), ("p", "45s")):
+        world.add_pod(name, NO_IMAGE, acquire_semaphore="s", start_timeout=timeout)
         world.hold(S, name)
-    world.queue(S, "rival")
-    await world.wait(20)
-    assert world.deleted() == ["uid-p"]
-    assert len(world.retries()) == 1
+    for _ in range(5):
+        world.queue(S, "rival", pod="", uid="")
+        await world.wait(10)
+    assert (world.deleted(), refused) == (["uid-p"], ["protected"] * 2)

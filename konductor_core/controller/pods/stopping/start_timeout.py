@@ -21,7 +21,7 @@ from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.observability.events import EventRecorder
 from konductor_core.controller.pods.stopping.stopping import delete_unchanged_pod, stop_pod
 from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
-from konductor_core.controller.work_queue import object_queue
+from konductor_core.controller.work_queue import MAX_RETRY_SECONDS, object_queue
 from konductor_core.errors import InvalidInput
 from konductor_core.flows import holds
 from konductor_core.flows.reading.obstacles import Obstacle
@@ -144,6 +144,8 @@ class StuckPodChecker:
         """By namespace, the pods of `hold-until` locks that were deleted before their app ran. Each stays here until
         Redis has recorded that, because a hold that has had only such pods gives way to others.
         """
+        self._retry_at: dict[str, float] = {}
+        """By UID, when the deletion of each pod may be tried again after a refusal. By the clock of the event loop."""
         cache.pods.event_handlers.append(self._pod_changed)
 
     def _pod_changed(self, pod_ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
@@ -172,7 +174,6 @@ class StuckPodChecker:
         await self._record_unstarted(namespace)
         statuses: dict[ObjectRef, PermitStatus | None] = {}
         obstacles = []
-        refusal: ApiError | None = None
         stuck_pods = [start.pod for start in self._stuck.get(namespace, {}).values() if start.pod.containers.stuck]
         for pod in stuck_pods:
             held_objects = await self._held_by(pod, statuses)
@@ -181,14 +182,7 @@ class StuckPodChecker:
             if not pod.containers.runs_again:
                 holds_nothing = not held_objects
                 obstacles.append((holds_nothing, Obstacle(pod.key.name, pod.containers.reason)))
-            try:
-                await self._enforce_timeout(pod, held_objects)
-            except ApiError as error:
-                if not error.is_refusal:
-                    raise
-                refusal = error  # a policy may protect only this pod, so go on with the others
-        if refusal:
-            raise refusal  # the caller retries with backoff
+            await self._enforce_timeout(pod, held_objects)
         return [obstacle for _, obstacle in sorted(obstacles)]
 
     async def _record_unstarted(self, namespace: str) -> None:
@@ -226,7 +220,20 @@ class StuckPodChecker:
             # pod would keep the lock each time.
             pods_to_delete = [start.pod for start in starts.values() if decisions.goes_with(pod, start.pod)]
             for pod_to_delete in pods_to_delete:
-                await self._delete_stuck_pod(pod_to_delete, message)
+                await self._delete_unless_refused(pod_to_delete, message)
+
+    async def _delete_unless_refused(self, pod: Pod, message: str) -> None:
+        """Delete a stuck pod. A policy may protect only this pod, so a refusal delays only its own next attempt."""
+        self._retry_at = {uid: moment for uid, moment in self._retry_at.items() if moment > _now()}
+        if pod.uid in self._retry_at:
+            return
+        try:
+            await self._delete_stuck_pod(pod, message)
+        except ApiError as error:
+            if not error.is_refusal:
+                raise
+            log.warning("%s: %s; retrying in %g s", pod.key, error, MAX_RETRY_SECONDS)
+            self._retry_at[pod.uid] = _now() + MAX_RETRY_SECONDS
 
     async def _delete_stuck_pod(self, pod: Pod, message: str) -> None:
         if not pod.lease_use.awaits_readiness:
