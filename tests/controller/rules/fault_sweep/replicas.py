@@ -199,7 +199,7 @@ class Replicas:
         """Begin what follows from the fault, and keep the chosen call waiting for as long as that takes."""
         if self._fault is Fault.OUTAGE:
             self._down_until[server] = self._world.now + OUTAGE_SECONDS
-            self._recovery = asyncio.create_task(self._recover_from_outage(server))
+            self._recovery = asyncio.create_task(self._announce_outage(server))
             await self._hang(server)
         elif self._fault.ends_leadership:
             self._first.step_down()
@@ -209,9 +209,12 @@ class Replicas:
             self._recovery = asyncio.create_task(self._elect())
             await asyncio.sleep(1)
 
-    async def _recover_from_outage(self, server):
-        await asyncio.sleep(OUTAGE_SECONDS)
+    async def _announce_outage(self, server):
+        """Let the leader know of an outage of Redis while it lasts. It goes on leading: `RE_ELECTION` has the rest."""
         if server == "redis":
+            self._first.redis_check.outage = "Redis did not answer"
+            await asyncio.sleep(OUTAGE_SECONDS)
+            self._first.redis_check.outage = ""
             self._deliver(None)  # the subscription is back
 
     async def _elect(self):
@@ -247,6 +250,7 @@ class _Process:
         connect_to(view, monkeypatch)
         self._controller = Replica(view).controller
         self._controller.leader.leads = False
+        self.redis_check = self._controller.redis_check
         for name, namespace in world.cache.namespaces.items.items():
             self.cache.namespaces.put(name, namespace)
         for key, body in world.api.objects.items():

@@ -91,7 +91,7 @@ def sweep(story, caplog, fault, choose, *, is_keyed):
 
 def cases():
     """Return each story, with and without keys, with all faults; for the sample, with the faults in turn."""
-    variants = list(itertools.product(stories.STORIES, [False, True]))
+    variants = [(story, is_keyed) for is_keyed in (False, True) for story in stories.STORIES]
     pairs = itertools.product(variants, Fault) if IS_COMPLETE else zip(variants, itertools.cycle(Fault))
     return [
         pytest.param(story, is_keyed, fault, id=f"{story.__name__}-{'keyed' if is_keyed else 'plain'}-{fault.name}")
