@@ -27,6 +27,8 @@ __all__ = ["Forward", "KubectlError", "output_of"]
 _SHELL: Final = '"$@" </dev/null & exec >/dev/null 2>&1; read -r _; trap : TERM; kill 0; wait'
 """Starts kubectl in the background, waits until its own input closes, and then sends TERM to its process group."""
 _READY: Final = re.compile(r"^Forwarding from 127\.0\.0\.1:([0-9]+) ", re.MULTILINE)
+_LACKS_INTERACTIVE: Final = "unknown flag: --interactive"
+"""The error with which a kubectl before 1.29 refuses the defaults of `delete`."""
 SHOW_AFTER_SECONDS: Final = 1.0
 """How long kubectl must run on after a message before that is shown: a login program may wait for the user."""
 MIN_AGE_SECONDS: Final = 5.0
@@ -51,7 +53,16 @@ def output_of(command: Sequence[str], env: Mapping[str, str], *, is_quiet: bool 
     shown while kubectl runs.
     """
     program, *arguments = command
-    command = [program, *with_built_in_defaults(arguments)]
+    try:
+        return _run([program, *with_built_in_defaults(arguments)], env, is_quiet=is_quiet)
+    except KubectlError as error:
+        if _LACKS_INTERACTIVE not in error.messages:
+            raise
+    # This kubectl has done nothing, because it could not parse its arguments. It is too old to have preferences.
+    return _run(command, env, is_quiet=is_quiet)
+
+
+def _run(command: Sequence[str], env: Mapping[str, str], *, is_quiet: bool) -> str:
     try:
         process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=env)  # noqa: S603 - no shell
     except OSError as error:

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from koncli.cluster.connection import Cluster
+from koncli.cluster.kubectl import KubectlError, output_of
 from koncli.cluster.kuberc import BUILT_IN_DEFAULTS, with_built_in_defaults
 from koncli.rerun.api import KubernetesApi
 from tests.support import needs
@@ -40,6 +41,24 @@ def test_they_are_the_defaults_that_kubectls_help_names(command, tmp_path):
     text = subprocess.check_output(arguments, env={"HOME": str(tmp_path)}, text=True)
     documented = {option.replace("'", "") for option in re.findall(r"(--[a-z-]+=\S*):\n", text)}
     assert set(BUILT_IN_DEFAULTS[command]) <= documented
+
+
+@pytest.mark.server
+def test_a_kubectl_from_before_an_option_is_called_without_the_defaults_and_no_other_failure_is_repeated(tmp_path):
+    kubectl, calls = tmp_path / "kubectl", tmp_path / "calls"
+    kubectl.write_text(f"""#!/bin/sh
+echo "$*" >> {calls}
+case "$*" in
+  *--interactive*) echo 'error: unknown flag: --interactive' >&2; exit 1 ;;
+  get*) echo 'error: unknown flag: --misspelt' >&2; exit 1 ;;
+esac
+echo "$*"
+""")
+    kubectl.chmod(0o755)
+    assert output_of([str(kubectl), "delete", "pod", "p"], {}) == "delete pod p\n"
+    with pytest.raises(KubectlError, match="misspelt"):
+        output_of([str(kubectl), "get", "--misspelt"], {})
+    assert len(calls.read_text().splitlines()) == 3
 
 
 class Api(BaseHTTPRequestHandler):
