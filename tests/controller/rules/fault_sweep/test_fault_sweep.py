@@ -111,7 +111,7 @@ def test_all_pods_end_as_they_do_without_the_fault(story, is_keyed, fault, caplo
     "story, fault, site",
     [
         (stories.long_queue, Fault.OUTAGE, r"create Event .*parked_requests"),
-        (stories.pods_that_cannot_start, Fault.FAILURE, r"permit_cancel < parked_requests._enforce_start_timeouts"),
+        (stories.pods_that_cannot_start, Fault.FAILURE, r"permit_cancel < parked_requests\S*_start_timeouts"),
         (stories.data_loss, Fault.LOST_REPLY, r"(\w+_import|SET|SADD) < restore"),
     ],
 )
