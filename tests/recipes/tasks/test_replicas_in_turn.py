@@ -304,7 +304,7 @@ def worker_becomes(namespace, version, phase):
 
 
 def test_under_helm_the_old_worker_comes_back_after_a_failed_upgrade(follow, namespace):
-    with follow(PAGE, {"name!=web-v1-4-0": "name!=web-v3"}) as reader:
+    with follow(PAGE) as reader:
         reader.skips("kubectl apply")
         chart = Chart(reader, "Deployment")
         chart.release("v1")
@@ -317,8 +317,11 @@ def test_under_helm_the_old_worker_comes_back_after_a_failed_upgrade(follow, nam
 
         chart.helm("rollback shop 1")
         soon(lambda: not pods(namespace, "release=v2"), "the failed release is gone")
+        reader.runs("kubectl delete service")
+        assert namespace("get", "services", "-o", "name").split() == ["service/web-v1"]
+
         chart.release("v3")
-        assert len(namespace.rows("services")[1:]) == 3
+        assert len(namespace.rows("services")[1:]) == 2
         reader.runs("kubectl delete service")
         assert namespace("get", "services", "-o", "name").split() == ["service/web-v3"]
         worker_becomes(namespace, "v3", "Running")
