@@ -45,8 +45,8 @@ def check_pod(plan: Plan, spec: Json) -> None:
     field = windows_field(spec)
     if field and not only_waits_unscheduled:
         raise InvalidInput(
-            f"{field} asks for Windows, where a pod can only wait before it is scheduled: keep only "
-            f"{Annotation.WAIT_FOR}, or other waits with {Annotation.WAIT_MODE}: schedule"
+            f"{field} asks for Windows, where a pod can only wait before it is scheduled, and cannot take a lock or "
+            f"arrive: keep only {Annotation.WAIT_FOR}, or other waits with {Annotation.WAIT_MODE}: schedule"
         )
     if requested.arrives and requested.arrive_on == "success" and spec.get("restartPolicy", "Always") == "Always":
         annotation = ARRIVES[requested.arrives[0].kind]
