@@ -70,9 +70,8 @@ async def pods_that_must_stop(cluster):
     holder = {"wait_mode": "init", "life": "runs on"}
     cluster.add_pod("lost", acquire_mutex="lost", on_lost="delete-pod", ends=_LOST, **holder)
     cluster.add_pod("long", acquire_mutex="long", ends="deleted MaxHoldExceeded", **holder)
-    cluster.add_pod(
-        "job", owned_by("Job", "job"), acquire_mutex="long", life="runs on", ends="stopped MaxHoldExceeded", **BARE
-    )
+    # This pod acquires by itself. If a fault delayed its start past `maxHold`, it would rightly be deleted instead.
+    cluster.add_pod("job", owned_by("Job", "job"), acquire_mutex="long", ends="stopped MaxHoldExceeded", **holder)
     cluster.add_pod("old", acquire_mutex="new", ends="deleted Superseded", **holder)
     await cluster.until(lambda: cluster.status("mutex/lost").get("holders"))
     cluster.world.handle(f"mutex/lost{cluster.key}").force_release("lost")
