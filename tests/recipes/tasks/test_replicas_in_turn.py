@@ -317,7 +317,7 @@ def test_under_helm_the_old_worker_comes_back_after_a_failed_upgrade(follow, nam
 
         chart.helm("rollback shop 1")
         soon(lambda: not pods(namespace, "release=v2"), "the failed release is gone")
-        reader.runs("kubectl delete service")
+        reader.types(block(f"../tasks/{PAGE}", "kubectl delete service"))
         assert namespace("get", "services", "-o", "name").split() == ["service/web-v1"]
 
         chart.release("v3")
