@@ -84,10 +84,10 @@ class Replicas:
         self._fault = fault
         self._chosen = chosen
         self.calls = []
-        """The leader's calls that could be chosen. A repeated call counts only after a change in the API or Redis."""
+        """The leader's calls that could be chosen. A repeated call counts only after a change in the cluster."""
         self._call_counts = Counter()
         self._last_called_at = {}
-        """When each site has made its first call since the last such change."""
+        """When each site has made its first call since the API has changed, or a client has changed Redis."""
         self._recovery = None
         self.api_changed = asyncio.Event()
         self._processes = []
@@ -183,7 +183,8 @@ class Replicas:
         return answer
 
     def _deliver(self, message):
-        self._last_called_at.clear()
+        if self._caller is None:  # the controller's own changes, such as renewals, make no periodic check new
+            self._last_called_at.clear()
         for process in self._processes:
             process.store.messages.put_nowait(message)
 
