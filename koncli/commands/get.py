@@ -28,7 +28,7 @@ EVERYTHING = ((), ("all",), ("konductor",))
 def get(app: App, objects: tuple[str, ...], selector: str | None, *, keys: bool, all_namespaces: bool) -> None:
     """Show objects of one, several or all kinds; with -o json or yaml as manifests.
 
-    Of a keyed object, the table shows the newest key.
+    Of a keyed object, the table and the manifest's status show the newest key.
     """
     targets = parse_targets(() if objects in EVERYTHING else objects, app.settings.namespace)
     if all_namespaces:

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
     from koncli.output.formats import Output
     from konductor_core.models import Holder, Listener, PermitStatus, Status, Waiter
+    from konductor_core.values.identity import ObjectRef
 
     Fields = list[tuple[str, str]]
     """Labels and values of a status page; empty values are left out."""
@@ -67,10 +68,12 @@ class TableLayout:
             row[name_index] = prefix + row[name_index]
         return out.table([column.header for column in columns], rows)
 
-    def page(self, kind: Kind, status: Status, out: Output) -> str:
-        """Return everything about one object, as text."""
+    def page(self, ref: ObjectRef, status: Status, out: Output) -> str:
+        """Return everything about the object `ref`, as text. For a keyed object, `status` may be that of one key."""
+        _, _, escaped_key = status.ref.target.partition("/")
         pairs = [
-            (str(kind), f"{status.namespace}/{status.ref.target}"),
+            (str(ref.kind), f"{ref.namespace}/{ref.target}"),
+            ("Key", "" if ref.key else escaped_key),
             *self.fields(status),
             *pause_fields(status),
             ("Owner", status.owner),
@@ -240,13 +243,12 @@ def _hold_tables(status: PermitStatus, out: Output) -> list[str]:
 
     A keyed object lists the holds of all its keys, so it needs a column that names the key.
     """
-    lists_all_keys = status.spec.keyed and not status.key
     rows = []
     for hold in status.holds:
         if hold.is_done:
             continue
         cells = {"HOLD": hold.holder}
-        if lists_all_keys:
+        if status.spec.keyed:
             cells["LOCK"] = hold.lock
         # The outcome says what has ended the hold, such as Opened (its barrier) or JobEnded.
         cells["STATE"] = f"{hold.state} ({hold.outcome})" if hold.outcome else hold.state

@@ -67,7 +67,7 @@ def _add_status(group: Group, kind: Kind) -> None:
     @timeout_option("Wait at most this long for an update (exit 3); without it, wait without a limit.")
     @click.pass_obj
     def status(app: App, name: str, *, wait_for_update: bool, timeout: str | None) -> None:
-        """Show one object: its phase, its counts, its holders and waiters."""
+        """Show one object: its phase, its counts, its holders and waiters; of a keyed one, its newest key."""
         from koncli.verbs.objects import show_status
 
         show_status(app, app.target(kind, name), wait_for_update=wait_for_update, timeout=timeout)

@@ -8,13 +8,15 @@ means the object itself, even if `--run` names a default key.
 from __future__ import annotations
 
 import sys
+from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from koncli.arguments.targets import parse_selector
 from koncli.output.failures import for_each
 from koncli.output.views import view_of
 from konductor_core.errors import NotFound, one_line
+from konductor_core.models import PermitStatus, SemaphoreStatus
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -62,7 +64,7 @@ def show(
         _show_keys(app, statuses, all_namespaces=all_namespaces)
     elif statuses or not exit_code:
         app.out.show(
-            lambda: _manifest(statuses[0]) if names_one_object and statuses else _manifest_list(statuses),
+            lambda: _manifest(app, statuses[0]) if names_one_object and statuses else _manifest_list(app, statuses),
             lambda: _tables(
                 app, [_status_of_newest_key(app, status) for status in statuses], all_namespaces=all_namespaces
             ),
@@ -80,6 +82,37 @@ def _status_of_newest_key(app: App, status: Status) -> Status:
     return next(iter(app.handle(status.ref, whole=True).keys(1).statuses), status)
 
 
+def _with_newest_key(app: App, status: Status) -> Status:
+    """Return a keyed object's status with the state and the `key` of its newest key, and any other status as it is.
+
+    A keyed object itself is never held or arrived at, so its own state would always be the initial one.
+    """
+    newest_ref = _status_of_newest_key(app, status).ref
+    if newest_ref == status.ref:
+        return status
+    try:
+        newest = app.handle(newest_ref).status()  # a list of keys lacks most holders, arrivals and waiters
+    except NotFound:  # deleted since it was listed
+        return status
+    own_fields: dict[str, Any] = {
+        name: getattr(status, name) for name in ("labels", "owner", "epoch", "created_ms", "spec")
+    }
+    if isinstance(status, PermitStatus):
+        own_fields["holds"] = status.holds  # only the object lists them, for all its keys
+    if isinstance(status, SemaphoreStatus):
+        # The phase and the available permits follow from the key's own number of permits, which an override may set.
+        own_fields["spec"] = replace(newest.spec, overrides=status.spec.overrides)  # type: ignore[call-arg]
+    return replace(newest, **own_fields)
+
+
+def _flat_fields(app: App, status: Status) -> dict[str, Any]:
+    """Return the JSON of `status`. For a keyed object, that has the object's spec and the state of its newest key."""
+    fields = _with_newest_key(app, status).to_dict()
+    if isinstance(status, SemaphoreStatus):
+        fields["permits"] = status.spec.permits  # a field of the spec; `overrides` has the key's number
+    return fields
+
+
 def _show_keys(app: App, objects: Sequence[Status], *, all_namespaces: bool) -> None:
     """Print the keys of keyed objects, with a last line for those that are not listed."""
     listings = [app.handle(status.ref, whole=True).keys(MAX_KEYS_LISTED) for status in objects if status.spec.keyed]
@@ -95,22 +128,22 @@ def _show_keys(app: App, objects: Sequence[Status], *, all_namespaces: bool) -> 
     )
 
 
-def _manifest(status: Status) -> dict[str, object]:
+def _manifest(app: App, status: Status) -> dict[str, object]:
     """Return an object as a manifest: apiVersion, kind, metadata, spec and status."""
     from konductor_core.models.manifests import Manifest
 
     spec = status.spec
-    status_fields = status.to_dict()
-    # `to_dict` is flat. Leave out of `status` what the manifest has in its metadata and spec.
+    status_fields = _flat_fields(app, status)
+    # Leave out of `status` what the manifest has in its metadata and spec.
     for field in ("kind", "name", "namespace", "labels", *spec.to_dict()):
         status_fields.pop(field, None)
     manifest = Manifest(status.kind, status.name, status.namespace, status.labels, spec)
     return manifest.to_dict(status_fields)
 
 
-def _manifest_list(statuses: Sequence[Status]) -> dict[str, object]:
+def _manifest_list(app: App, statuses: Sequence[Status]) -> dict[str, object]:
     """Return objects as a Kubernetes List of manifests."""
-    return {"apiVersion": "v1", "kind": "List", "items": [_manifest(status) for status in statuses]}
+    return {"apiVersion": "v1", "kind": "List", "items": [_manifest(app, status) for status in statuses]}
 
 
 def _tables(app: App, statuses: Sequence[Status], *, all_namespaces: bool = False) -> str:
@@ -135,12 +168,12 @@ def show_status(app: App, ref: ObjectRef, *, wait_for_update: bool, timeout: str
         status = next_status(app, ref, timeout)
     else:
         status = app.handle(ref).status()
-    app.out.show(status.to_dict, lambda: _page(app, status), [ref.id])
+    app.out.show(lambda: _flat_fields(app, status), lambda: _page(app, status), [ref.id])
 
 
 def _page(app: App, status: Status) -> str:
     """Return the text of `status` for one object. For a keyed object, add its keys and their urgent failures."""
-    page = view_of(status.kind).page(status.kind, status, app.out)
+    page = view_of(status.kind).page(status.ref, _with_newest_key(app, status), app.out)
     if status.key or not status.spec.keyed:
         return page
     from konductor_core.explain.live.statuses import failures

@@ -28,7 +28,7 @@ def pipeline_page(status):
 
 
 VIEWS = {
-    "status": lambda status: view_of(status.kind).page(status.kind, status, Output()),
+    "status": lambda status: view_of(status.kind).page(status.ref, status, Output()),
     "list": lambda status: view_of(status.kind).table([status], Output()),
     "top": top,
     "overview": lambda status: overview.view(state(status), {})["rows"],
