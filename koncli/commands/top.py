@@ -50,6 +50,7 @@ def _print_once(app: App) -> None:
     """Read the namespace once, and print the screen's tables in full, or their data as JSON or YAML."""
     import time
 
+    from koncli.output.key_lists import tell_cuts
     from koncli.screen.board import Board
     from koncli.screen.layout import page, plain
     from koncli.screen.sections import head, sections
@@ -64,6 +65,7 @@ def _print_once(app: App) -> None:
         lambda: plain(page(head(frame, now), sections(frame, now), PLAIN_WIDTH, height=None)),
         [seen.status.ref.id for seen in frame.objects],
     )
+    tell_cuts(app.out, frame.key_lists)
 
 
 def _document(frame: Frame) -> Document:

@@ -9,8 +9,7 @@ from __future__ import annotations
 import heapq
 import threading
 import time
-from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from koncli.cluster.awaited_pods import PodReader
@@ -18,13 +17,14 @@ from koncli.flags import Flags
 from koncli.live_snapshot import LiveSnapshot
 from koncli.output.commands import with_options
 from koncli.output.events import ObjectEvent
-from konductor_core.errors import NotFound
 from konductor_core.explain.live.causes import Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
-from konductor_core.values.identity import ObjectRef
+from konductor_core.flows.reading.snapshots import read_keys
+from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from koncli.cluster.connection import Cluster
     from konductor_core.client import Konductor
@@ -33,17 +33,14 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.namespace_snapshots import (
         NamespaceSnapshot,
     )
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.models import Event, Status
-    from konductor_core.values.identity import Kind
 
 MAX_EVENTS: Final = 50
 """How many of the newest events are kept for each object, and shown for all objects together."""
 
-MAX_KEYS: Final = 20
-"""How many keys of one object are shown: those in use, and those used last."""
-
-MAX_WAITERS: Final = 50
-"""How many waiters are listed for each key."""
+LATEST_KEYS: Final = 20
+"""How many of the keys that were used last are shown of one object, besides the keys that a diagnosis reads."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +76,8 @@ class Frame:
     objects."""
     gated: int = 0
     """The number of pods whose `wait-for` is not met."""
+    key_lists: Mapping[ObjectRef, KeysStatus] = field(default_factory=dict)
+    """For each keyed object, the counts of all its keys, and those keys that are among `objects`."""
 
 
 class Board:
@@ -91,6 +90,7 @@ class Board:
         self._client = client
         self._lock = threading.Lock()
         self._seen: dict[tuple[Kind, str], list[Seen]] = {}
+        self._key_lists: dict[ObjectRef, KeysStatus] = {}
         self._events: dict[ObjectRef, list[Event]] = {}
         self._outage = ("", 0.0)
         """The message of the present outage, and when that began."""
@@ -110,15 +110,28 @@ class Board:
         handle = getattr(self._client, kind.key)(name)  # such as `client.mutex(name)`
         if error := self._live.unreadable.get(ref):
             raise error
+        listing = None
         if statuses and statuses[0].spec.keyed:
-            with suppress(NotFound):
-                statuses = handle.keys(MAX_KEYS, waiters=MAX_WAITERS).statuses or statuses
+            listing = self._with_latest_keys(ref, statuses[1:])
+            statuses = listing.statuses or statuses
         events = handle.events(limit=MAX_EVENTS)
         with self._lock:
             self._seen[kind_and_name] = [Seen(status, time.monotonic()) for status in statuses]
+            if listing:
+                self._key_lists[ref] = listing
+            else:
+                self._key_lists.pop(ref, None)
             if events:
                 self._events[ref] = events
                 self._newest = None
+
+    def _with_latest_keys(self, ref: ObjectRef, key_statuses: Sequence[Status]) -> KeysStatus:
+        """Return the list of an object's keys: the busy and failed ones in `key_statuses`, then those used last."""
+        object_keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name)
+        latest = self._client.driver.run(read_keys(object_keys, 0, LATEST_KEYS))
+        known_keys = {status.key for status in key_statuses}
+        further_statuses = [status for status in latest.statuses if status.key not in known_keys]
+        return replace(latest, statuses=(*key_statuses, *further_statuses))
 
     def lost(self, error: Unavailable) -> None:
         """Record that Redis is unreachable. A repeated failure keeps the time of the first."""
@@ -155,6 +168,7 @@ class Board:
                 causes=self._causes,
                 ahead_ms=self._live.ahead_ms,
                 gated=len(snapshot.notes.gated) if snapshot else 0,
+                key_lists=self._key_lists.copy(),
             )
 
     def _newest_events(self) -> tuple[ObjectEvent, ...]:

@@ -18,6 +18,8 @@ from konductor_core.explain.live.causes import without_repeats
 from konductor_core.explain.live.sentences import by_namespace
 from konductor_core.explain.live.statuses import is_superseded
 from konductor_core.explain.past.activities import superseded_events
+from konductor_core.flows.reading.key_lists import unlisted_count
+from konductor_core.flows.reading.namespace_snapshots import KEYS_READ
 from konductor_core.models import PermitStatus, Waiter
 from konductor_core.values.durations import MINUTE, SECOND, about, rfc3339
 
@@ -47,11 +49,22 @@ _FULL_PHASES = frozenset({"Full", "Held", "Locked", "Paused", "ReadLocked", "Run
 
 
 def head(frame: Frame, now: float) -> list[Line]:
-    """Return the header: the namespace, counts, and Redis' time and address. During an outage, add a red line."""
+    """Return the header: the namespace, counts, and Redis' time and address.
+
+    Further lines report an outage, and the objects whose holders and waiters are not all counted.
+    """
     holders = sum(seen.status.holders_total for seen in frame.objects if isinstance(seen.status, PermitStatus))
     # `frame.gated` counts the pods whose `wait-for` is not met.
     waiters = sum(_waiter_count(seen.status) for seen in frame.objects) + frame.gated
-    counts = ", ".join([_count(len(frame.objects), "object"), _count(holders, "holder"), _count(waiters, "waiter")])
+    partly_counted = {
+        ref: listing
+        for ref, listing in sorted(frame.key_lists.items())
+        if listing.busy > KEYS_READ and unlisted_count(listing)
+    }
+    bound = "at least " if partly_counted else ""
+    counts = ", ".join(
+        [_count(_object_count(frame), "object"), bound + _count(holders, "holder"), bound + _count(waiters, "waiter")]
+    )
     newest = max(frame.objects, key=lambda seen: seen.at, default=None)
     clock = "" if newest is None or frame.outage else f"  {_time_of_day(newest.now_ms(now))} UTC"
     lines: list[Line] = [
@@ -60,7 +73,15 @@ def head(frame: Frame, now: float) -> list[Line]:
     if frame.outage:
         duration = about(int((now - frame.outage_at) * 1000) // SECOND * SECOND)
         lines.append((Span(f"NO CONNECTION for {duration}, showing the last known state: {frame.outage}", ALERT),))
+    for ref, listing in partly_counted.items():
+        text = f"{ref.id} has {listing.busy} keys in use; only its {len(listing.statuses)} listed keys are counted"
+        lines.append((Span(text, "yellow"),))
     return lines
+
+
+def _object_count(frame: Frame) -> int:
+    """Return the number of objects, listed or not. Each key counts as an object."""
+    return len(frame.objects) + sum(unlisted_count(listing) for listing in frame.key_lists.values())
 
 
 def _count(number: int, what: str) -> str:
@@ -106,7 +127,7 @@ def _objects(frame: Frame, now: float) -> Section:
             counts = "; ".join(filter(None, (counts, by_namespace(seen.status, NAMESPACES_SHOWN))))
         age = _duration_text(seen.now_ms(now) - seen.status.created_ms)
         rows.append((Span(seen.status.ref.id), Span(phase, PHASE_COLORS.get(phase, "")), Span(counts), Span(age)))
-    return Section(columns, rows, len(rows))
+    return Section(columns, rows, _object_count(frame))
 
 
 def _causes(frame: Frame, now: float) -> Section:

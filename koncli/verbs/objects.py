@@ -14,22 +14,25 @@ from typing import TYPE_CHECKING, Any, Final
 
 from koncli.arguments.targets import parse_selector
 from koncli.output.failures import for_each
+from koncli.output.key_lists import last_line, tell_cuts
 from koncli.output.views import view_of
 from konductor_core.errors import NotFound, one_line
+from konductor_core.flows.reading.key_lists import read_key_list
 from konductor_core.models import PermitStatus, SemaphoreStatus
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from koncli.app import App
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
 
 MAX_KEYS_ON_PAGE: Final = 20
-"""The most keys that the status page of an object shows."""
+"""How many of an object's busiest keys its status page shows, and how many of the keys that were used last."""
 MAX_KEYS_LISTED: Final = 500
-"""The most keys of one object that `--keys` shows."""
+"""How many of an object's busiest keys `--keys` shows, and how many of the keys that were used last."""
 
 
 def show(
@@ -115,17 +118,22 @@ def _flat_fields(app: App, status: Status) -> dict[str, Any]:
 
 def _show_keys(app: App, objects: Sequence[Status], *, all_namespaces: bool) -> None:
     """Print the keys of keyed objects, with a last line for those that are not listed."""
-    listings = [app.handle(status.ref, whole=True).keys(MAX_KEYS_LISTED) for status in objects if status.spec.keyed]
-    statuses = [status for listing in listings for status in listing.statuses]
+    listings = {
+        status.ref.parent: _list_keys(app, status.ref, MAX_KEYS_LISTED) for status in objects if status.spec.keyed
+    }
+    statuses = [status for listing in listings.values() for status in listing.statuses]
     statuses.sort(key=lambda status: -status.created_ms)
-    unlisted_count = sum(listing.total for listing in listings) - len(statuses)
-    last_line = f"\n… and {unlisted_count} more keys" if unlisted_count > 0 else ""
     app.out.show(
         lambda: [status.to_dict() for status in statuses],
-        lambda: _tables(app, statuses, all_namespaces=all_namespaces) + last_line,
+        lambda: _tables(app, statuses, all_namespaces=all_namespaces) + last_line(listings.values()),
         [status.ref.id for status in statuses],
         empty="no keys",
     )
+    tell_cuts(app.out, listings)
+
+
+def _list_keys(app: App, ref: ObjectRef, limit: int) -> KeysStatus:
+    return app.client(ref.namespace, whole=True).driver.run(read_key_list(ref, limit))
 
 
 def _manifest(app: App, status: Status) -> dict[str, object]:
@@ -178,7 +186,7 @@ def _page(app: App, status: Status) -> str:
         return page
     from konductor_core.explain.live.statuses import failures
 
-    keys = app.handle(status.ref, whole=True).keys(MAX_KEYS_ON_PAGE)
+    keys = _list_keys(app, status.ref, MAX_KEYS_ON_PAGE)
     noun = "key" if keys.total == 1 else "keys"
     key_counts = f"{keys.total} {noun}, {keys.busy} in use"
     failure_lines = []
@@ -188,7 +196,7 @@ def _page(app: App, status: Status) -> str:
             failure_lines.append(f"{key_status.ref.id}: {one_line(urgent[0].sentence(key_status.namespace))}")
     sections = [page, key_counts]
     if keys.statuses:
-        sections.append(_tables(app, keys.statuses))
+        sections.append(_tables(app, keys.statuses) + last_line([keys]))
     return "\n\n".join(sections + failure_lines)
 
 

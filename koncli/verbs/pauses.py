@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 MAX_KEYS_READ = 200
-"""The most keys that `resume` reads to find those that stay paused."""
+"""The most keys in use that `resume` reads to find those that stay paused."""
 
 
 def add_pauses(group: Group, kind: Kind, name: str) -> None:
@@ -72,10 +72,14 @@ def add_pauses(group: Group, kind: Kind, name: str) -> None:
 
 def _print_remaining_pauses(app: App, kind: Kind, ref: ObjectRef) -> None:
     """Print the keys and slots of an object that have pauses of their own."""
-    key_statuses = app.handle(ref).keys(MAX_KEYS_READ).statuses
-    paused_keys = [status.ref.target for status in key_statuses if getattr(status, "pause", None)]
+    from konductor_core.flows.reading.key_lists import read_key_list
+
+    listing = app.client(ref.namespace).driver.run(read_key_list(ref, MAX_KEYS_READ))
+    paused_keys = [status.ref.target for status in listing.statuses if getattr(status, "pause", None)]
     if paused_keys:
         message(f"keys with a pause of their own stay paused: {', '.join(paused_keys)}")
+    if listing.busy > MAX_KEYS_READ:  # a paused key counts as busy
+        message(f"only {MAX_KEYS_READ} of {listing.busy} keys in use were checked for a pause of their own")
     if kind is Kind.SEMAPHORE:
         status = cast("SemaphoreStatus", app.handle(ref).status())
         paused_slots = ", ".join(pause.slot for pause in status.paused_slots)
