@@ -72,12 +72,16 @@ class LiveSnapshot:
         """Return a snapshot of only the statuses that were read so far, which is not enough for a diagnosis."""
         objects = self._objects.copy()  # the follower's thread may change the original
         statuses: list[Status] = []
-        unread = len(self._beyond_limit - objects.keys())
+        unread_keys = {}
         for key in sorted(objects):
-            object_statuses, unread_keys = objects[key]
+            object_statuses, unread_key_count = objects[key]
             statuses += object_statuses
-            unread += unread_keys
-        return namespace_snapshots.NamespaceSnapshot(self._client.namespace, tuple(statuses), unread=unread)
+            if unread_key_count:
+                unread_keys[object_statuses[0].ref] = unread_key_count
+        unread = len(self._beyond_limit - objects.keys()) + sum(unread_keys.values())
+        return namespace_snapshots.NamespaceSnapshot(
+            self._client.namespace, tuple(statuses), unread=unread, unread_keys=unread_keys
+        )
 
     def _complete(self) -> None:
         """Read what a diagnosis needs beyond the statuses, and replace `latest`."""

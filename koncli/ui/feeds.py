@@ -20,10 +20,11 @@ from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError, NotFound, Unavailable
+from konductor_core.flows.reading.key_lists import read_key_list
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
     from koncli.cluster.connection import Cluster
     from konductor_core.flows.reading.snapshots import KeysStatus
@@ -42,7 +43,7 @@ OBJECTS: Final = 5_000
 page names them."""
 
 MAX_KEYS_LISTED: Final = 50
-"""The most keys that the page of a keyed object lists."""
+"""How many of its busiest keys the page of a keyed object lists, and how many of the keys that were used last."""
 
 
 class Feed:
@@ -108,14 +109,13 @@ class Feed:
             state = State.at(now_ms, snapshot)
             return replace(state, outage=self._outage, partial=partial, unreadable=self._live.unreadable.copy())
 
-    def keys(self, ref: ObjectRef) -> Sequence[Status]:
-        """Return a keyed object's keys that are in use or were used last. Empty during an outage of Redis."""
+    def keys(self, ref: ObjectRef) -> KeysStatus | None:
+        """Return a keyed object's keys that are in use or were used last. None for other objects, or in an outage."""
         is_keyed = any(status.spec.keyed and status.ref == ref for status in self._live.objects().statuses)
         if is_keyed and not ref.key and not self._outage:
             with suppress(NotFound, Unavailable):
-                listing: KeysStatus = getattr(self._client, Kind(ref.kind).key)(ref.name).keys(MAX_KEYS_LISTED)
-                return listing.statuses
-        return ()
+                return self._client.driver.run(read_key_list(ref, MAX_KEYS_LISTED))
+        return None
 
     def _read_named(self, ref: ObjectRef) -> list[Status]:
         """Return a list with the status of one object or key. It is empty if that is not found, or Redis is down."""

@@ -97,7 +97,8 @@ class State:
     @cached_property
     def keys(self) -> Counter[ObjectRef]:
         """For each keyed object, how many of its keys (independent copies) are in use."""
-        return Counter(status.ref.parent for status in self.snapshot.statuses if status.key)
+        read_counts = Counter(status.ref.parent for status in self.snapshot.statuses if status.key)
+        return read_counts + Counter(self.snapshot.unread_keys)
 
     @property
     def linked(self) -> Callable[..., Markup]:

@@ -32,7 +32,7 @@ VIEWS = {
     "list": lambda status: view_of(status.kind).table([status], Output()),
     "top": top,
     "overview": lambda status: overview.view(state(status), {})["rows"],
-    "object": lambda status: objects.view(state(status), REF, ())["parts_shown"],
+    "object": lambda status: objects.view(state(status), REF, None)["parts_shown"],
     "runs": lambda status: [*grid.grid([status]).runs["v1"]["barrier/deployed"]],
     "graph": lambda status: pipeline_page(status)["drawing"].boxes,
     "timeline": lambda status: pipeline_page(status)["rows"][0].facts,

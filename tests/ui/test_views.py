@@ -114,7 +114,7 @@ def test_a_keyed_object_has_no_explanation_as_its_keys_have() -> None:
     keyed = barrier("extracted", 3, spec=BarrierSpec(3, keyed=True))
     monday = replace(keyed, key="monday")
     found = state(keyed, monday, mutex("orders", "load", "report"))
-    assert [objects.view(found, each.ref, ())["is_explained"] for each in (keyed, monday)] == [False, True]
+    assert [objects.view(found, each.ref, None)["is_explained"] for each in (keyed, monday)] == [False, True]
 
 
 def test_a_once_whose_run_has_failed_is_not_called_new() -> None:

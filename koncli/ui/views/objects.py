@@ -18,13 +18,13 @@ from konductor_core.explain.live.caps import cap_of
 from konductor_core.explain.live.explanation import explain_in
 from konductor_core.explain.live.sentences import amount, reason
 from konductor_core.explain.live.statuses import failures
+from konductor_core.flows.reading.key_lists import unlisted_count
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from koncli.ui.state import State
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
 
@@ -47,7 +47,7 @@ class _ParticipantRow(NamedTuple):
     state: str
 
 
-def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]:
+def view(state: State, ref: ObjectRef, keys: KeysStatus | None) -> dict[str, Any]:
     """Return the content of object.html. `keys` are those of a keyed object.
 
     Raises `NotFound` if the object does not exist and no request waits for it.
@@ -60,6 +60,7 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]
     # Without causes, the explanation is left out where a table says as much: the table of keys for a keyed object, and
     # the table of holders for a lock whose explanation has no deeply nested lines.
     is_simple_lock = isinstance(status, PermitStatus) and all(link.depth < 2 for link in explanation.chain)
+    key_statuses = keys.statuses if keys else ()
     return {
         "explanation": explanation,
         "is_explained": bool(explanation.causes) or not (is_keyed or is_simple_lock),
@@ -75,7 +76,8 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]
         "parts_shown": () if is_keyed else _with_failures(status, _participants(status)),
         "conditions": status.checks if isinstance(status, GateStatus) else (),
         "is_decided": isinstance(status, GateStatus) and status.verdict != "Waiting",
-        "keys": [(key_status, phase_of(key_status), share_of(key_status)) for key_status in keys],
+        "keys": [(key_status, phase_of(key_status), share_of(key_status)) for key_status in key_statuses],
+        "unlisted_keys": unlisted_count(keys) if keys else 0,
         "load": chart(status, events, state.graph) if isinstance(status, SemaphoreStatus) else None,
         "events": [(event, _event_details(ref, event)) for event in reversed(events[-EVENTS_SHOWN:])],
     }

@@ -106,6 +106,8 @@ class NamespaceSnapshot:
     notes: WaitNotes = WaitNotes()
     unread: int = 0
     """The number of objects and busy keys that were left out because of the limits. 1 for an unreadable host."""
+    unread_keys: dict[ObjectRef, int] = field(default_factory=dict)
+    """For each object with more busy keys than were read, the number of the others. `unread` includes them."""
     failed_waits: dict[str, ObjectRef] = field(default_factory=dict)
     """A pod or other waiter → the failed object that has ended its wait."""
     hosts: tuple[NamespaceSnapshot, ...] = ()
@@ -170,15 +172,17 @@ def _read_objects(namespace: str, first: ObjectRef | None) -> Flow[NamespaceSnap
     if first is not None:
         kinds_and_names.sort(key=lambda kind_and_name: kind_and_name != (first.kind, first.name))
     statuses: list[Status] = []
-    unread = max(0, len(kinds_and_names) - OBJECTS_READ)
+    unread_keys = {}
     for kind, name in kinds_and_names[:OBJECTS_READ]:
         ref = ObjectRef(kind, namespace, name)
         named_key = first.key if first and first.parent == ref else ""
         with suppress(NotFound):  # deleted since it was listed
-            object_statuses, unread_keys = yield from read_object(ref, named_key)
+            object_statuses, unread_key_count = yield from read_object(ref, named_key)
             statuses += object_statuses
-            unread += unread_keys
-    return NamespaceSnapshot(namespace, tuple(statuses), unread=unread)
+            if unread_key_count:
+                unread_keys[ref] = unread_key_count
+    unread = max(0, len(kinds_and_names) - OBJECTS_READ) + sum(unread_keys.values())
+    return NamespaceSnapshot(namespace, tuple(statuses), unread=unread, unread_keys=unread_keys)
 
 
 def _complete_namespace(snapshot: NamespaceSnapshot, guest_locks: Sequence[ObjectRef] = ()) -> Flow[NamespaceSnapshot]:
@@ -202,6 +206,7 @@ def _complete_namespace(snapshot: NamespaceSnapshot, guest_locks: Sequence[Objec
         tuple(statuses),
         notes=notes,
         unread=snapshot.unread,
+        unread_keys=snapshot.unread_keys,
         failed_waits=failed_waits,
         unknown_pods=unknown_pods,
         origins=pod_origins,
