@@ -47,10 +47,6 @@ READ_ONLY_COMMANDS: Final = frozenset(
 """Commands that change nothing. All others first print which cluster they are about to change."""
 
 
-KEYS_SHOWN = 20
-"""The most keys of one object that `App.states` returns."""
-
-
 class Defined(Protocol):
     """The result of defining an object."""
 
@@ -248,14 +244,6 @@ class App:
             client = client.as_pod()
         handle: Handle = getattr(client, kind.key)(**self.named(ref))  # such as `client.mutex(name=…, key=…)`
         return handle
-
-    def states(self, ref: ObjectRef) -> list[Status]:
-        """Return an object's status, or for a keyed object without a key its keys' statuses. Raises `NotFound`."""
-        handle = self.handle(ref, whole=True)  # so that --run does not supply a key that `ref` lacks
-        status = handle.status()
-        if ref.key or not status.spec.keyed:
-            return [status]
-        return list(handle.keys(KEYS_SHOWN).statuses) or [status]
 
     @staticmethod
     def named(ref: ObjectRef) -> dict[str, Any]:

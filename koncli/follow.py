@@ -138,6 +138,8 @@ class Follower:
         self._due: dict[Key, float] = {}
         """The followed objects, each with the time of its next read. 0.0 means at once."""
         self._read_at: dict[Key, float] = {}
+        self._rests_until: dict[Key, float] = {}
+        """For each object whose last read was slow, the time before which a nudge does not cause another read."""
         self._find_at = 0.0
         """When `find` is due."""
 
@@ -179,7 +181,7 @@ class Follower:
     def nudged(self, key: Key) -> None:
         """Schedule the read of an object that has changed."""
         if key in self._due or self._wants(key):
-            earliest = self._read_at.get(key, 0.0) + self._calm
+            earliest = max(self._read_at.get(key, 0.0) + self._calm, self._rests_until.get(key, 0.0))
             self._due[key] = min(self._due.get(key, inf), earliest)
 
     def read_all(self) -> None:
@@ -237,8 +239,13 @@ class Follower:
         """Yield each object with what `read` returns for it. After a slow read, the others are read in parallel."""
 
         def read(key: Key) -> tuple[Key, int | None]:
-            self._read_at[key] = time.monotonic()
-            return key, self._read(key)
+            began = self._read_at[key] = time.monotonic()
+            next_change_ms = self._read(key)
+            # Each nudge starts a round. If each round read an object with hundreds of keys, its nudges would pile up.
+            ended = time.monotonic()
+            if ended - began > SLOW_READ_SECONDS:
+                self._rests_until[key] = ended + (ended - began)
+            return key, next_change_ms
 
         for read_count, key in enumerate(keys, 1):
             yield read(key)

@@ -9,9 +9,10 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from koncli.follow import NO_CHANGE_DUE, Follower
+from koncli.follow import Follower
 from koncli.output.formats import message, pad, width
 from koncli.output.views import view_of
+from koncli.verbs.changes import ChangeTracker
 from konductor_core.errors import NotFound, WaitTimeout
 from konductor_core.values.durations import to_ms
 from konductor_core.values.identity import Kind
@@ -20,17 +21,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from koncli.app import App
+    from koncli.verbs.changes import Change
     from konductor_core.errors import Unavailable
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
-    Change = tuple[ObjectRef, Status | None]
-    """An object and its new status, None if it does not exist any more."""
-
-NOT_READ_YET: dict[str, object] = {}
-"""Stands for the fields of an object before its first read. It differs from None, which means an absent object."""
-VOLATILE_FIELDS = frozenset({"observedAt", "counters", "evaluatedAt", "askedAt"})
-"""Fields that change while the object stays the same."""
 MIN_COLUMN_WIDTH = 8
 MIN_NAME_COLUMN_WIDTH = 20
 
@@ -55,30 +50,24 @@ def _change_batches(app: App, target: ObjectRef, timeout: str | None) -> Iterato
     For a named object, the first list has its present state, or that of its listed keys.
     """
     deadline = None if timeout is None else time.monotonic() + to_ms(timeout) / 1000
-    last_fields: dict[str, dict[str, object] | None] = {}
+    client = app.client(whole=True)  # so that --run does not supply a key that the target lacks
+    trackers: dict[ObjectRef, ChangeTracker] = {}
     pending: list[Change] = []
 
     def read(kind_and_name: tuple[Kind, str]) -> int:
         """Note the changes of one object. Return the ms until time alone changes it, or `NO_CHANGE_DUE`."""
         ref = target if target.name else app.ref(*kind_and_name)
-        try:
-            current: list[Change] = [(status.ref, status) for status in app.states(ref)]
-        except NotFound:
-            current = [(ref, None)]
-        for status_ref, status in current:
-            fields = None if status is None else _stable_fields(status)
-            if last_fields.get(status_ref.target, NOT_READ_YET) != fields:
-                last_fields[status_ref.target] = fields
-                pending.append((status_ref, status))
-        delays_ms = [status.next_change_ms for _, status in current if status and status.next_change_ms >= 0]
-        return min(delays_ms, default=NO_CHANGE_DUE)
+        if ref not in trackers:
+            trackers[ref] = ChangeTracker(client, ref)
+        pending.extend(trackers[ref].read())
+        return trackers[ref].next_change_ms
 
     def is_watched(kind_and_name: tuple[Kind, str]) -> bool:
         kind, name = kind_and_name
         return kind is target.kind and target.name in {"", name}
 
     follower = Follower(
-        app.client(),
+        client,
         find=lambda: [(Kind(ref.kind), ref.name) for ref in app.find(target)],
         read=read,
         wants=is_watched,
@@ -92,21 +81,18 @@ def _change_batches(app: App, target: ObjectRef, timeout: str | None) -> Iterato
             return
 
 
-def _stable_fields(status: Status) -> dict[str, object]:
-    return {name: value for name, value in status.to_dict().items() if name not in VOLATILE_FIELDS}
-
-
 def next_status(app: App, ref: ObjectRef, timeout: str | None) -> Status:
-    """Wait for the object's next change, and return its new status.
+    """Wait for the object's next change, and return its new status. For a keyed object, that is the changed key's.
 
-    Raises `NotFound` if the object does not exist or is deleted, and `WaitTimeout` after `timeout`.
+    If a key is deleted, return the status of the object itself. Raises `NotFound` if the object does not exist or is
+    deleted, and `WaitTimeout` after `timeout`.
     """
     for position, batch in enumerate(_change_batches(app, ref, timeout)):
-        _, status = batch[0]
-        if status is None:
+        if (ref, None) in batch:
             raise NotFound(f"{ref.id} does not exist in namespace {ref.namespace}")
         if position:  # the first batch is no change, but the present state: of a keyed object, one for each key
-            return status
+            _, status = batch[0]
+            return status or app.handle(ref, whole=True).status()
     raise WaitTimeout(f"{ref.id} did not change within {timeout}")
 
 

@@ -220,7 +220,7 @@ def test_watching_prints_no_row_for_an_object_that_was_read_again_and_has_not_ch
 
     cli.k.barrier("b").define(1)
     monkeypatch.setattr(watch, "Follower", Twice)
-    app = SimpleNamespace(client=lambda: cli.k, states=lambda _: [cli.k.barrier("b").status()])
+    app = SimpleNamespace(client=lambda **_: cli.k)
     assert len(list(watch.changes(app, cli.k.barrier("b").resolve(), None))) == 1
 
 

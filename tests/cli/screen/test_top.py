@@ -314,3 +314,17 @@ def test_a_name_in_a_command_is_never_split_into_two_arguments():
     shown = Frame("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), WaitNotes(2, gated=(pod,)))).causes)
     text = plain(page(head(shown, 0), sections(shown, 0), 60, 24))
     assert ("x \\" in text, "koncli explain" in text) == (False, True)
+
+
+def test_an_object_that_is_slow_to_read_is_not_read_again_for_each_nudge(now):
+    def slow(_key):
+        now.seconds += 1
+        return -1
+
+    key = (Kind.MUTEX, "table")
+    follower = Follower(None, lambda: [key], slow)
+    follower.read_all()
+    follower.nudged(key)
+    assert not follower.read_due()
+    now.seconds += 1
+    assert follower.read_due()
