@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from konductor_core.errors import InvalidInput, KonductorError, quoted
+from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.durations import limit_ms, to_ms
 from konductor_core.values.names import check_count, check_holder, check_priority, join_key
 
@@ -51,18 +51,9 @@ class Checked(ParamType):
 
     def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:  # noqa: ARG002
         """Return the shell's completions for the value, or none if Redis does not answer."""
-        from click.shell_completion import CompletionItem
+        from koncli.arguments.completion import completions
 
-        from koncli.app import App
-
-        app = ctx.find_object(App) or App()
-        try:
-            names = [*self.complete(app, incomplete)]
-        except KonductorError:
-            return []
-        finally:
-            app.close()
-        return [CompletionItem(name) for name in names if name.startswith(incomplete)]
+        return completions(ctx, incomplete, lambda app: self.complete(app, incomplete))
 
 
 def _display_name(param: click.Parameter) -> str:
@@ -137,11 +128,9 @@ class ObjectName(Checked):
 
     def complete(self, app: App, incomplete: str) -> Iterable[str]:
         """Return the names of existing objects, or after a slash the keys of one."""
-        if "/" in incomplete:
-            ref = app.ref(self._kind, incomplete.partition("/")[0])
-            # `whole` ignores --run, so the handle is that of the object and not of one key.
-            return [status.ref.target for status in app.handle(ref, whole=True).keys().statuses]
-        return [name for _, name in app.client().objects(self._kind)]
+        from koncli.arguments.completion import names_of
+
+        return names_of(app, self._kind, incomplete)
 
 
 def name_argument(kind: Kind, *, many: bool = False, new: bool = False) -> Callable[[F], F]:

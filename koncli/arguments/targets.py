@@ -27,7 +27,7 @@ def parse_targets(words: Sequence[str], namespace: str) -> list[ObjectRef]:
     """
     if any(_begins_with_kind(word) for word in words):
         return [_parse_kind_and_name(word, namespace) for word in words]
-    kinds = [_parse_kind(part) for part in words[0].split(",")] if words else Kind
+    kinds = [parse_kind(part) for part in words[0].split(",")] if words else Kind
     return [target for kind in kinds for target in targets_of(kind, words[1:], namespace)]
 
 
@@ -79,7 +79,7 @@ def parse_one(words: Sequence[str], namespace: str) -> ObjectRef:
 _KINDS_BY_WORD = {word: kind for kind in Kind for word in (kind.key, kind.plural, kind.short)}
 
 
-def _parse_kind(text: str) -> Kind:
+def parse_kind(text: str) -> Kind:
     """Return the kind that a command, plural or short name means, also with the suffix of `kubectl get -o name`."""
     if kind := _KINDS_BY_WORD.get(text.lower().removesuffix(".konductor.io")):
         return kind
@@ -90,7 +90,7 @@ def _parse_kind_and_name(word: str, namespace: str) -> ObjectRef:
     kind, slash, name = word.partition("/")
     if not slash:
         raise InvalidInput(f"{quoted(word)} has no kind", hint="write every object like barrier/extract-complete")
-    return ObjectRef(_parse_kind(kind), namespace, *read_target(_parse_kind(kind), name))
+    return ObjectRef(parse_kind(kind), namespace, *read_target(parse_kind(kind), name))
 
 
 _SELECTOR_TERM = re.compile(

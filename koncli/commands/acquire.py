@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from koncli.arguments.completion import object_completer
 from koncli.arguments.parameters import Checked, acquire_options, holder_option, ignore_not_held_option, ttl_option
 from koncli.arguments.targets import read_amount
 from koncli.arguments.usage import Command
@@ -21,7 +22,7 @@ from koncli.output.progress import Waiting
 from koncli.verbs.holders import acting, asking
 from koncli.verbs.permits import release as release_lease
 from konductor_core.errors import InvalidInput
-from konductor_core.values.amounts import leased_object
+from konductor_core.values.amounts import LEASED, leased_object
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -36,6 +37,7 @@ objects_argument = click.argument(
     nargs=-1,
     required=True,
     metavar="KIND/NAME[/KEY]...",
+    shell_complete=object_completer(LEASED, takes_names=False),
 )
 
 
@@ -50,6 +52,7 @@ objects_argument = click.argument(
     nargs=-1,
     required=True,
     metavar="KIND/NAME[/KEY][=AMOUNT]...",
+    shell_complete=object_completer(LEASED, takes_names=False),
 )
 @acquire_options
 @click.pass_obj

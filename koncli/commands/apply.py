@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from koncli.arguments.completion import object_completer
 from koncli.arguments.parameters import ignore_not_found_option, selector_option
 from koncli.arguments.targets import parse_selector, parse_targets
 from koncli.arguments.usage import Command
@@ -66,7 +67,7 @@ def apply(app: App, files: tuple[str, ...]) -> None:
 
 
 @click.command("delete", cls=Command, example="koncli delete barriers -l pipeline=etl-demo")
-@click.argument("objects", nargs=-1, metavar="[KIND[/NAME]] [NAME]...")
+@click.argument("objects", nargs=-1, metavar="[KIND[/NAME]] [NAME]...", shell_complete=object_completer())
 @files_option
 @selector_option
 @ignore_not_found_option

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from koncli.arguments.completion import object_completer
 from koncli.arguments.parameters import COUNT, timeout_option
 from koncli.arguments.targets import parse_targets
 from koncli.arguments.usage import Command
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 
 
 @click.command("events", cls=Command, example="koncli events semaphore/load-concurrency -f")
-@click.argument("objects", nargs=-1, metavar="[KIND[/NAME]]...")
+@click.argument("objects", nargs=-1, metavar="[KIND[/NAME]]...", shell_complete=object_completer())
 @click.option("-f", "--follow", is_flag=True, help="Continue with new events until interrupted.")
 @click.option("--limit", type=COUNT, default=100, show_default=True, help="At most this many events of each object.")
 @timeout_option("End --follow after this long.")

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
+from koncli.arguments.completion import name_completer
 from koncli.arguments.parameters import (
     Checked,
     command_argument,
@@ -50,6 +51,7 @@ def _held_option(kind: Kind, metavar: str, text: str) -> Callable[[F], F]:
         multiple=True,
         metavar=metavar,
         help=text,
+        shell_complete=name_completer(kind),
     )
 
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from koncli.arguments.completion import object_completer
 from koncli.arguments.parameters import keys_option, selector_option, timeout_option
 from koncli.arguments.targets import parse_one, parse_targets
 from koncli.arguments.usage import Command
@@ -20,7 +21,7 @@ EVERYTHING = ((), ("all",), ("konductor",))
 
 
 @click.command("get", cls=Command, example="koncli get barriers,semaphores -l pipeline=etl-demo")
-@click.argument("objects", nargs=-1, metavar="[KIND[/NAME[/KEY]]] [NAME[/KEY]]...")
+@click.argument("objects", nargs=-1, metavar="[KIND[/NAME[/KEY]]] [NAME[/KEY]]...", shell_complete=object_completer())
 @selector_option
 @keys_option
 @click.option("-A", "--all-namespaces", is_flag=True, help="Show the objects of all namespaces.")
@@ -50,7 +51,7 @@ def _namespaces(app: App) -> list[str]:
 
 
 @click.command("status", cls=Command, example="koncli status barrier extract-complete")
-@click.argument("objects", nargs=-1, metavar="[KIND NAME[/KEY]]")
+@click.argument("objects", nargs=-1, metavar="[KIND NAME[/KEY]]", shell_complete=object_completer())
 @click.option("--wait-for-update", is_flag=True, help="Wait for the next change, then show it.")
 @timeout_option("Wait at most this long for an update (exit 3); without it, wait without a limit.")
 @click.pass_obj

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from koncli.arguments.completion import object_completer
 from koncli.arguments.parameters import DURATION
 from koncli.arguments.targets import parse_one
 from koncli.arguments.usage import Command
@@ -21,9 +22,13 @@ if TYPE_CHECKING:
     from konductor_core.explain.past.lease_history import LeaseHistory, Percentiles
     from konductor_core.explain.past.leases import PastLease
 
+KINDS_WITH_LEASES = frozenset({*LEASED, Kind.ONCE})
+
 
 @click.command("history", cls=Command, example="koncli history semaphore/load-concurrency --since 12h")
-@click.argument("words", nargs=-1, required=True, metavar="KIND/NAME[/KEY]")
+@click.argument(
+    "words", nargs=-1, required=True, metavar="KIND/NAME[/KEY]", shell_complete=object_completer(KINDS_WITH_LEASES)
+)
 @click.option("--since", type=DURATION, help="Only the leases that were held within this time; by default all.")
 @click.pass_obj
 def history(app: App, words: tuple[str, ...], since: str | None) -> None:
@@ -45,7 +50,7 @@ def history(app: App, words: tuple[str, ...], since: str | None) -> None:
     the present ones and the last 1,000 of a namespace.
     """
     ref = parse_one(words, app.settings.namespace)
-    if ref.kind not in {*LEASED, Kind.ONCE}:
+    if ref.kind not in KINDS_WITH_LEASES:
         raise InvalidInput(f"{ref.id} has no leases", hint=f"its past is in: koncli events {ref.id} -n {ref.namespace}")
     span_ms = None if since is None else to_ms(since)
     try:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from koncli.arguments.completion import object_completer
 from koncli.arguments.usage import Command
 from koncli.output.formats import message
 from koncli.ui import PORT, packages
@@ -16,7 +17,9 @@ if TYPE_CHECKING:
 
 
 @click.command("ui", cls=Command, example="koncli ui -n etl")
-@click.argument("what", required=False, metavar="[KIND/NAME|POD|HOLDER]")
+@click.argument(
+    "what", required=False, metavar="[KIND/NAME|POD|HOLDER]", shell_complete=object_completer(takes_names=False)
+)
 @click.option(
     "--port",
     type=click.IntRange(0, 65535),

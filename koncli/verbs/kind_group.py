@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from koncli.arguments.completion import name_completer
 from koncli.arguments.parameters import (
     ignore_not_found_option,
     keys_option,
@@ -36,7 +37,7 @@ def kind_group(kind: Kind, text: str) -> Group:
 
 def _add_get(group: Group, kind: Kind) -> None:
     @group.command("get", example=f"koncli {kind.key} get my-{kind.key} -o yaml")
-    @click.argument("names", nargs=-1, metavar="[NAME[/KEY]]...")
+    @click.argument("names", nargs=-1, metavar="[NAME[/KEY]]...", shell_complete=name_completer(kind))
     @selector_option
     @keys_option
     @click.pass_obj
@@ -100,7 +101,7 @@ def _add_reset(group: Group, kind: Kind) -> None:
 
 def _add_watch(group: Group, kind: Kind) -> None:
     @group.command("watch", example=f"koncli {kind.key} watch my-{kind.key}")
-    @click.argument("name", required=False)
+    @click.argument("name", required=False, shell_complete=name_completer(kind))
     @timeout_option("Watch for this long; without it, until interrupted.")
     @click.pass_obj
     def watch(app: App, name: str | None, timeout: str | None) -> None:
