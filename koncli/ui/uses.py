@@ -6,7 +6,7 @@ from typing import Literal, NamedTuple
 
 __all__ = ["How", "Use"]
 
-How = Literal["arrives", "waits", "follows", "holds", "opens"]
+How = Literal["arrives", "waits", "follows", "holds", "opens", "unblocks", "belongs"]
 
 
 class Use(NamedTuple):
@@ -17,6 +17,7 @@ class Use(NamedTuple):
     object: str
     """The object that is used. With `follows`, another job."""
     how: How
-    """`follows` is a job's `wait-for` of another job. `opens` leads from a gate's condition to that gate."""
+    """`follows` is a job's `wait-for` of another job. `opens` leads from an object in a gate's condition to that gate,
+    and `unblocks` from a job there. `belongs` leads from a job to an awaited selector or workload that includes it."""
     now: bool = False
     """True for a present wait or lease. False for what is over, or only planned."""

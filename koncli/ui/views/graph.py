@@ -13,6 +13,7 @@ If `extract` arrives at `barrier/extracted` and `load` waits for it, the three b
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from dataclasses import dataclass, replace
 from importlib import import_module
@@ -67,7 +68,7 @@ class Box:
 
         `run` is the pipeline run that is shown. It is dropped from the end of a name such as `barrier/loaded/monday`.
         """
-        kind, _, name = self.name.partition("/") if self.is_object else ("", "", self.name)
+        kind, name = _kind_and_name(self.name) if self.is_object else ("", self.name)
         state = f"and {self.count - 1} more: {self.state}" if self.count > 1 else self.state
         return (
             kind,
@@ -135,6 +136,15 @@ def draw(uses: Iterable[Use], states: dict[str, tuple[str, str]], run: str = "")
     return Drawing(tuple(boxes), lines, round(width), round(height))
 
 
+def _kind_and_name(object_id: str) -> tuple[str, str]:
+    """Split `barrier/loaded/monday` at its first slash, and a selector such as `job[a.io/stage=load]` before `[`."""
+    selector = re.fullmatch(r"((?:[^/]+/)?job)(\[.*)", object_id)
+    if selector:
+        return selector[1], selector[2]
+    kind, _, name = object_id.partition("/")
+    return kind, name
+
+
 def _shortened(text: str, length: int) -> str:
     """Return a text of at most `length` characters. The middle is cut out, because the end of a name says more."""
     return text if len(text) <= length else f"{text[: length // 2]}…{text[-((length - 1) // 2) :]}"
@@ -146,6 +156,8 @@ _VERBS: Final = {
     "follows": "waits for",
     "holds": "holds",
     "opens": "opens",
+    "unblocks": "opens",
+    "belongs": "belongs to",
 }
 
 

@@ -16,6 +16,7 @@ from koncli.output.tables import phase_of
 from koncli.ui.views.shares import share_of
 from konductor_core.explain.live.sentences import named
 from konductor_core.explain.live.statuses import failures
+from konductor_core.flows.reading.namespace_snapshots import named_object
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -73,7 +74,7 @@ def _in_dependency_order(stages: list[str], uses: Iterable[Use]) -> list[str]:
     """Sort stages by the number of stages from which a chain of uses leads to them. Ties keep their order."""
     successors: defaultdict[str, set[str]] = defaultdict(set)
     for use in uses:
-        stage = _without_key(use.object)
+        stage = use.object if use.how == "follows" else _without_key(use.object)
         if use.how in {"waits", "follows"}:
             successors[stage].add(use.actor)
         elif use.how == "opens":  # the actor is an object too, which a condition of this gate names
@@ -94,8 +95,9 @@ def _in_dependency_order(stages: list[str], uses: Iterable[Use]) -> list[str]:
 
 
 def _without_key(object_id: str) -> str:
-    """Return `barrier/loaded` for `barrier/loaded/monday`."""
-    return "/".join(object_id.split("/")[:2])
+    """Return `barrier/loaded` for `barrier/loaded/monday`. The slashes in `job[a.io/b=c,d.io/e=f]` start no key."""
+    ref = named_object(object_id, "")
+    return ref.parent.relative_to("") if ref else object_id
 
 
 def _opening_order(status: Status) -> tuple[float, int]:

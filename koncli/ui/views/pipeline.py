@@ -5,7 +5,8 @@ The method is to collect *uses*, the arrows of the graph, from past events, pres
 pod of `load` waits for it, the graph is `extract` (arrived) → `barrier/extracted` → `load` (waits).
 
 The states of the boxes are merged from several sources, in which later ones override earlier ones: the past, the
-present, and the phases of ended Jobs. Each state has a *tone*, the name of the style in which its box is drawn.
+results of pods, the present, and the phases of ended Jobs. Each state has a *tone*, the name of the style in which its
+box is drawn.
 
 A *run* is one execution of a pipeline. An *activity* is a wait, a lease, an arrival or work, and its *actor* is the
 pod, Job or holder that did it. A pod's *origin* is the controller's record of it, which names its workload.
@@ -22,8 +23,18 @@ from koncli.output.tables import phase_of
 from koncli.ui.uses import Use
 from koncli.ui.views import timeline
 from koncli.ui.views.graph import draw
+from koncli.ui.views.job_boxes import JobBoxes, selections
+from koncli.ui.views.job_results import (
+    FAILED,
+    SUPERSEDED,
+    UPSTREAM_FAILED,
+    excused,
+    results_of,
+    victims_of,
+    with_results,
+)
 from koncli.ui.views.shares import share_of
-from koncli.ui.views.wait_for import RUNNING, between_jobs, recorded_uses, running_jobs, unmet_states
+from koncli.ui.views.wait_for import RUNNING, present_selections, recorded_uses, running_jobs, unmet_states
 from konductor_core.explain.live.sentences import counted
 from konductor_core.explain.live.statuses import failures, is_superseded, unmet
 from konductor_core.explain.past.runs import PAUSE
@@ -54,10 +65,6 @@ _HOW_BY_ACTIVITY: Final[dict[str, How]] = {
     "arrived": "arrives",
     "failed": "arrives",
 }
-_SUPERSEDED: Final = ("superseded", "superseded")
-_FAILED: Final = ("failed", "failed")
-_UPSTREAM_FAILED: Final = ("upstream failed", "upstream")
-"""The state and tone of a job that has failed in its wait for an object."""
 _TONES_ABOVE_RUNNING: Final = frozenset({"failed", "superseded", "upstream"})
 """The tones that a job keeps even while one of its pods runs."""
 _STATE_BY_HOW: Final = {"waits": "waits", "holds": "works", "arrives": "arrived"}
@@ -79,31 +86,42 @@ def view(
     is_over = run is not None and _is_over(run, state, ended_phases, job_of)
     activities = [activity for activity in run.activities if activity.kind in _HOW_BY_ACTIVITY] if run else []
     past_uses = {Use(job_of(act.actor), act.ref.id, _HOW_BY_ACTIVITY[act.kind]) for act in activities}
+    for activity in activities:
+        past_uses.update(selections(activity.ref.id, [activity.job]))
+    boxes = JobBoxes(state.snapshot.origins, job_of)
 
     shows_ended_run = run and run.end_ms is not None and query.get("run")
     if shows_ended_run:
         objects = {use.object for use in past_uses}
         uses = past_uses | {use for use in _gate_uses(state) if use.object in objects}
         uses.update(recorded_uses(state, job_of, run.name))  # the `wait-for` conditions of the run's pods
-        states = _usage_counts(run.activities) | _past_states(run, origins, job_of, is_over=is_over)
+        run_pods = {
+            pod: origin for pod, origin in state.snapshot.origins.items() if pod in run.actors or origin.run == run.name
+        }
+        results = results_of(run_pods, job_of)
+        past_states = with_results(_past_states(run, origins, job_of, is_over=is_over), results)
+        states = _usage_counts(run.activities) | past_states
     else:
         present_uses = set(_present_uses(state, job_of))
         uses = present_uses | past_uses | {*_gate_uses(state), *planned, *recorded_uses(state, job_of)}
+        uses.update(present_selections(state))
+        results = results_of(state.snapshot.origins, job_of)
         # Each source of states overrides those before it.
-        states = _usage_counts(state.past.activities)
-        if run:
-            states |= _past_states(run, origins, job_of, is_over=is_over)
-        states |= unmet_states(state) | _present_states(state, present_uses, job_of)
-        for job in running_jobs(state, job_of):
+        past_states = _past_states(run, origins, job_of, is_over=is_over) if run else {}
+        states = _usage_counts(state.past.activities) | _condition_states(state, boxes)
+        states |= with_results(past_states, results)
+        states |= unmet_states(state, boxes) | _present_states(state, present_uses, job_of)
+        for job in running_jobs(state, job_of, boxes):
             _, tone = states.get(job, RUNNING)
             if tone not in _TONES_ABOVE_RUNNING:
                 states[job] = RUNNING
         for job, phase in ended_phases.items():
-            if states.get(job) != _SUPERSEDED:
+            if states.get(job) != SUPERSEDED:
                 states[job] = phase.lower(), phase
+        results |= victims_of(state.causes, job_of)
 
-    # Let a wait for `job/migrate` start at the box `migrate`, so that this Job does not get a second box.
-    uses = {between_jobs(use) for use in uses}
+    uses = boxes.connected(uses)
+    states = excused(states, results, uses)
     content |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
     return {"drawing": draw(uses, states, run.name if run else ""), **content}
 
@@ -141,7 +159,7 @@ def _past_states(run: Run, origins: Origins, job_of: JobOf, *, is_over: bool) ->
 def _past_state(last: Activity, origins: Origins, *, is_over: bool) -> tuple[str, str]:
     """Return the state and tone of a job whose latest activity is `last`. `is_over` is about the whole run."""
     if last.outcome == "superseded":
-        return _SUPERSEDED
+        return SUPERSEDED
     if word := timeline.FAILURES.get(last.outcome):
         return word, "failed"
     if last.kind == "arrived":
@@ -205,11 +223,7 @@ def _present_states(state: State, present_uses: Iterable[Use], job_of: JobOf) ->
     statuses = state.snapshot.statuses
     states: States = {}
 
-    # What the conditions of gates name, and then the objects of the namespace.
-    for status in statuses:
-        if isinstance(status, GateStatus):
-            for check in status.latest_checks:
-                states[check.ref.relative_to(state.namespace)] = _condition_state(check, status)
+    # The objects of the namespace.
     states |= {status.ref.id: (share_of(status).text, phase_of(status)) for status in statuses}
 
     # Jobs, by their uses. A wait says more about a job than a lease or an arrival, so waits come last.
@@ -221,16 +235,26 @@ def _present_states(state: State, present_uses: Iterable[Use], job_of: JobOf) ->
 
     # Jobs whose wait has failed, then superseded participants, then those that have really failed.
     for pod, ref in state.graph.failed_waits.items():
-        states[job_of(pod)] = _SUPERSEDED if is_superseded(state.graph.statuses.get(ref)) else _UPSTREAM_FAILED
+        states[job_of(pod)] = SUPERSEDED if is_superseded(state.graph.statuses.get(ref)) else UPSTREAM_FAILED
     # A failure is real if it `needs_action`, and `shown` is the name of its participant.
     for status in statuses:
-        states |= {job_of(failure.shown): _SUPERSEDED for failure in failures(status) if not failure.needs_action}
+        states |= {job_of(failure.shown): SUPERSEDED for failure in failures(status) if not failure.needs_action}
     for status in statuses:
         real_failures = [failure for failure in failures(status) if failure.needs_action]
         for failure in real_failures:
-            states[job_of(failure.shown)] = _UPSTREAM_FAILED if failure.waited_for else _FAILED
+            states[job_of(failure.shown)] = UPSTREAM_FAILED if failure.waited_for else FAILED
         if real_failures and all(failure.waited_for for failure in real_failures):
             states[status.ref.id] = share_of(status).text, "upstream"
+    return states
+
+
+def _condition_states(state: State, boxes: JobBoxes) -> States:
+    """Return the state and tone of each job and object that the condition of a gate names."""
+    states: States = {}
+    for status in state.snapshot.statuses:
+        if isinstance(status, GateStatus):
+            for check in status.latest_checks:
+                states[boxes.name_of(check.ref.relative_to(state.namespace))] = _condition_state(check, status)
     return states
 
 
@@ -238,4 +262,4 @@ def _condition_state(condition: Check, gate: GateStatus) -> tuple[str, str]:
     """Return the state and tone of the object that a condition of a gate names."""
     if condition.met:
         return "was met" if gate.verdict == "Open" else "met", "ready"
-    return _SUPERSEDED if condition.is_superseded else ("not met", "waiting")
+    return SUPERSEDED if condition.is_superseded else ("not met", "waiting")

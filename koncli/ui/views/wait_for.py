@@ -10,20 +10,22 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from koncli.ui.uses import Use
+from koncli.ui.views.job_boxes import selections
+from koncli.ui.views.job_results import SUPERSEDED
 from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from koncli.ui.state import State
+    from koncli.ui.views.job_boxes import JobBoxes
+    from konductor_core.conditions.wait_for import Unmet
 
-__all__ = ["RUNNING", "between_jobs", "recorded_uses", "running_jobs", "unmet_states"]
+__all__ = ["RUNNING", "present_selections", "recorded_uses", "running_jobs", "unmet_states"]
 
 RUNNING: Final = ("running", "works")
 """The state and the tone of a job that runs."""
 WORKLOADS_SHOWN: Final = 30
-_JOB_KINDS: Final = frozenset({"job", "deployment"})
-"""The kinds that the graph shows as jobs, by their names alone."""
 _STATES: Final = {"pending": ("not met", "waiting"), "absent": ("missing", "waiting"), "failed": ("failed", "failed")}
 """The state and the tone of an awaited object, by the *outlook* of the unmet condition: whether that may yet be met, or
 its object is missing or has failed."""
@@ -44,24 +46,37 @@ def recorded_uses(state: State, job_of: Callable[[str], str], run: str | None = 
             # For a keyed object, the pod waits for the key that is named after its run.
             keyed_name = f"{name}/{origin.run}"
             yield Use(job_of(pod), keyed_name if keyed_name in state.objects else name, "waits")
+        for wait in origin.waited:
+            yield from selections(wait.target, [wait.job])
 
 
-def between_jobs(use: Use) -> Use:
-    """Turn a wait for `job/migrate` into an arrow from the box `migrate`, which has that Job's own uses too.
-
-    Uses of anything but Jobs and Deployments are returned as they are.
-    """
-    name = _box_name(use.object)
-    return use if name == use.object else use._replace(object=name, how="follows")
+def present_selections(state: State) -> Iterator[Use]:
+    """Yield a use from each Job that keeps a pod waiting to the selector that matches it."""
+    for wait in state.graph.waits():
+        if wait.condition:
+            yield from selections(wait.ref.id, wait.condition.jobs)
 
 
-def unmet_states(state: State) -> dict[str, tuple[str, str]]:
-    """Return the state and the tone of each object that keeps a pod waiting."""
-    waits = state.graph.waits()
-    return {_box_name(wait.ref.id): _STATES[wait.condition.outlook] for wait in waits if wait.condition}
+def unmet_states(state: State, boxes: JobBoxes) -> dict[str, tuple[str, str]]:
+    """Return the state and the tone of each object that keeps a pod waiting, and of the Jobs of such a selector."""
+    states = {}
+    for wait in state.graph.waits():
+        if wait.condition:
+            selected_ids = [use.actor for use in selections(wait.ref.id, wait.condition.jobs)]
+            for object_id in (wait.ref.id, *selected_ids):
+                states[boxes.name_of(object_id)] = _state_of(wait.condition)
+    return states
 
 
-def running_jobs(state: State, job_of: Callable[[str], str]) -> set[str]:
+def _state_of(condition: Unmet) -> tuple[str, str]:
+    if condition.check.is_superseded:
+        return SUPERSEDED
+    if condition.outlook == "failed" and condition.may_stay_unmet:  # `=Failed` is lost because the Job has succeeded
+        return _STATES["pending"]
+    return _STATES[condition.outlook]
+
+
+def running_jobs(state: State, job_of: Callable[[str], str], boxes: JobBoxes) -> set[str]:
     """Return the Jobs with a pod whose app runs.
 
     That a Job without annotations runs is seen only in the conditions of the pods that wait for it.
@@ -80,12 +95,6 @@ def running_jobs(state: State, job_of: Callable[[str], str]) -> set[str]:
         if not condition or is_selector(wait.ref.name):  # the box of a selector is no Job
             continue
         if condition.check.type == "Job" and condition.summary == "Running":
-            awaited_jobs.add(_box_name(wait.ref.id))
+            awaited_jobs.add(boxes.name_of(wait.ref.id))
     waiting_jobs = {job_of(pod) for pod in waiting_pods}
     return jobs | (awaited_jobs - waiting_jobs)
-
-
-def _box_name(object_id: str) -> str:
-    """Return the name of an object's box: `migrate` for `job/migrate`, but `mutex/db` for `mutex/db`."""
-    kind, _, name = object_id.partition("/")
-    return name if kind in _JOB_KINDS else object_id
