@@ -70,9 +70,6 @@ local function create(object, owner, spec, event)
   lifecycle.end_ttls(object)
   call('SADD', index_key(), object.id)
   write(object, owner, spec, event)
-  if object.window then
-    lifecycle.rename_requests(object)
-  end
   return CREATED, owner
 end
 

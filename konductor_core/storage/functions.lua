@@ -1,5 +1,5 @@
-#!lua name=konductor_efacd39587
-local LIBRARY = 'konductor_efacd39587'
+#!lua name=konductor_fb530a7cc6
+local LIBRARY = 'konductor_fb530a7cc6'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -3162,6 +3162,18 @@ local function skip(object, holder, why)
   record(object, why and 'ejected' or 'abandoned', holder, '', '', why)
   object.skipped = object.skipped + 1
 end
+local function rename(object, holder, request)
+  local entry = entry_of(object, request)
+  leave_queue(object, holder)
+  if call('HGET', object.waiting, entry) or call('ZSCORE', object.leases, entry) then
+    wake(request.id, 'look')
+    return false
+  end
+  call('ZADD', object.queue, order_of(request), entry)
+  call('ZADD', object.ageing, text(request.aged), entry)
+  object.waiters = object.waiters + call('HSET', object.waiting, entry, request.id)
+  return true
+end
 local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)
@@ -3170,6 +3182,9 @@ local function request_of(object, holder)
   if why then
     try('HSET', request_key(id), 'cancelled', '1')
   elseif is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
+    if holder ~= entry_of(object, request) and not rename(object, holder, request) then
+      return nil
+    end
     return request
   end
   skip(object, holder, why)
@@ -4119,7 +4134,7 @@ local function eject(object, holder)
   end
   local is_unjudged = request and object.conflict and request.format and not request.competitor
   if is_unjudged or (request and object.is_new and #request.items > 1) then
-    leave_queue(object, holder)
+    leave_queue(object, entry_of(object, request))
     wake(request.id, 'look')
     return true
   end
@@ -4391,10 +4406,10 @@ local key_lists = lib[45]
 local keys = lib[49]
 local acquire_keys, index_key, lease_key = lib[4], lib[13], lib[15]
 local pauses = lib[81]
-local drop_lease, entry_of, lifecycle = lib[88], lib[90], lib[96]
+local drop_lease, lifecycle = lib[88], lib[96]
 local plain = lib[62]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue, order_of, read_request = lib[124], lib[125], lib[128]
+local leave_queue = lib[124]
 local next_epoch, recall, remember = lib[42], lib[43], lib[44]
 local shares = lib[67]
 local slots = lib[83]
@@ -4522,18 +4537,6 @@ do
   function lifecycle.end_ttls(object)
     for _, part in ipairs({object.queue, object.ageing, object.waiting, object.events}) do
       call('PERSIST', part)
-    end
-  end
-  function lifecycle.rename_requests(object)
-    for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
-      local id = may_go_on() and call('HGET', object.waiting, holder)
-      local request = id and read_request(id)
-      if request then
-        leave_queue(object, holder)
-        call('ZADD', object.queue, order_of(request), entry_of(object, request))
-        call('ZADD', object.ageing, text(request.aged), entry_of(object, request))
-        object.waiters = object.waiters + call('HSET', object.waiting, entry_of(object, request), id)
-      end
     end
   end
   function lifecycle.write_spec(object, spec)
@@ -6139,9 +6142,6 @@ local function create(object, owner, spec, event)
   lifecycle.end_ttls(object)
   call('SADD', index_key(), object.id)
   write(object, owner, spec, event)
-  if object.window then
-    lifecycle.rename_requests(object)
-  end
   return 'created', owner
 end
 local function define(object, owner, spec)

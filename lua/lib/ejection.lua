@@ -24,7 +24,7 @@ local function eject(object, holder)
   end
   local is_unjudged = request and object.conflict and request.format and not request.competitor
   if is_unjudged or (request and object.is_new and #request.items > 1) then
-    leave_queue(object, holder)
+    leave_queue(object, entry_of(object, request))
     wake(request.id, 'look')
     return true
   end

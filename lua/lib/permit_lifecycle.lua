@@ -9,7 +9,6 @@
 -- - A hash with `former` but no `epoch` is what a deleted custom resource leaves for a minute. It grants nothing.
 --
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
--- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import competitors: competitors
@@ -18,10 +17,10 @@
 --@import keys: keys
 --@import names: acquire_keys, index_key, lease_key
 --@import pauses: pauses
---@import permits: drop_lease, entry_of, lifecycle
+--@import permits: drop_lease, lifecycle
 --@import plain: plain
 --@import records: FIELDS, records
---@import requests: leave_queue, order_of, read_request
+--@import requests: leave_queue
 --@import retries: next_epoch, recall, remember
 --@import shares: shares
 --@import slots: slots
@@ -174,20 +173,6 @@ do
   function lifecycle.end_ttls(object)
     for _, part in ipairs({object.queue, object.ageing, object.waiting, object.events}) do
       call('PERSIST', part)
-    end
-  end
-
-  -- Lists the requests that waited for an object with a window under names of their own, in their places.
-  function lifecycle.rename_requests(object)
-    for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
-      local id = may_go_on() and call('HGET', object.waiting, holder)
-      local request = id and read_request(id)
-      if request then
-        leave_queue(object, holder)
-        call('ZADD', object.queue, order_of(request), entry_of(object, request))
-        call('ZADD', object.ageing, text(request.aged), entry_of(object, request))
-        object.waiters = object.waiters + call('HSET', object.waiting, entry_of(object, request), id)
-      end
     end
   end
 

@@ -197,9 +197,27 @@ local function skip(object, holder, why)
   object.skipped = object.skipped + 1
 end
 
+-- Moves a queued request from the name `holder` to the name that `entry_of` gives it now, in the same place. The two
+-- differ if the request has queued while the object was missing, or before the object gained or lost its window. A
+-- grant removes only the present name from the queue, so under another name the request would be granted repeatedly.
+-- Returns false if the name is taken, as by another request of the holder. The request then has to ask again.
+local function rename(object, holder, request)
+  local entry = entry_of(object, request)
+  leave_queue(object, holder)
+  if call('HGET', object.waiting, entry) or call('ZSCORE', object.leases, entry) then
+    wake(request.id, 'look')
+    return false
+  end
+  call('ZADD', object.queue, order_of(request), entry)
+  call('ZADD', object.ageing, text(request.aged), entry)
+  object.waiters = object.waiters + call('HSET', object.waiting, entry, request.id)
+  return true
+end
+
 -- Returns the living request of a queued holder. Otherwise it drops the holder from the queue, and returns nil. A dead
 -- request is dropped from all of its queues: no other call would do so for an object of which no grant has lapsed. So
 -- is the request of a guest that is not invited any more. One whose client `is_too_old` is also cancelled.
+-- The request that is returned stands in the queue under `entry_of`, even if `holder` was another name.
 local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)
@@ -208,6 +226,9 @@ local function request_of(object, holder)
   if why then
     try('HSET', request_key(id), 'cancelled', '1')
   elseif is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
+    if holder ~= entry_of(object, request) and not rename(object, holder, request) then
+      return nil
+    end
     return request
   end
   skip(object, holder, why)

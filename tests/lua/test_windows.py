@@ -12,11 +12,11 @@ from konductor_core.flows.maintenance.restore import RecoveredState, restore
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
-from tests.lua.audit import assert_only_passing_keys
+from tests.lua.audit import assert_leases_agree, assert_only_passing_keys
 from tests.lua.bench import NAMESPACE
 
 if TYPE_CHECKING:
-    from tests.lua.bench import Bench
+    from tests.lua.bench import Bench, Request
 
 SECOND = 1_000
 MINUTE = 60 * SECOND
@@ -154,6 +154,57 @@ def test_who_waited_for_the_semaphore_to_exist_starts_in_order(bench: Bench) -> 
     assert first.wait().granted
     bench.clock.advance(10 * SECOND)
     assert second.wait().granted
+
+
+def assert_each_is_granted_once(bench: Bench, name: str, requests: list[Request]) -> None:
+    """Assert that requests for two permits each get one grant, in their order, and that all ten permits come back."""
+    tokens = [request.wait().token for request in reversed(requests)]
+    assert tokens == sorted(tokens, reverse=True)
+    assert bench.client.hget(bench.keys(name).meta, "grants") == str(len(requests))
+    assert len(assert_leases_agree(bench, name)) == len(requests)
+    bench.clock.advance(10 * MINUTE)
+    assert bench.ask("last", 10, name=name).attempt().granted
+
+
+@pytest.mark.parametrize("name", ["x", "x/acme"])
+def test_who_waited_for_a_rate_limit_to_exist_starts_once(bench: Bench, name: str) -> None:
+    requests = [bench.ask(holder, 2, name=name) for holder in "abc"]
+    assert {request.wait().code for request in requests} == {Code.ABSENT}
+    bench.semaphore(10, window="10s", keyed=name != "x")
+    assert_each_is_granted_once(bench, name, requests)
+
+
+def test_who_waited_for_the_restore_of_a_rate_limit_starts_once(bench: Bench) -> None:
+    before = bench.semaphore(10, window="10s").status()
+    bench.client.flushall()
+    requests = [bench.ask(holder, 2) for holder in "abc"]
+    assert {request.wait().code for request in requests} == {Code.ABSENT}
+    state = RecoveredState({"epoch": before.epoch, "created": before.created_ms}, {})
+    assert bench.k.driver.run(restore(bench.keys(), before.spec, {}, "cli", state))
+    bench.clock.advance(11 * SECOND)
+    assert_each_is_granted_once(bench, "x", requests)
+
+
+@pytest.mark.parametrize("name", ["x", "x/acme"])
+@pytest.mark.parametrize("before,after", [("1m", None), (None, "1m")])
+def test_who_waited_while_a_window_came_or_went_is_granted_once(
+    bench: Bench, name: str, before: str | None, after: str | None
+) -> None:
+    bench.semaphore(2, window=before, keyed=name != "x", owner="cr/1")
+    assert bench.ask("first", 2, name=name).attempt().granted
+    requests = [bench.ask(holder, 2, name=name) for holder in "abc"]
+    assert {request.wait().code for request in requests} == {Code.QUEUED}
+    bench.semaphore(10, window=after, keyed=name != "x", owner="cr/2")
+    assert_each_is_granted_once(bench, name, requests)
+
+
+def test_waiters_of_one_holder_share_a_lease_once_the_window_has_gone(bench: Bench) -> None:
+    bench.semaphore(2, window="1m", owner="cr/1").acquire(2, timeout=0, holder="first")
+    first, second = bench.queue("pod", "pod", permits=2)
+    semaphore = bench.semaphore(10, owner="cr/2")
+    assert second.messages()[-1] == "look"
+    assert first.wait().token == second.wait().token
+    assert semaphore.status().in_use == 2
 
 
 def test_a_window_that_has_passed_leaves_nothing_but_the_semaphore(bench: Bench) -> None:
