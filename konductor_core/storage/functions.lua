@@ -1,5 +1,5 @@
-#!lua name=konductor_fb530a7cc6
-local LIBRARY = 'konductor_fb530a7cc6'
+#!lua name=konductor_67c3104a6f
+local LIBRARY = 'konductor_67c3104a6f'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -4510,6 +4510,7 @@ do
     object.calm = 0
     object.done = false
     object.expiries = 0
+    object.kept = 0 -- so that a key is listed again: the end of its parent's epoch has emptied the lists
     call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
       'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
     call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token), 'extra',

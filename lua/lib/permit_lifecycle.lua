@@ -142,6 +142,7 @@ do
     object.calm = 0
     object.done = false
     object.expiries = 0
+    object.kept = 0 -- so that a key is listed again: the end of its parent's epoch has emptied the lists
     call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
       'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
     call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token), 'extra',

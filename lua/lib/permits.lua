@@ -318,7 +318,7 @@ local read_hash = plain.reader{
 --                  key. Nil if the call only mentions the key, or the object is no key. `keys.follow` sets it, and
 --                  `key_lists.want` and permit_heartbeat make it true.
 --   kept           The moment at which Redis forgets the key, or 0. `open` reads it, and `renew_ttls` moves it.
---                  `keys.follow` sets 0 so that the parent's successor lists the key.
+--                  `keys.follow` and `lifecycle.begin_epoch` set 0, so that the parent lists the key again.
 --   wanted         The moment until which a request for several objects needs the key, or 0. `open` reads it, and
 --                  lib/key_lists changes it.
 --   resumes        The moment until which the key grants nothing, because Redis has lost leases. `keys.follow` sets it.

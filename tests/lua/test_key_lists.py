@@ -198,3 +198,22 @@ def test_the_default_key_ttl_has_room_for_a_run_a_minute(bench, kind):
     define(bench, kind)
     fill(bench, kind, 12_600)  # a key may last for a week and a quarter
     USES[kind](bench.k)
+
+
+@pytest.mark.parametrize("end", ["reset", "recreation", "replacement"])
+def test_a_key_that_is_held_again_after_its_object_has_ended_is_listed(bench, end):
+    table = define(bench, "semaphore", owner="cr/1" if end == "replacement" else "cli")
+    for key in ("orders", "users"):
+        bench.k.semaphore("x", key=key).acquire(timeout=0).release()
+    if end == "reset":
+        table.reset()
+    elif end == "recreation":
+        table.delete()
+        define(bench, "semaphore")
+    else:
+        define(bench, "semaphore", window="1m", owner="cr/2")
+    for key in ("orders", "users"):
+        bench.k.semaphore("x", key=key).acquire(timeout=0)
+    listed = table.keys()
+    assert (listed.total, listed.busy) == (2, 2)
+    assert sorted(status.key for status in listed.statuses) == ["orders", "users"]
