@@ -1,5 +1,5 @@
-#!lua name=konductor_67c3104a6f
-local LIBRARY = 'konductor_67c3104a6f'
+#!lua name=konductor_d0426d6bb0
+local LIBRARY = 'konductor_d0426d6bb0'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -4536,7 +4536,7 @@ do
     pauses.load(object, false)
   end
   function lifecycle.end_ttls(object)
-    for _, part in ipairs({object.queue, object.ageing, object.waiting, object.events}) do
+    for _, part in ipairs({object.meta, object.queue, object.ageing, object.waiting, object.events}) do
       call('PERSIST', part)
     end
   end

@@ -170,9 +170,10 @@ do
     pauses.load(object, false)
   end
 
-  -- Removes the TTLs that the queue and the history of a new object have if requests waited for it.
+  -- Removes the TTLs of a new object. Its queue and its history have one if requests waited for it, and its hash has
+  -- one if a deleted custom resource has left it.
   function lifecycle.end_ttls(object)
-    for _, part in ipairs({object.queue, object.ageing, object.waiting, object.events}) do
+    for _, part in ipairs({object.meta, object.queue, object.ageing, object.waiting, object.events}) do
       call('PERSIST', part)
     end
   end
