@@ -1,5 +1,5 @@
-#!lua name=konductor_d0426d6bb0
-local LIBRARY = 'konductor_d0426d6bb0'
+#!lua name=konductor_bbb705e18f
+local LIBRARY = 'konductor_bbb705e18f'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -771,22 +771,33 @@ end
 local function endless(zset)
   return members_between(zset, '+inf', '+inf', ENDLESS_BATCH)
 end
+local function end_leases(meta, holders)
+  for _, holder in ipairs(holders) do
+    local is_bound = call('HGET', meta .. ':lease:' .. holder, 'grace')
+    call('ZADD', meta .. ':leases', text(is_bound and NOW + WAITER_TTL or NOW), holder)
+    call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
+    call('UNLINK', acquire_keys(meta, holder))
+  end
+  call('HDEL', meta, 'calm')
+end
+local function end_key(parent, key, meta)
+  local last_expiry = math.max(NOW, last_score(meta .. ':leases'))
+  for _, part in ipairs(PARTS) do
+    call('PEXPIREAT', meta .. part, text(last_expiry + WAITER_TTL))
+  end
+  call('ZADD', keys_key(parent), text(last_expiry), key)
+end
 function key_lists.end_endless(object)
   repeat
     local list = endless(keys_key(object.meta))
     for _, key in ipairs(list) do
       local meta = meta_of(object.id .. '/' .. key)
       local holders = endless(meta .. ':leases')
-      for _, holder in ipairs(holders) do
-        local is_bound = call('HGET', meta .. ':lease:' .. holder, 'grace')
-        call('ZADD', meta .. ':leases', text(is_bound and NOW + WAITER_TTL or NOW), holder)
-        call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
-        call('UNLINK', acquire_keys(meta, holder))
+      if #holders > 0 then
+        end_leases(meta, holders)
+      else
+        end_key(object.meta, key, meta)
       end
-      for _, part in ipairs(#holders == 0 and PARTS or {}) do
-        call('PEXPIRE', meta .. part, WAITER_TTL)
-      end
-      call('ZADD', keys_key(object.meta), #holders == 0 and text(NOW) or 'inf', key)
       STEPS = STEPS - #holders
       if not may_go_on() then
         return false

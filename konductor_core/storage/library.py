@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_d0426d6bb0"
+NAME: Final = "konductor_bbb705e18f"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

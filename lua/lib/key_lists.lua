@@ -247,6 +247,29 @@ local function endless(zset)
   return members_between(zset, '+inf', '+inf', ENDLESS_BATCH)
 end
 
+-- Ends some leases of the key at `meta` that have no end.
+local function end_leases(meta, holders)
+  for _, holder in ipairs(holders) do
+    -- A lease that is bound to its pod stays for a minute, for a resource that replaces the object.
+    local is_bound = call('HGET', meta .. ':lease:' .. holder, 'grace')
+    call('ZADD', meta .. ':leases', text(is_bound and NOW + WAITER_TTL or NOW), holder)
+    call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
+    call('UNLINK', acquire_keys(meta, holder))
+  end
+  -- Until the moment `calm`, no call would look for expired leases, and these would still count as held.
+  call('HDEL', meta, 'calm')
+end
+
+-- Gives an end to a key that had none. Its other leases may go on under a resource that replaces the object, so the key
+-- lasts, and stays listed, until they have expired.
+local function end_key(parent, key, meta)
+  local last_expiry = math.max(NOW, last_score(meta .. ':leases'))
+  for _, part in ipairs(PARTS) do
+    call('PEXPIREAT', meta .. part, text(last_expiry + WAITER_TTL))
+  end
+  call('ZADD', keys_key(parent), text(last_expiry), key)
+end
+
 -- Ends the leases without an end of all keys: these would stay for ever once their object has ended. Returns false if
 -- there are more than one call may end.
 function key_lists.end_endless(object)
@@ -255,17 +278,11 @@ function key_lists.end_endless(object)
     for _, key in ipairs(list) do
       local meta = meta_of(object.id .. '/' .. key)
       local holders = endless(meta .. ':leases')
-      for _, holder in ipairs(holders) do
-        -- A lease that is bound to its pod stays for as long as its key, for a resource that replaces the object.
-        local is_bound = call('HGET', meta .. ':lease:' .. holder, 'grace')
-        call('ZADD', meta .. ':leases', text(is_bound and NOW + WAITER_TTL or NOW), holder)
-        call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
-        call('UNLINK', acquire_keys(meta, holder))
+      if #holders > 0 then
+        end_leases(meta, holders)
+      else
+        end_key(object.meta, key, meta)
       end
-      for _, part in ipairs(#holders == 0 and PARTS or {}) do
-        call('PEXPIRE', meta .. part, WAITER_TTL)
-      end
-      call('ZADD', keys_key(object.meta), #holders == 0 and text(NOW) or 'inf', key)
       STEPS = STEPS - #holders
       if not may_go_on() then
         return false

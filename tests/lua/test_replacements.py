@@ -2,6 +2,8 @@
 
 import pytest
 
+from konductor_core.storage.reply_codes import Code
+
 SECOND = 1_000
 
 
@@ -12,3 +14,28 @@ def test_a_resource_that_cannot_take_over_the_leases_of_a_deleted_one_does_not_e
     epoch = semaphore.status().epoch
     bench.clock.advance(61 * SECOND)
     assert semaphore.status().epoch == epoch
+
+
+def recreate(bench, **spec):
+    bench.k.semaphore("x").delete("cr/1")
+    return bench.semaphore(keyed=True, owner="cr/2", **spec)
+
+
+def test_a_key_is_free_once_a_recreation_has_ended_its_leases_without_an_end(bench):
+    bench.semaphore(2, keyed=True, owner="cr/1")
+    for holder in "ab":
+        assert bench.ask(holder, name="x/orders", ttl_ms=0).attempt().granted
+    assert not bench.ask("c", name="x/orders").attempt().granted
+    recreate(bench, permits=2)
+    assert bench.ask("c", 2, name="x/orders").attempt().granted
+
+
+def test_a_lease_of_a_key_outlasts_a_recreation_that_ends_another_without_an_end(bench):
+    bench.semaphore(2, keyed=True, owner="cr/1")
+    bench.ask("endless", name="x/orders", ttl_ms=0).attempt()
+    lasting = bench.ask("lasting", name="x/orders", ttl_ms=600 * SECOND)
+    token = lasting.attempt().token
+    recreate(bench, permits=2)
+    bench.clock.advance(200 * SECOND)
+    assert bench.client.zscore(bench.keys().meta + ":keys", "orders") > bench.clock.now_ms()
+    assert lasting.renew(token) == Code.RENEWED
