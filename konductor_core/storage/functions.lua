@@ -1,5 +1,5 @@
-#!lua name=konductor_bbb705e18f
-local LIBRARY = 'konductor_bbb705e18f'
+#!lua name=konductor_4a5d224ffb
+local LIBRARY = 'konductor_4a5d224ffb'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -460,7 +460,7 @@ local function save(object)
     list[#list + 1] = field
     list[#list + 1] = value
   end
-  if #list > 0 then
+  if #list > 0 and (object.epoch or call('HLEN', object.meta) > 0) then
     local write = object.changed and call or redis.pcall
     write('HSET', object.meta, unpack(list))
     object.fields = {}

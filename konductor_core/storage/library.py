@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_bbb705e18f"
+NAME: Final = "konductor_4a5d224ffb"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

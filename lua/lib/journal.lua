@@ -41,14 +41,14 @@ local function set(object, field, value)
   object.fields[field] = value
 end
 
--- Writes the fields that `set` has collected.
+-- Writes the fields that `set` has collected. An object that does not exist gets no new hash, which would have no TTL.
 local function save(object)
   local list = {}
   for field, value in pairs(object.fields) do
     list[#list + 1] = field
     list[#list + 1] = value
   end
-  if #list > 0 then
+  if #list > 0 and (object.epoch or call('HLEN', object.meta) > 0) then
     -- Without a change this only notes when to look again, which may fail at maxmemory.
     local write = object.changed and call or redis.pcall
     write('HSET', object.meta, unpack(list))

@@ -3,8 +3,14 @@
 import pytest
 
 from konductor_core.storage.reply_codes import Code
+from tests.lua.audit import keys_without_ttl
 
 SECOND = 1_000
+
+
+def lasting_keys(bench):
+    """Return the Redis keys of the objects named `x` that have no TTL."""
+    return [key for key in keys_without_ttl(bench.client) if ":x" in key]
 
 
 @pytest.mark.parametrize("before,after", [("1m", None), (None, "1m")])
@@ -39,3 +45,15 @@ def test_a_lease_of_a_key_outlasts_a_recreation_that_ends_another_without_an_end
     bench.clock.advance(200 * SECOND)
     assert bench.client.zscore(bench.keys().meta + ":keys", "orders") > bench.clock.now_ms()
     assert lasting.renew(token) == Code.RENEWED
+
+
+@pytest.mark.parametrize("owner", ["cli", "cr/1"])
+def test_a_request_that_gives_up_leaves_nothing_of_a_deleted_key_that_it_has_named(bench, owner):
+    keyed = bench.semaphore(2, keyed=True, owner=owner)
+    bench.semaphore(1, name="y").acquire(timeout=0)
+    requests = [bench.ask(holder, several={"x/acme": 1, "y": 1}) for holder in "ab"]
+    assert {request.wait().code for request in requests} == {Code.QUEUED}
+    keyed.delete(owner)
+    for request in requests:
+        request.cancel()
+    assert lasting_keys(bench) == []
