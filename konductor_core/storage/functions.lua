@@ -1,5 +1,5 @@
-#!lua name=konductor_4a5d224ffb
-local LIBRARY = 'konductor_4a5d224ffb'
+#!lua name=konductor_66f01d2851
+local LIBRARY = 'konductor_66f01d2851'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1891,12 +1891,19 @@ end
 local function has_parent(object)
   return object.used ~= nil or call('HGET', object.parent, 'epoch')
 end
+local function expire_queue(object)
+  for _, part in ipairs({object.queue, object.ageing, object.waiting}) do
+    call('PEXPIRE', part, WAITER_TTL, 'NX')
+  end
+end
 local function conclude(object)
   if (object.limit or object.paused or object.pause or object.slots) and object.epoch then
     limits.save(object)
   end
   if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
     keep(object)
+  elseif object.waiters > 0 and object.changed and (object.parent or not object.epoch) then
+    expire_queue(object)
   end
   if object.cap and object.epoch then
     shares.save(object)

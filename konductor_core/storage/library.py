@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_4a5d224ffb"
+NAME: Final = "konductor_66f01d2851"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -234,6 +234,14 @@ local function has_parent(object)
   return object.used ~= nil or call('HGET', object.parent, 'epoch')
 end
 
+-- Lets the queue of a missing object, or of a key of one, expire. Redis removes a queue with its last waiter, so the
+-- queue loses its TTL when a waiter takes the place of the only other one.
+local function expire_queue(object)
+  for _, part in ipairs({object.queue, object.ageing, object.waiting}) do
+    call('PEXPIRE', part, WAITER_TTL, 'NX')
+  end
+end
+
 -- Saves what the call has changed of one object. It grants and announces nothing: `finish` in lib/finish does all
 -- three.
 local function conclude(object)
@@ -242,6 +250,8 @@ local function conclude(object)
   end
   if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
     keep(object)
+  elseif object.waiters > 0 and object.changed and (object.parent or not object.epoch) then
+    expire_queue(object)
   end
   if object.cap and object.epoch then
     shares.save(object)

@@ -57,3 +57,16 @@ def test_a_request_that_gives_up_leaves_nothing_of_a_deleted_key_that_it_has_nam
     for request in requests:
         request.cancel()
     assert lasting_keys(bench) == []
+
+
+@pytest.mark.parametrize("name", ["x", "x/acme"])
+def test_the_queue_of_a_deleted_object_expires_after_a_waiter_has_passed_its_place_on(bench, name):
+    semaphore = bench.semaphore(1, keyed=name != "x", owner="cr/1")
+    bench.ask("first", name=name).attempt()
+    semaphore.delete("cr/1")
+    leader, follower = bench.ask("shared", name=name), bench.ask("shared", name=name)
+    leader.wait()
+    follower.wait()
+    leader.cancel()
+    assert bench.client.hget(bench.keys(name).meta + ":waiting", "shared") == follower.id
+    assert lasting_keys(bench) == []
