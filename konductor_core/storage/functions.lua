@@ -1,5 +1,5 @@
-#!lua name=konductor_66f01d2851
-local LIBRARY = 'konductor_66f01d2851'
+#!lua name=konductor_d2e51f2bc2
+local LIBRARY = 'konductor_d2e51f2bc2'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -895,7 +895,7 @@ do
     if p[1] and not version and use ~= MENTIONS then
       refuse('NOTKEYED', object.id)
     elseif not p[1] and is_kept then
-      object.permits = 0 -- the parent was deleted, and may be created again: its leases live on, and no new ones begin
+      object.permits, object.is_orphan = 0, true
       return
     elseif p[3] and not p[1] then
       return -- the parent is being restored
@@ -2011,10 +2011,20 @@ local function note_span(object, moment)
     object.span = math.max(object.span or 0, moment - NOW)
   end
 end
+local function keep_endless(object, key)
+  if object.epoch and not object.is_orphan then
+    call('PERSIST', key)
+  else
+    call('PEXPIRE', key, MEMORY_TTL)
+  end
+end
 local function set_expiry(object, holder, moment)
   local lease_hash = lease_key(object, holder)
+  if moment == math.huge and object.is_orphan then
+    moment = NOW + MEMORY_TTL -- a key lasts as long as its leases, and so would outlast its deleted parent for ever
+  end
   if moment == math.huge then
-    call('PERSIST', lease_hash)
+    keep_endless(object, lease_hash)
     call('ZADD', object.leases, '+inf', holder)
   else
     call('PEXPIREAT', lease_hash, text(moment))
@@ -2123,14 +2133,16 @@ end
 lib[103] = add_lease
 lib[104] = describe_lease
 lib[105] = grant
-lib[106] = moment_after
-lib[107] = moment_for
-lib[108] = set_expiry
-lib[109] = set_permits
-lib[110] = ttl_for
+lib[106] = keep_endless
+lib[107] = moment_after
+lib[108] = moment_for
+lib[109] = set_expiry
+lib[110] = set_permits
+lib[111] = ttl_for
 end
 do
 local LONGEST_OUTAGE = lib[75]
+local keep_endless = lib[106]
 local client_of = lib[70]
 local acquire_keys = lib[4]
 local acquires = {}
@@ -2194,18 +2206,18 @@ function acquires.keep(lease)
   local last = acquires.at(lease, -1)
   for _, key in ipairs({acquire_keys(lease.object.meta, lease.holder)}) do
     if last and last.ends == math.huge then
-      call('PERSIST', key)
+      keep_endless(lease.object, key)
     elseif last then
       call('PEXPIREAT', key, text(last.ends + LONGEST_OUTAGE))
     end
   end
 end
-lib[111] = acquires
+lib[112] = acquires
 end
 do
-local acquires = lib[111]
+local acquires = lib[112]
 local keep_spare, prolong_spare, read_pulse = lib[76], lib[78], lib[79]
-local moment_after, set_expiry = lib[106], lib[108]
+local moment_after, set_expiry = lib[107], lib[109]
 local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib[68], lib[69], lib[70],
   lib[71], lib[72], lib[73]
 local lease_key, spare_key = lib[15], lib[22]
@@ -2488,11 +2500,11 @@ function membership.list(lease)
   end
   return names
 end
-lib[112] = membership
+lib[113] = membership
 end
 do
 local MEMBERS_LIMIT = lib[69]
-local membership = lib[112]
+local membership = lib[113]
 local STEPS_LISTED = 100
 local LEFT_LISTED = 20
 local LINES_PER_STEP = 20
@@ -2596,13 +2608,13 @@ function hold_pods.add_step(hold, job, step)
     hold.steps = (hold.steps and hold.steps .. '\n' or '') .. job .. ' ' .. step
   end
 end
-lib[113] = hold_pods
+lib[114] = hold_pods
 end
 do
-local hold_pods = lib[113]
+local hold_pods = lib[114]
 local HISTORY_LENGTH = lib[28]
 local legacy = lib[3]
-local membership = lib[112]
+local membership = lib[113]
 local hold_key, holds_key, meta_of, split_id = lib[10], lib[11], lib[16], lib[24]
 local lifecycle, object_named = lib[96], lib[99]
 local FIELDS, records = lib[1], lib[2]
@@ -2804,15 +2816,15 @@ function hold_records.restore(row)
     hold_records.tend(row, row.state == 'superseded' and legacy.superseded_score() or tonumber(row.ended) or NOW)
   end
 end
-lib[114] = hold_records
+lib[115] = hold_records
 end
 do
-local hold_pods = lib[113]
-local hold_records = lib[114]
+local hold_pods = lib[114]
+local hold_records = lib[115]
 local record = lib[36]
 local legacy = lib[3]
 local member_name = lib[72]
-local membership = lib[112]
+local membership = lib[113]
 local holds_key = lib[11]
 local OF_BARRIERS = {Opened = true, Failed = true, Deleted = true}
 local holds = {}
@@ -2949,13 +2961,13 @@ function holds.of_pod(object, request)
   end
   return nil
 end
-lib[115] = holds
+lib[116] = holds
 end
 do
-local hold_records = lib[114]
-local holds = lib[115]
+local hold_records = lib[115]
+local holds = lib[116]
 local record, set = lib[36], lib[38]
-local membership = lib[112]
+local membership = lib[113]
 local lease_key = lib[15]
 local in_use, lifecycle = lib[94], lib[96]
 local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
@@ -3009,7 +3021,7 @@ function lifecycle.review_leases(object)
   object.oldest = oldest
   set(object, 'oldest', text(oldest))
 end
-lib[116] = max_hold
+lib[117] = max_hold
 end
 do
 local set = lib[38]
@@ -3040,7 +3052,7 @@ do
     return object.conflict == 'Replace' and newest.of(object).stops == token
   end
 end
-lib[117] = newest
+lib[118] = newest
 end
 do
 local copy_pod, is_uninvited = lib[63], lib[64]
@@ -3235,25 +3247,25 @@ local function promote(object)
     end
   end
 end
-lib[118] = confirm
-lib[119] = followers_of
-lib[120] = forget_waiter
-lib[121] = gone_from
-lib[122] = invite_back
-lib[123] = is_too_old
-lib[124] = leave_queue
-lib[125] = order_of
-lib[126] = promote
-lib[127] = is_listening
-lib[128] = read_request
-lib[129] = request_of
-lib[130] = waiter_row
-lib[131] = wake_followers
+lib[119] = confirm
+lib[120] = followers_of
+lib[121] = forget_waiter
+lib[122] = gone_from
+lib[123] = invite_back
+lib[124] = is_too_old
+lib[125] = leave_queue
+lib[126] = order_of
+lib[127] = promote
+lib[128] = is_listening
+lib[129] = read_request
+lib[130] = request_of
+lib[131] = waiter_row
+lib[132] = wake_followers
 end
 do
 local namespace_of = lib[18]
 local head_of, terms_of = lib[93], lib[102]
-local request_of = lib[129]
+local request_of = lib[130]
 local shares = lib[67]
 local BACKFILL_SCAN = 128
 local function is_blocked(object, namespace, passed)
@@ -3337,16 +3349,16 @@ local function has_contender(object, holder)
   local passed = {}
   return next_contender(object, 0, passed) or passed[namespace_of(holder)] or STEPS < 0
 end
-lib[132] = BACKFILL_SCAN
-lib[133] = has_contender
-lib[134] = next_contender
+lib[133] = BACKFILL_SCAN
+lib[134] = has_contender
+lib[135] = next_contender
 end
 do
 local record, set, wake = lib[36], lib[38], lib[39]
 local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
 local drop_lease, entry_of, head_of, object_named, terms_of = lib[88], lib[90], lib[93], lib[99], lib[102]
-local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[120], lib[121], lib[122],
-  lib[127], lib[128]
+local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[121], lib[122], lib[123],
+  lib[128], lib[129]
 local CHECK_AFTER = 10 -- ms from a grant until scripts check that its message was taken
 local GUARD_INTERVAL = 100 -- ms after which a guard looks, in case that no script runs until then
 local CHECKED_AT_ONCE = 500
@@ -3445,20 +3457,20 @@ local function stand_guard(object, ms)
   try('HSET', object.meta, 'guarded', text(NOW + soon))
   return soon
 end
-lib[135] = call_guard
-lib[136] = check_grants
-lib[137] = note_offer
-lib[138] = stand_guard
-lib[139] = test_next
+lib[136] = call_guard
+lib[137] = check_grants
+lib[138] = note_offer
+lib[139] = stand_guard
+lib[140] = test_next
 end
 do
-local next_contender = lib[134]
+local next_contender = lib[135]
 local record, set, wake = lib[36], lib[38], lib[39]
 local guest_of, lease_key, namespace_of, request_key = lib[8], lib[15], lib[18], lib[20]
-local newest = lib[117]
+local newest = lib[118]
 local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[90], lib[91], lib[92], lib[95],
   lib[99], lib[102]
-local is_too_old, leave_queue, order_of, promote = lib[123], lib[124], lib[125], lib[126]
+local is_too_old, leave_queue, order_of, promote = lib[124], lib[125], lib[126], lib[127]
 local shares = lib[67]
 local slot_pauses = lib[82]
 local function narrowest_first(request)
@@ -3616,13 +3628,13 @@ local function settle(request, at)
   local places = places_for(request, at)
   return #places == 0, #places > 0 and STEPS >= 0 and move(request, places, places[#places].object)
 end
-lib[140] = enter_queue
-lib[141] = is_placed
-lib[142] = mark_waiter
-lib[143] = places_for
-lib[144] = settle
-lib[145] = stands_in
-lib[146] = sticking_point
+lib[141] = enter_queue
+lib[142] = is_placed
+lib[143] = mark_waiter
+lib[144] = places_for
+lib[145] = settle
+lib[146] = stands_in
+lib[147] = sticking_point
 end
 do
 local pod_fields = lib[65]
@@ -3631,9 +3643,9 @@ local key_lists = lib[45]
 local MEMBER, MEMBERS_LIMIT = lib[68], lib[69]
 local is_parked, lease_key, request_key, sequence_key, wake_key = lib[14], lib[15], lib[20], lib[21], lib[26]
 local entry_of, object_named, terms_of = lib[90], lib[99], lib[102]
-local enter_queue, is_placed, places_for, stands_in = lib[140], lib[141], lib[143], lib[145]
+local enter_queue, is_placed, places_for, stands_in = lib[141], lib[142], lib[144], lib[146]
 local records = lib[2]
-local followers_of, leave_queue, read_request, wake_followers = lib[119], lib[124], lib[128], lib[131]
+local followers_of, leave_queue, read_request, wake_followers = lib[120], lib[125], lib[129], lib[132]
 local function leave_queues(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
@@ -3819,17 +3831,17 @@ local function join_queues(request, stored)
     key_lists.want(item.object, request.id)
   end
 end
-lib[147] = await_creation
-lib[148] = challenge
-lib[149] = drop_outdated
-lib[150] = follow
-lib[151] = join_queues
-lib[152] = keep_request
-lib[153] = leader_of
-lib[154] = leave_queues
-lib[155] = conflict_fields
-lib[156] = pass_place
-lib[157] = use_reservation
+lib[148] = await_creation
+lib[149] = challenge
+lib[150] = drop_outdated
+lib[151] = follow
+lib[152] = join_queues
+lib[153] = keep_request
+lib[154] = leader_of
+lib[155] = leave_queues
+lib[156] = conflict_fields
+lib[157] = pass_place
+lib[158] = use_reservation
 end
 do
 local FIELDS, records = lib[1], lib[2]
@@ -3876,15 +3888,15 @@ function competitors.tabulate(object, limit)
   end
   return records.tabulate(rows, FIELDS.competitor)
 end
-lib[158] = competitors
+lib[159] = competitors
 end
 do
-local competitors = lib[158]
-local leader_of = lib[153]
+local competitors = lib[159]
+local leader_of = lib[154]
 local legacy = lib[3]
 local is_parked = lib[14]
-local newest = lib[117]
-local read_request = lib[128]
+local newest = lib[118]
+local read_request = lib[129]
 local memory_key, recall = lib[41], lib[43]
 local POD_MEMORY = 86400000
 local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
@@ -3980,19 +3992,19 @@ function ages.note_member(request)
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})
   end
 end
-lib[159] = ages
+lib[160] = ages
 end
 do
-local ages = lib[159]
-local competitors = lib[158]
-local conflict_fields, leave_queues = lib[155], lib[154]
-local holds = lib[115]
+local ages = lib[160]
+local competitors = lib[159]
+local conflict_fields, leave_queues = lib[156], lib[155]
+local holds = lib[116]
 local record, wake = lib[36], lib[39]
 local legacy = lib[3]
-local membership = lib[112]
+local membership = lib[113]
 local request_key = lib[20]
-local newest = lib[117]
-local read_request, wake_followers = lib[128], lib[131]
+local newest = lib[118]
+local read_request, wake_followers = lib[129], lib[132]
 local memory_key, recall = lib[41], lib[43]
 local WEEK = 604800000
 local conflicts = {}
@@ -4137,13 +4149,13 @@ function conflicts.enter(request)
     call('PEXPIRE', entrants_key(object), WEEK)
   end
 end
-lib[160] = conflicts
+lib[161] = conflicts
 end
 do
 local record, set, wake = lib[36], lib[38], lib[39]
 local guest_of = lib[8]
 local entry_of, is_too_large, object_named = lib[90], lib[95], lib[99]
-local leave_queue, request_of = lib[124], lib[129]
+local leave_queue, request_of = lib[125], lib[130]
 local BATCH = 500
 local function eject(object, holder)
   local request = request_of(object, holder)
@@ -4185,21 +4197,21 @@ local function eject_all(object)
       and members(object.queue, kept, BATCH) or {}
   until #holders == 0
 end
-lib[161] = eject_all
+lib[162] = eject_all
 end
 do
-local check_grants, note_offer = lib[136], lib[137]
-local conflicts = lib[160]
-local BACKFILL_SCAN, next_contender = lib[132], lib[134]
-local eject_all = lib[161]
+local check_grants, note_offer = lib[137], lib[138]
+local conflicts = lib[161]
+local BACKFILL_SCAN, next_contender = lib[133], lib[135]
+local eject_all = lib[162]
 local set, wake = lib[38], lib[39]
 local key_lists = lib[45]
-local grant, moment_after, ttl_for = lib[105], lib[106], lib[110]
+local grant, moment_after, ttl_for = lib[105], lib[107], lib[111]
 local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
 local entry_of, in_use, object_named, terms_of = lib[90], lib[94], lib[99], lib[102]
-local mark_waiter, settle = lib[142], lib[144]
+local mark_waiter, settle = lib[143], lib[145]
 local plain = lib[62]
-local leave_queue, promote, read_request, wake_followers = lib[124], lib[126], lib[128], lib[131]
+local leave_queue, promote, read_request, wake_followers = lib[125], lib[127], lib[129], lib[132]
 local shares = lib[67]
 local MESSAGE_HANDLES = {
   cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
@@ -4308,16 +4320,16 @@ local function serve()
     end
   until not progress or #OBJECTS == 1
 end
-lib[162] = serve
+lib[163] = serve
 end
 do
-local call_guard, test_next = lib[135], lib[139]
+local call_guard, test_next = lib[136], lib[140]
 local announce, set, wake = lib[29], lib[38], lib[39]
-local max_hold = lib[116]
+local max_hold = lib[117]
 local request_key = lib[20]
 local conclude, head_of, in_use, next_expiry, terms_of = lib[87], lib[93], lib[94], lib[97], lib[102]
 local slot_pauses = lib[82]
-local serve = lib[162]
+local serve = lib[163]
 local WATCHERS = 6
 local function next_moment(object)
   if STEPS < 0 then
@@ -4411,14 +4423,14 @@ local function finish()
     end
   end
 end
-lib[163] = WATCHERS
-lib[164] = finish
-lib[165] = look_again
-lib[166] = next_moment
-lib[167] = note_look
+lib[164] = WATCHERS
+lib[165] = finish
+lib[166] = look_again
+lib[167] = next_moment
+lib[168] = note_look
 end
 do
-local competitors = lib[158]
+local competitors = lib[159]
 local record, save, wake = lib[36], lib[37], lib[39]
 local key_lists = lib[45]
 local keys = lib[49]
@@ -4427,7 +4439,7 @@ local pauses = lib[81]
 local drop_lease, lifecycle = lib[88], lib[96]
 local plain = lib[62]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[124]
+local leave_queue = lib[125]
 local next_epoch, recall, remember = lib[42], lib[43], lib[44]
 local shares = lib[67]
 local slots = lib[83]
@@ -4704,20 +4716,20 @@ local function release_shortcut(meta, args)
   announce_at(prefix, kind .. '/' .. name, text(NOW))
   return {'released', -1}
 end
-lib[168] = acquire_shortcut
-lib[169] = release_shortcut
+lib[169] = acquire_shortcut
+lib[170] = release_shortcut
 end
 do
-local finish = lib[164]
+local finish = lib[165]
 local announce, record = lib[29], lib[36]
 local USES = lib[48]
 local client_of = lib[70]
-local membership = lib[112]
+local membership = lib[113]
 local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
 local conclude, object_for, return_lease = lib[87], lib[98], lib[101]
-local forget_waiter = lib[120]
+local forget_waiter = lib[121]
 local recall, remember = lib[43], lib[44]
-local release_shortcut = lib[169]
+local release_shortcut = lib[170]
 local function free(object, request, holder, token, event, detail, member)
   local lease = membership.read(object, holder) or {token = ''}
   if (token ~= '' and token ~= lease.token) or not call('ZSCORE', object.leases, holder) then
@@ -4800,18 +4812,18 @@ operation('permit_release', FREES, function()
 end, release_shortcut)
 end
 do
-local finish = lib[164]
+local finish = lib[165]
 local keep_spare = lib[76]
-local hold_pods = lib[113]
-local hold_records = lib[114]
+local hold_pods = lib[114]
+local hold_records = lib[115]
 local announce = lib[29]
 local USES = lib[48]
-local moment_after, set_expiry = lib[106], lib[108]
-local max_hold = lib[116]
+local moment_after, set_expiry = lib[107], lib[109]
+local max_hold = lib[117]
 local client_of = lib[70]
-local membership = lib[112]
+local membership = lib[113]
 local STARTED, conclude, object_for = lib[85], lib[87], lib[98]
-local confirm = lib[118]
+local confirm = lib[119]
 local function renew_alone(lease, member, ttl, moment)
   local object, holder = lease.object, lease.holder
   set_expiry(object, holder, moment)
@@ -4890,12 +4902,12 @@ operation('permit_renew', FREES, function()
 end)
 end
 do
-local finish = lib[164]
-local moment_after, set_expiry = lib[106], lib[108]
-local membership = lib[112]
-local newest = lib[117]
+local finish = lib[165]
+local moment_after, set_expiry = lib[107], lib[109]
+local membership = lib[113]
+local newest = lib[118]
 local check_count, entry_of, object_named = lib[86], lib[90], lib[99]
-local confirm = lib[118]
+local confirm = lib[119]
 local FIRST_OBJECT = 6
 local function own_lease(object, request)
   local lease = membership.read(object, entry_of(object, request))
@@ -4951,11 +4963,11 @@ operation('permit_bind', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[164], lib[166]
+local finish, next_moment = lib[165], lib[167]
 local record = lib[36]
-local membership = lib[112]
+local membership = lib[113]
 local object_of_key, return_lease = lib[100], lib[101]
-local forget_waiter = lib[120]
+local forget_waiter = lib[121]
 local function remove_pod(lease, uid)
   if lease.only_client then
     local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
@@ -4988,12 +5000,12 @@ operation('permit_reclaim', FREES, function()
 end)
 end
 do
-local finish = lib[164]
-local hold_records = lib[114]
-local holds = lib[115]
+local finish = lib[165]
+local hold_records = lib[115]
+local holds = lib[116]
 local USES = lib[48]
-local moment_after = lib[106]
-local membership = lib[112]
+local moment_after = lib[107]
+local membership = lib[113]
 local object_for = lib[98]
 local function keep(hold, known)
   if hold.state == 'active' then
@@ -5027,10 +5039,10 @@ operation('permit_hold', FREES, function()
 end)
 end
 do
-local finish = lib[164]
-local hold_pods = lib[113]
-local hold_records = lib[114]
-local holds = lib[115]
+local finish = lib[165]
+local hold_pods = lib[114]
+local hold_records = lib[115]
+local holds = lib[116]
 local USES = lib[48]
 local object_for = lib[98]
 local FIELDS, records = lib[1], lib[2]
@@ -5054,7 +5066,7 @@ operation('permit_hold_record', FREES, function()
 end)
 end
 do
-local finish = lib[164]
+local finish = lib[165]
 local record = lib[36]
 local object_of_key = lib[100]
 local recall, remember = lib[43], lib[44]
@@ -5070,8 +5082,8 @@ operation('permit_lost', GROWS, function()
 end)
 end
 do
-local finish = lib[164]
-local max_hold = lib[116]
+local finish = lib[165]
+local max_hold = lib[117]
 local lease_key = lib[15]
 local object_of_key = lib[100]
 operation('permit_time_left', FREES, function()
@@ -5083,17 +5095,17 @@ operation('permit_time_left', FREES, function()
 end)
 end
 do
-local competitors = lib[158]
-local finish, next_moment = lib[164], lib[166]
-local hold_records = lib[114]
+local competitors = lib[159]
+local finish, next_moment = lib[165], lib[167]
+local hold_records = lib[115]
 local read_fields = lib[35]
 local listeners_of, listening = lib[54], lib[55]
-local membership = lib[112]
+local membership = lib[113]
 local lease_key = lib[15]
 local pauses = lib[81]
 local in_use, object_for = lib[94], lib[98]
 local FIELDS, records = lib[1], lib[2]
-local followers_of, request_of, waiter_row = lib[119], lib[129], lib[130]
+local followers_of, request_of, waiter_row = lib[120], lib[130], lib[131]
 local shares = lib[67]
 local NAMESPACES = 100
 local OF_LEASE, SHOWN, AT = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}, 5, {}
@@ -5199,7 +5211,7 @@ do
 local listeners_of = lib[54]
 local awaited_key, meta_of = lib[6], lib[16]
 local records = lib[2]
-local read_request, waiter_row = lib[128], lib[130]
+local read_request, waiter_row = lib[129], lib[131]
 local LONGEST_OBSTACLES = 200000
 local function absent_objects(limit)
   local absent = {}
@@ -5233,17 +5245,17 @@ operation('awaited_read', FREES, function()
 end)
 end
 do
-local acquires = lib[111]
-local has_contender = lib[133]
+local acquires = lib[112]
+local has_contender = lib[134]
 local is_uninvited, pod_fields = lib[64], lib[65]
 local record, wake = lib[36], lib[39]
-local moment_for, set_expiry, set_permits, ttl_for = lib[107], lib[108], lib[109], lib[110]
+local moment_for, set_expiry, set_permits, ttl_for = lib[108], lib[109], lib[110], lib[111]
 local client_of = lib[70]
-local membership = lib[112]
+local membership = lib[113]
 local alive_key, is_parked, request_key = lib[5], lib[14], lib[20]
-local newest = lib[117]
+local newest = lib[118]
 local end_lease, entry_of, fits, is_too_large = lib[89], lib[90], lib[92], lib[95]
-local confirm = lib[118]
+local confirm = lib[119]
 local function first_item(request, test)
   for _, item in ipairs(request.items) do
     if test(item) then
@@ -5386,41 +5398,41 @@ local function keep_all(request)
   end
   return 'granted'
 end
-lib[170] = first_item
-lib[171] = is_of_predecessor
-lib[172] = keep_all
-lib[173] = lease_of
+lib[171] = first_item
+lib[172] = is_of_predecessor
+lib[173] = keep_all
+lib[174] = lease_of
 end
 do
-local ages = lib[159]
-local stand_guard = lib[138]
-local conflicts = lib[160]
-local BACKFILL_SCAN, has_contender = lib[132], lib[133]
-local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation = lib[148],
-  lib[149], lib[150], lib[151], lib[152], lib[153], lib[157]
-local finish, look_again, note_look = lib[164], lib[165], lib[167]
+local ages = lib[160]
+local stand_guard = lib[139]
+local conflicts = lib[161]
+local BACKFILL_SCAN, has_contender = lib[133], lib[134]
+local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation = lib[149],
+  lib[150], lib[151], lib[152], lib[153], lib[154], lib[158]
+local finish, look_again, note_look = lib[165], lib[166], lib[168]
 local is_uninvited = lib[64]
-local first_item, is_of_predecessor, keep_all, lease_of = lib[170], lib[171], lib[172], lib[173]
-local holds = lib[115]
+local first_item, is_of_predecessor, keep_all, lease_of = lib[171], lib[172], lib[173], lib[174]
+local holds = lib[116]
 local announce, record = lib[29], lib[36]
 local key_lists = lib[45]
 local MAKES = lib[46]
-local add_lease, describe_lease, grant, moment_for = lib[103], lib[104], lib[105], lib[107]
-local max_hold = lib[116]
+local add_lease, describe_lease, grant, moment_for = lib[103], lib[104], lib[105], lib[108]
+local max_hold = lib[117]
 local member_name = lib[72]
 local id_of, is_parked, lease_key, namespace_of, request_key = lib[12], lib[14], lib[15], lib[18], lib[20]
 local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named = lib[85],
   lib[86], lib[87], lib[90], lib[92], lib[93], lib[94], lib[95], lib[99]
 local lifecycle, return_lease = lib[96], lib[101]
-local stands_in = lib[145]
+local stands_in = lib[146]
 local plain = lib[62]
 local note_pod = lib[66]
 local records = lib[2]
-local forget_waiter, leave_queue, read_request, wake_followers = lib[120], lib[124], lib[128], lib[131]
+local forget_waiter, leave_queue, read_request, wake_followers = lib[121], lib[125], lib[129], lib[132]
 local shares = lib[67]
-local acquire_shortcut = lib[168]
+local acquire_shortcut = lib[169]
 local slot_pauses = lib[82]
-local serve = lib[162]
+local serve = lib[163]
 local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
 local HOLDERS_NAMED = 3
 local NUMBER_OPTIONS = {final = true, parallelism = true, time = true}
@@ -5811,15 +5823,15 @@ operation('permit_acquire', GROWS, function()
 end, acquire_shortcut)
 end
 do
-local pass_place = lib[156]
-local finish = lib[164]
+local pass_place = lib[157]
+local finish = lib[165]
 local record = lib[36]
 local key_lists = lib[45]
-local membership = lib[112]
+local membership = lib[113]
 local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
 local check_count, entry_of, object_named, object_of_key, return_lease = lib[86], lib[90], lib[99], lib[100],
   lib[101]
-local leave_queue = lib[124]
+local leave_queue = lib[125]
 local function withdraw(object, request, caller, reason, member)
   local holder = entry_of(object, {id = request, holder = caller})
   local held = call('ZSCORE', object.leases, holder)
@@ -5864,15 +5876,15 @@ operation('permit_cancel', FREES, function()
 end)
 end
 do
-local await_creation = lib[147]
-local WATCHERS, finish, look_again, note_look = lib[163], lib[164], lib[165], lib[167]
+local await_creation = lib[148]
+local WATCHERS, finish, look_again, note_look = lib[164], lib[165], lib[166], lib[168]
 local is_uninvited = lib[64]
 local key_lists = lib[45]
-local moment_for, set_expiry = lib[107], lib[108]
+local moment_for, set_expiry = lib[108], lib[109]
 local is_parked, lease_key, request_key, sequence_key = lib[14], lib[15], lib[20], lib[21]
 local entry_of, object_named = lib[90], lib[99]
-local stands_in, sticking_point = lib[145], lib[146]
-local read_request = lib[128]
+local stands_in, sticking_point = lib[146], lib[147]
+local read_request = lib[129]
 local function is_outdated(object)
   if object.parent and not call('HGET', object.parent, 'epoch') then
     return false -- the key has outlasted its object, and asking again would change nothing
@@ -6012,16 +6024,16 @@ end)
 end
 do
 local pod_fields = lib[65]
-local hold_records = lib[114]
+local hold_records = lib[115]
 local save, set, wake = lib[37], lib[38], lib[39]
 local MAKES = lib[46]
-local add_lease, moment_after, set_permits = lib[103], lib[106], lib[109]
+local add_lease, moment_after, set_permits = lib[103], lib[107], lib[110]
 local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[68], lib[69], lib[70], lib[72]
-local membership = lib[112]
+local membership = lib[113]
 local lease_key, split_id = lib[15], lib[24]
 local drop_lease, object_named = lib[88], lib[99]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[124]
+local leave_queue = lib[125]
 local recall = lib[43]
 local lost_leases = {}
 function lost_leases.check(leases)
@@ -6113,13 +6125,13 @@ function lost_leases.bring_back_bound(parent, leases)
     end
   end
 end
-lib[174] = lost_leases
+lib[175] = lost_leases
 end
 do
-local finish, next_moment = lib[164], lib[166]
+local finish, next_moment = lib[165], lib[167]
 local record = lib[36]
 local keys = lib[49]
-local lost_leases = lib[174]
+local lost_leases = lib[175]
 local index_key = lib[13]
 local is_foreign, is_successor = lib[57], lib[58]
 local lifecycle, object_of_key = lib[96], lib[100]
@@ -6201,8 +6213,8 @@ operation('permit_define', GROWS, function()
 end)
 end
 do
-local competitors = lib[158]
-local finish = lib[164]
+local competitors = lib[159]
+local finish = lib[165]
 local announce, broadcast, record = lib[29], lib[31], lib[36]
 local keys = lib[49]
 local may_delete = lib[59]
@@ -6252,7 +6264,7 @@ operation('permit_delete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[164], lib[166]
+local finish, next_moment = lib[165], lib[167]
 local broadcast, record = lib[31], lib[36]
 local keys = lib[49]
 local lifecycle, object_for = lib[96], lib[98]
@@ -6281,9 +6293,9 @@ operation('permit_reset', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[164], lib[166]
+local finish, next_moment = lib[165], lib[167]
 local MAKES = lib[46]
-local moment_after = lib[106]
+local moment_after = lib[107]
 local id_of, split_id = lib[12], lib[24]
 local pauses = lib[81]
 local object_for = lib[98]
@@ -6311,7 +6323,7 @@ operation('permit_pause', GROWS, function()
 end)
 end
 do
-local finish, next_moment = lib[164], lib[166]
+local finish, next_moment = lib[165], lib[167]
 local keys = lib[49]
 local pauses = lib[81]
 local object_for = lib[98]
@@ -6344,12 +6356,12 @@ operation('permit_resume', FREES, function()
 end)
 end
 do
-local competitors = lib[158]
-local finish, next_moment = lib[164], lib[166]
-local hold_records = lib[114]
+local competitors = lib[159]
+local finish, next_moment = lib[165], lib[167]
+local hold_records = lib[115]
 local record, set = lib[36], lib[38]
 local keys = lib[49]
-local lost_leases = lib[174]
+local lost_leases = lib[175]
 local pauses = lib[81]
 local in_use, lifecycle, object_for = lib[94], lib[96], lib[98]
 local records = lib[2]
@@ -6418,7 +6430,7 @@ operation('permit_import', GROWS, function()
 end)
 end
 do
-local finish = lib[164]
+local finish = lib[165]
 local MENTIONS = lib[47]
 local object_for = lib[98]
 operation('permit_keep', FREES, function()
@@ -6431,7 +6443,7 @@ end
 do
 local lease_key = lib[15]
 local return_lease = lib[101]
-local forget_waiter = lib[120]
+local forget_waiter = lib[121]
 local recall = lib[43]
 local function lease_to_run(object, holder, token)
   local ends = call('ZSCORE', object.leases, holder)
@@ -6448,15 +6460,15 @@ local function stop_running(object, holder)
     forget_waiter(object, holder)
   end
 end
-lib[175] = lease_to_run
-lib[176] = stop_running
+lib[176] = lease_to_run
+lib[177] = stop_running
 end
 do
-local finish, next_moment = lib[164], lib[166]
+local finish, next_moment = lib[165], lib[167]
 local broadcast, record = lib[31], lib[36]
 local USES = lib[48]
 local end_waits = lib[52]
-local lease_to_run, stop_running = lib[175], lib[176]
+local lease_to_run, stop_running = lib[176], lib[177]
 local lifecycle, object_for = lib[96], lib[98]
 local memory_key, recall, remember = lib[41], lib[43], lib[44]
 local function repeated(object, holder, token)
@@ -6504,10 +6516,10 @@ operation('once_complete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[164], lib[166]
+local finish, next_moment = lib[165], lib[167]
 local record = lib[36]
 local USES = lib[48]
-local lease_to_run, stop_running = lib[175], lib[176]
+local lease_to_run, stop_running = lib[176], lib[177]
 local object_for = lib[98]
 local recall, remember = lib[43], lib[44]
 local function decide(object, request, holder, token, reason)
@@ -6537,7 +6549,7 @@ operation('once_fail', FREES, function()
 end)
 end
 do
-local finish = lib[164]
+local finish = lib[165]
 local note_awaited = lib[34]
 local MAKES = lib[46]
 local keep_listener = lib[53]
@@ -6717,27 +6729,27 @@ local function finish(object)
     announce(object)
   end
 end
-lib[177] = answered
-lib[178] = await_creation
-lib[179] = begin_life
-lib[180] = change
-lib[181] = clear_fields
-lib[182] = finish
-lib[183] = latch
-lib[184] = look_again
-lib[185] = note_name
-lib[186] = number
-lib[187] = open_for
-lib[188] = register
-lib[189] = tell
-lib[190] = tell_progress
-lib[191] = unregister
-lib[192] = is_whole
+lib[178] = answered
+lib[179] = await_creation
+lib[180] = begin_life
+lib[181] = change
+lib[182] = clear_fields
+lib[183] = finish
+lib[184] = latch
+lib[185] = look_again
+lib[186] = note_name
+lib[187] = number
+lib[188] = open_for
+lib[189] = register
+lib[190] = tell
+lib[191] = tell_progress
+lib[192] = unregister
+lib[193] = is_whole
 end
 do
 local broadcast, record = lib[31], lib[36]
 local keys = lib[49]
-local change, finish, latch = lib[180], lib[182], lib[183]
+local change, finish, latch = lib[181], lib[183], lib[184]
 local index_key = lib[13]
 local is_foreign, is_successor = lib[57], lib[58]
 local records = lib[2]
@@ -6864,11 +6876,11 @@ local function reset(request, detail, kind)
   broadcast(object, 'reset ' .. object.epoch)
   return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
-lib[193] = define
-lib[194] = import
-lib[195] = latch_for
-lib[196] = latch_kind
-lib[197] = reset
+lib[194] = define
+lib[195] = import
+lib[196] = latch_for
+lib[197] = latch_kind
+lib[198] = reset
 end
 do
 local notes = {}
@@ -6898,12 +6910,12 @@ do
     call('HDEL', object.called, field(topic, id))
   end
 end
-lib[198] = notes
+lib[199] = notes
 end
 do
-local number = lib[186]
+local number = lib[187]
 local legacy = lib[3]
-local notes = lib[198]
+local notes = lib[199]
 local records = lib[2]
 local participants = {}
 do
@@ -7038,12 +7050,12 @@ do
     return call('ZSCORE', counted, id) and '+' .. id or id
   end
 end
-lib[199] = participants
+lib[200] = participants
 end
 do
 local legacy = lib[3]
-local notes = lib[198]
-local participants = lib[199]
+local notes = lib[199]
+local participants = lib[200]
 local coming = {}
 do
   local SHOWN = 100
@@ -7097,12 +7109,12 @@ do
     return ''
   end
 end
-lib[200] = coming
+lib[201] = coming
 end
 do
 local record = lib[36]
-local answered, change, finish, tell = lib[177], lib[180], lib[182], lib[189]
-local latch_for = lib[195]
+local answered, change, finish, tell = lib[178], lib[181], lib[183], lib[190]
+local latch_for = lib[196]
 local end_waits = lib[52]
 local id_of = lib[12]
 local remember = lib[44]
@@ -7144,10 +7156,10 @@ function failing.once(use, act)
   local phase = object.state.phase
   return {code, until_moment(kind.deadline(object)), phase, phase == 'Failed' and object.state.reason or ''}
 end
-lib[201] = failing
+lib[202] = failing
 end
 do
-local coming = lib[200]
+local coming = lib[201]
 local read_fields = lib[35]
 local listeners_of, listening = lib[54], lib[55]
 local records = lib[2]
@@ -7179,13 +7191,13 @@ local function snapshot(object, kind, waiters_limit, own)
   own.coming = records.tabulate(expected, {'id', 'name', 'failure'})
   return records.append({'read', until_moment(kind.deadline(object))}, own)
 end
-lib[202] = named_rows
-lib[203] = snapshot
+lib[203] = named_rows
+lib[204] = snapshot
 end
 do
 local announce, broadcast, record = lib[29], lib[31], lib[36]
 local keys = lib[49]
-local latch = lib[183]
+local latch = lib[184]
 local drop_listeners = lib[51]
 local may_delete = lib[59]
 local recall, remember = lib[43], lib[44]
@@ -7214,7 +7226,7 @@ operation('latch_delete', FREES, function()
 end)
 end
 do
-local finish, latch, unregister = lib[182], lib[183], lib[191]
+local finish, latch, unregister = lib[183], lib[184], lib[192]
 operation('latch_leave', FREES, function()
   local object = latch()
   unregister(object, ARGV[1])
@@ -7223,14 +7235,14 @@ operation('latch_leave', FREES, function()
 end)
 end
 do
-local coming = lib[200]
-local failing = lib[201]
+local coming = lib[201]
+local failing = lib[202]
 local record = lib[36]
 local MAKES, USES = lib[46], lib[48]
-local change, finish, number, tell_progress = lib[180], lib[182], lib[186], lib[190]
+local change, finish, number, tell_progress = lib[181], lib[183], lib[187], lib[191]
 local legacy = lib[3]
-local notes = lib[198]
-local participants = lib[199]
+local notes = lib[199]
+local participants = lib[200]
 local records = lib[2]
 local RECORDED = 50 -- failures of one report that the history gets
 local function read_arguments()
@@ -7356,11 +7368,11 @@ operation('latch_expect', GROWS, function()
 end)
 end
 do
-local failing = lib[201]
+local failing = lib[202]
 local record = lib[36]
 local USES = lib[48]
-local finish, tell_progress = lib[182], lib[190]
-local participants = lib[199]
+local finish, tell_progress = lib[183], lib[191]
+local participants = lib[200]
 local records = lib[2]
 operation('latch_repeat', FREES, function()
   local repeats = records.rows(1, 'repeats', {created = true})
@@ -7388,9 +7400,9 @@ operation('latch_repeat', FREES, function()
 end)
 end
 do
-local coming = lib[200]
-local failing = lib[201]
-local change, finish = lib[180], lib[182]
+local coming = lib[201]
+local failing = lib[202]
+local change, finish = lib[181], lib[183]
 operation('latch_hold', GROWS, function()
   local holder, superseded = ARGV[1], ARGV[2] == '1' and '1' or ''
   local object, kind = failing.latch(nil)
@@ -7414,9 +7426,9 @@ operation('latch_hold', GROWS, function()
 end)
 end
 do
-local failing = lib[201]
+local failing = lib[202]
 local MAKES = lib[46]
-local change = lib[180]
+local change = lib[181]
 operation('latch_fail', GROWS, function()
   return failing.once(MAKES, function(object, kind)
     local phase = object.state.phase
@@ -7434,10 +7446,10 @@ operation('latch_fail', GROWS, function()
 end)
 end
 do
-local failing = lib[201]
+local failing = lib[202]
 local record = lib[36]
 local USES = lib[48]
-local change, clear_fields = lib[180], lib[181]
+local change, clear_fields = lib[181], lib[182]
 operation('latch_reopen', GROWS, function()
   local timeout = whole(2, 'timeout', 0)
   return failing.once(USES, function(object, kind)
@@ -7457,14 +7469,14 @@ operation('latch_reopen', GROWS, function()
 end)
 end
 do
-local coming = lib[200]
-local failing = lib[201]
+local coming = lib[201]
+local failing = lib[202]
 local record = lib[36]
-local begin_life, change, clear_fields, is_whole, note_name, number, tell = lib[179], lib[180], lib[181],
-  lib[192], lib[185], lib[186], lib[189]
-local latch_kind = lib[196]
+local begin_life, change, clear_fields, is_whole, note_name, number, tell = lib[180], lib[181], lib[182],
+  lib[193], lib[186], lib[187], lib[190]
+local latch_kind = lib[197]
 local end_waits, listening = lib[52], lib[55]
-local notes = lib[198]
+local notes = lib[199]
 local FIELDS = lib[1]
 local CYCLES_LIMIT = 10000
 local NAMED_MOST = 3
@@ -7625,35 +7637,35 @@ local BARRIER = latch_kind{
   end,
 }
 failing.kinds.barrier = BARRIER
-lib[204] = BARRIER
-lib[205] = add_arrival
-lib[206] = advance
-lib[207] = arrived
-lib[208] = deadline
-lib[209] = is_cyclic
-lib[210] = open_if_complete
-lib[211] = progress
-lib[212] = resume_deadline
-lib[213] = set_deadline
-lib[214] = target
+lib[205] = BARRIER
+lib[206] = add_arrival
+lib[207] = advance
+lib[208] = arrived
+lib[209] = deadline
+lib[210] = is_cyclic
+lib[211] = open_if_complete
+lib[212] = progress
+lib[213] = resume_deadline
+lib[214] = set_deadline
+lib[215] = target
 end
 do
-local BARRIER = lib[204]
-local define = lib[193]
+local BARRIER = lib[205]
+local define = lib[194]
 operation('barrier_define', GROWS, function()
   return define(BARRIER)
 end)
 end
 do
-local BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target = lib[204],
-  lib[205], lib[206], lib[207], lib[208], lib[210], lib[211], lib[214]
-local coming = lib[200]
+local BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target = lib[205],
+  lib[206], lib[207], lib[208], lib[209], lib[211], lib[212], lib[215]
+local coming = lib[201]
 local MAKES = lib[46]
-local answered, change, finish, note_name, number, tell_progress = lib[177], lib[180], lib[182], lib[185],
-  lib[186], lib[190]
-local latch_for = lib[195]
-local notes = lib[198]
-local participants = lib[199]
+local answered, change, finish, note_name, number, tell_progress = lib[178], lib[181], lib[183], lib[186],
+  lib[187], lib[191]
+local latch_for = lib[196]
+local notes = lib[199]
+local participants = lib[200]
 local remember = lib[44]
 local function rename(object, who)
   local at = who.ended == 'rename' and call('ZSCORE', object.arrivals, who.uid)
@@ -7719,12 +7731,12 @@ end)
 end
 do
 local BARRIER, add_arrival, advance, deadline, is_cyclic, open_if_complete, progress, resume_deadline =
-  lib[204], lib[205], lib[206], lib[208], lib[209], lib[210], lib[211], lib[212]
+  lib[205], lib[206], lib[207], lib[209], lib[210], lib[211], lib[212], lib[213]
 local MAKES = lib[46]
-local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[178],
-  lib[182], lib[184], lib[186], lib[187], lib[188], lib[190], lib[191]
-local latch_for = lib[195]
-local participants = lib[199]
+local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[179],
+  lib[183], lib[185], lib[187], lib[188], lib[189], lib[191], lib[192]
+local latch_for = lib[196]
+local participants = lib[200]
 local function awaited(object, holder, cycle)
   if not is_cyclic(object) then
     return 1
@@ -7779,14 +7791,14 @@ operation('barrier_wait', GROWS, function()
 end)
 end
 do
-local BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target = lib[204], lib[206],
-  lib[207], lib[208], lib[209], lib[211], lib[213], lib[214]
+local BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target = lib[205], lib[207],
+  lib[208], lib[209], lib[210], lib[212], lib[214], lib[215]
 local record = lib[36]
 local USES = lib[48]
-local change, clear_fields, finish, tell_progress = lib[180], lib[181], lib[182], lib[190]
-local latch_for = lib[195]
-local notes = lib[198]
-local participants = lib[199]
+local change, clear_fields, finish, tell_progress = lib[181], lib[182], lib[183], lib[191]
+local latch_for = lib[196]
+local notes = lib[199]
+local participants = lib[200]
 local memory_key = lib[41]
 local function withdraw(object, who)
   local was_counted = call('ZREM', object.arrivals, who.id) == 1
@@ -7825,10 +7837,10 @@ operation('barrier_withdraw', FREES, function()
 end)
 end
 do
-local BARRIER, advance, arrived = lib[204], lib[206], lib[207]
-local finish = lib[182]
-local latch_for = lib[195]
-local named_rows, snapshot = lib[202], lib[203]
+local BARRIER, advance, arrived = lib[205], lib[207], lib[208]
+local finish = lib[183]
+local latch_for = lib[196]
+local named_rows, snapshot = lib[203], lib[204]
 operation('barrier_read', FREES, function()
   local limit, waiters_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = latch_for(nil, BARRIER)
@@ -7843,16 +7855,16 @@ operation('barrier_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[204]
-local reset = lib[197]
+local BARRIER = lib[205]
+local reset = lib[198]
 operation('barrier_reset', FREES, function()
   return reset(ARGV[1], ARGV[2], BARRIER)
 end)
 end
 do
-local BARRIER, arrived, is_cyclic, set_deadline = lib[204], lib[207], lib[209], lib[213]
-local change, clear_fields, note_name, number = lib[180], lib[181], lib[185], lib[186]
-local import = lib[194]
+local BARRIER, arrived, is_cyclic, set_deadline = lib[205], lib[208], lib[210], lib[214]
+local change, clear_fields, note_name, number = lib[181], lib[182], lib[186], lib[187]
+local import = lib[195]
 local function revive(object, lost)
   for _, arrival in ipairs(lost.lists.arrivals or {}) do
     call('ZADD', object.arrivals, arrival.at, arrival.id)
@@ -7878,14 +7890,14 @@ operation('barrier_import', GROWS, function()
 end)
 end
 do
-local coming = lib[200]
-local failing = lib[201]
+local coming = lib[201]
+local failing = lib[202]
 local record = lib[36]
-local answered, begin_life, change, clear_fields, finish, number, tell, tell_progress = lib[177], lib[179],
-  lib[180], lib[181], lib[182], lib[186], lib[189], lib[190]
-local latch_for, latch_kind = lib[195], lib[196]
+local answered, begin_life, change, clear_fields, finish, number, tell, tell_progress = lib[178], lib[180],
+  lib[181], lib[182], lib[183], lib[187], lib[190], lib[191]
+local latch_for, latch_kind = lib[196], lib[197]
 local end_waits = lib[52]
-local participants = lib[199]
+local participants = lib[200]
 local FIELDS = lib[1]
 local remember = lib[44]
 local function deadline()
@@ -7970,17 +7982,17 @@ local function change_counter(use, step)
   finish(object)
   return reply
 end
-lib[215] = WAITGROUP
-lib[216] = begin_round
-lib[217] = change_counter
-lib[218] = counter
-lib[219] = end_round
-lib[220] = progress
-lib[221] = repeated
+lib[216] = WAITGROUP
+lib[217] = begin_round
+lib[218] = change_counter
+lib[219] = counter
+lib[220] = end_round
+lib[221] = progress
+lib[222] = repeated
 end
 do
-local WAITGROUP = lib[215]
-local define = lib[193]
+local WAITGROUP = lib[216]
+local define = lib[194]
 operation('waitgroup_define', GROWS, function()
   return define(WAITGROUP)
 end)
@@ -7988,9 +8000,9 @@ end
 do
 local record = lib[36]
 local MAKES = lib[46]
-local change, note_name, number = lib[180], lib[185], lib[186]
-local notes = lib[198]
-local begin_round, change_counter, counter, repeated = lib[216], lib[217], lib[218], lib[221]
+local change, note_name, number = lib[181], lib[186], lib[187]
+local notes = lib[199]
+local begin_round, change_counter, counter, repeated = lib[217], lib[218], lib[219], lib[222]
 local function is_done(object, who)
   return call('ZSCORE', object.finished, who.uid)
     or object.state.phase ~= 'Done'
@@ -8021,13 +8033,13 @@ operation('waitgroup_add', GROWS, function()
 end)
 end
 do
-local coming = lib[200]
+local coming = lib[201]
 local record = lib[36]
 local USES = lib[48]
-local change, note_name, number = lib[180], lib[185], lib[186]
-local notes = lib[198]
-local participants = lib[199]
-local change_counter, counter, end_round, repeated = lib[217], lib[218], lib[219], lib[221]
+local change, note_name, number = lib[181], lib[186], lib[187]
+local notes = lib[199]
+local participants = lib[200]
+local change_counter, counter, end_round, repeated = lib[218], lib[219], lib[220], lib[222]
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
   if left >= 0 then
@@ -8088,10 +8100,10 @@ end)
 end
 do
 local MAKES = lib[46]
-local await_creation, finish, number, open_for, register, tell_progress, unregister = lib[178], lib[182],
-  lib[186], lib[187], lib[188], lib[190], lib[191]
-local latch_for = lib[195]
-local WAITGROUP, progress = lib[215], lib[220]
+local await_creation, finish, number, open_for, register, tell_progress, unregister = lib[179], lib[183],
+  lib[187], lib[188], lib[189], lib[191], lib[192]
+local latch_for = lib[196]
+local WAITGROUP, progress = lib[216], lib[221]
 operation('waitgroup_wait', GROWS, function()
   local request, cycle, allow_idle = ARGV[1], whole(2, 'cycle', 0), ARGV[3] == '1'
   local object = latch_for(MAKES, WAITGROUP)
@@ -8119,9 +8131,9 @@ operation('waitgroup_wait', GROWS, function()
 end)
 end
 do
-local latch_for = lib[195]
-local named_rows, snapshot = lib[202], lib[203]
-local WAITGROUP, counter = lib[215], lib[218]
+local latch_for = lib[196]
+local named_rows, snapshot = lib[203], lib[204]
+local WAITGROUP, counter = lib[216], lib[219]
 operation('waitgroup_read', FREES, function()
   local limit, waiters_limit = whole(1, 'members_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = latch_for(nil, WAITGROUP)
@@ -8138,16 +8150,16 @@ operation('waitgroup_read', FREES, function()
 end)
 end
 do
-local reset = lib[197]
-local WAITGROUP = lib[215]
+local reset = lib[198]
+local WAITGROUP = lib[216]
 operation('waitgroup_reset', FREES, function()
   return reset(ARGV[1], ARGV[2], WAITGROUP)
 end)
 end
 do
-local change, note_name, number = lib[180], lib[185], lib[186]
-local import = lib[194]
-local WAITGROUP, counter = lib[215], lib[218]
+local change, note_name, number = lib[181], lib[186], lib[187]
+local import = lib[195]
+local WAITGROUP, counter = lib[216], lib[219]
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
@@ -8170,9 +8182,9 @@ end)
 end
 do
 local broadcast, record = lib[31], lib[36]
-local begin_life, change, clear_fields, is_whole, number, tell = lib[179], lib[180], lib[181], lib[192],
-  lib[186], lib[189]
-local latch_kind = lib[196]
+local begin_life, change, clear_fields, is_whole, number, tell = lib[180], lib[181], lib[182], lib[193],
+  lib[187], lib[190]
+local latch_kind = lib[197]
 local end_waits = lib[52]
 local evaluated_key = lib[23]
 local INHERITED = lib[56]
@@ -8335,28 +8347,28 @@ local GATE = latch_kind{
     advance(object)
   end,
 }
-lib[222] = GATE
-lib[223] = advance
-lib[224] = ask
-lib[225] = change_cluster
-lib[226] = deadline
-lib[227] = decide
-lib[228] = set_deadline
-lib[229] = settle
+lib[223] = GATE
+lib[224] = advance
+lib[225] = ask
+lib[226] = change_cluster
+lib[227] = deadline
+lib[228] = decide
+lib[229] = set_deadline
+lib[230] = settle
 end
 do
-local GATE = lib[222]
-local define = lib[193]
+local GATE = lib[223]
+local define = lib[194]
 operation('gate_define', GROWS, function()
   return define(GATE)
 end)
 end
 do
-local GATE, advance, deadline, decide = lib[222], lib[223], lib[226], lib[227]
+local GATE, advance, deadline, decide = lib[223], lib[224], lib[227], lib[228]
 local set = lib[38]
 local USES = lib[48]
-local change, finish, number, tell_progress = lib[180], lib[182], lib[186], lib[190]
-local latch_for = lib[195]
+local change, finish, number, tell_progress = lib[181], lib[183], lib[187], lib[191]
+local latch_for = lib[196]
 local evaluated_key = lib[23]
 local EVALUATED_TTL = 5000
 local function note(object, verdict, fields)
@@ -8397,10 +8409,10 @@ operation('gate_evaluate', GROWS, function()
 end)
 end
 do
-local GATE = lib[222]
+local GATE = lib[223]
 local announce, set = lib[29], lib[38]
-local finish = lib[182]
-local latch_for = lib[195]
+local finish = lib[183]
+local latch_for = lib[196]
 operation('gate_recheck', GROWS, function()
   local object = latch_for(nil, GATE)
   local state = object.state
@@ -8415,10 +8427,10 @@ operation('gate_recheck', GROWS, function()
 end)
 end
 do
-local GATE, advance, deadline, settle = lib[222], lib[223], lib[226], lib[229]
+local GATE, advance, deadline, settle = lib[223], lib[224], lib[227], lib[230]
 local MAKES = lib[46]
-local answered, change, finish = lib[177], lib[180], lib[182]
-local latch_for = lib[195]
+local answered, change, finish = lib[178], lib[181], lib[183]
+local latch_for = lib[196]
 local remember = lib[44]
 operation('gate_override', GROWS, function()
   local request, override = ARGV[1], ARGV[2]
@@ -8447,11 +8459,11 @@ operation('gate_override', GROWS, function()
 end)
 end
 do
-local GATE, advance, ask, deadline = lib[222], lib[223], lib[224], lib[226]
+local GATE, advance, ask, deadline = lib[223], lib[224], lib[225], lib[227]
 local MAKES = lib[46]
-local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[178],
-  lib[182], lib[184], lib[186], lib[187], lib[188], lib[190], lib[191]
-local latch_for = lib[195]
+local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[179],
+  lib[183], lib[185], lib[187], lib[188], lib[189], lib[191], lib[192]
+local latch_for = lib[196]
 local function stay(object, request)
   register(object, request)
   local asked = ask(object)
@@ -8494,10 +8506,10 @@ operation('gate_wait', GROWS, function()
 end)
 end
 do
-local GATE, advance = lib[222], lib[223]
-local finish = lib[182]
-local latch_for = lib[195]
-local snapshot = lib[203]
+local GATE, advance = lib[223], lib[224]
+local finish = lib[183]
+local latch_for = lib[196]
+local snapshot = lib[204]
 operation('gate_read', FREES, function()
   local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
   local object = latch_for(nil, GATE)
@@ -8510,15 +8522,15 @@ operation('gate_read', FREES, function()
 end)
 end
 do
-local GATE = lib[222]
-local reset = lib[197]
+local GATE = lib[223]
+local reset = lib[198]
 operation('gate_reset', FREES, function()
   return reset(ARGV[1], ARGV[2], GATE)
 end)
 end
 do
-local GATE, set_deadline = lib[222], lib[228]
-local import = lib[194]
+local GATE, set_deadline = lib[223], lib[229]
+local import = lib[195]
 operation('gate_import', GROWS, function()
   return import(GATE, function(object)
     set_deadline(object)
@@ -8527,10 +8539,10 @@ operation('gate_import', GROWS, function()
 end)
 end
 do
-local GATE, change_cluster, deadline = lib[222], lib[225], lib[226]
+local GATE, change_cluster, deadline = lib[223], lib[226], lib[227]
 local keys = lib[49]
-local finish, is_whole = lib[182], lib[192]
-local latch_for = lib[195]
+local finish, is_whole = lib[183], lib[193]
+local latch_for = lib[196]
 operation('gate_inherit', FREES, function()
   local object = latch_for(nil, GATE)
   if not object.epoch then
@@ -8590,13 +8602,13 @@ operation('keys_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[204]
-local GATE = lib[222]
+local BARRIER = lib[205]
+local GATE = lib[223]
 local MENTIONS = lib[47]
-local finish = lib[182]
-local latch_for = lib[195]
+local finish = lib[183]
+local latch_for = lib[196]
 local id_of = lib[12]
-local WAITGROUP = lib[215]
+local WAITGROUP = lib[216]
 local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
 operation('latch_keep', FREES, function()
   local object = latch_for(MENTIONS, KINDS[string.match(id_of(KEY), '^%a+')])

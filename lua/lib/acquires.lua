@@ -14,6 +14,7 @@
 -- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import grace: LONGEST_OUTAGE
+--@import leases: keep_endless
 --@import member_lists: client_of
 --@import names: acquire_keys
 --@export acquires
@@ -99,7 +100,7 @@ function acquires.keep(lease)
   local last = acquires.at(lease, -1)
   for _, key in ipairs({acquire_keys(lease.object.meta, lease.holder)}) do
     if last and last.ends == math.huge then
-      call('PERSIST', key)
+      keep_endless(lease.object, key)
     elseif last then
       call('PEXPIREAT', key, text(last.ends + LONGEST_OUTAGE))
     end

@@ -132,7 +132,8 @@ do
     if p[1] and not version and use ~= MENTIONS then
       refuse('NOTKEYED', object.id)
     elseif not p[1] and is_kept then
-      object.permits = 0 -- the parent was deleted, and may be created again: its leases live on, and no new ones begin
+      -- The parent was deleted, and may be created again: its leases live on, and no new ones begin.
+      object.permits, object.is_orphan = 0, true
       return
     elseif p[3] and not p[1] then
       return -- the parent is being restored

@@ -20,7 +20,7 @@
 --@import permits: entry_of, expect_end
 --@import shares: shares
 --@import slots: slots
---@export add_lease, describe_lease, grant, moment_after, moment_for, set_expiry, set_permits, ttl_for
+--@export add_lease, describe_lease, grant, keep_endless, moment_after, moment_for, set_expiry, set_permits, ttl_for
 
 -- Returns when a lease of `ttl` ms ends; 0 means never.
 local function moment_after(ttl)
@@ -44,11 +44,24 @@ local function note_span(object, moment)
   end
 end
 
+-- Keeps a Redis key of a lease without an end. After the deletion of a custom resource, that key must still expire,
+-- unless a resource that replaces the deleted one takes the lease over.
+local function keep_endless(object, key)
+  if object.epoch and not object.is_orphan then
+    call('PERSIST', key)
+  else
+    call('PEXPIRE', key, MEMORY_TTL)
+  end
+end
+
 -- Sets a lease's end in both places. The hash comes first: PEXPIREAT is allowed at maxmemory, and ZADD after it.
 local function set_expiry(object, holder, moment)
   local lease_hash = lease_key(object, holder)
+  if moment == math.huge and object.is_orphan then
+    moment = NOW + MEMORY_TTL -- a key lasts as long as its leases, and so would outlast its deleted parent for ever
+  end
   if moment == math.huge then
-    call('PERSIST', lease_hash)
+    keep_endless(object, lease_hash)
     call('ZADD', object.leases, '+inf', holder)
   else
     call('PEXPIREAT', lease_hash, text(moment))

@@ -70,3 +70,24 @@ def test_the_queue_of_a_deleted_object_expires_after_a_waiter_has_passed_its_pla
     leader.cancel()
     assert bench.client.hget(bench.keys(name).meta + ":waiting", "shared") == follower.id
     assert lasting_keys(bench) == []
+
+
+@pytest.mark.parametrize("name", ["x", "x/acme"])
+def test_a_renewal_without_an_end_does_not_outlast_a_deleted_resource(bench, name):
+    semaphore = bench.semaphore(1, keyed=name != "x", owner="cr/1")
+    request = bench.ask("a", name=name)
+    token = request.attempt().token
+    semaphore.delete("cr/1")
+    assert request.renew(token, ttl_ms=0) == Code.RENEWED
+    assert lasting_keys(bench) == []
+
+
+def test_a_successor_takes_over_a_lease_without_an_end_that_was_renewed_meanwhile(bench):
+    semaphore = bench.semaphore(1, owner="cr/1")
+    request = bench.ask("a", ttl_ms=0)
+    token = request.attempt().token
+    semaphore.delete("cr/1")
+    request.renew(token)
+    bench.semaphore(1, owner="cr/2")
+    bench.clock.advance(600 * SECOND)
+    assert request.renew(token) == Code.RENEWED
