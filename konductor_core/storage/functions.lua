@@ -1,5 +1,5 @@
-#!lua name=konductor_d2e51f2bc2
-local LIBRARY = 'konductor_d2e51f2bc2'
+#!lua name=konductor_d2b3f181aa
+local LIBRARY = 'konductor_d2b3f181aa'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -809,7 +809,7 @@ end
 lib[45] = key_lists
 end
 do
-local broadcast, set, wake = lib[31], lib[38], lib[39]
+local broadcast, save, set, wake = lib[31], lib[37], lib[38], lib[39]
 local key_lists = lib[45]
 local awaited_key, index_key, meta_of, split_id = lib[6], lib[13], lib[16], lib[24]
 local records = lib[2]
@@ -817,7 +817,10 @@ local MAKES, USES, MENTIONS = 'makes', 'uses', 'mentions'
 local keys = {}
 do
   local FIRST_WAITERS = 3
-  local function refuse(word, id)
+  local function refuse(object, word, id)
+    if object.changed then
+      save(object)
+    end
     error('KONDUCTOR ' .. word .. ' ' .. id)
   end
   function keys.note_parent(object)
@@ -853,7 +856,7 @@ do
   end
   local function count_key(object)
     if not key_lists.make_room(object) then
-      refuse('KEYLIMIT', object.parent_id)
+      refuse(object, 'KEYLIMIT', object.parent_id)
     end
   end
   local function inherited_spec(object, fields)
@@ -879,7 +882,7 @@ do
   function keys.follow(object, use, kind)
     if not object.parent then
       if use and use ~= MENTIONS and object.keyed then
-        refuse('KEYED', object.id)
+        refuse(object, 'KEYED', object.id)
       end
       return
     elseif use ~= MENTIONS then
@@ -893,7 +896,7 @@ do
     local within = string.match(object.keyed or '', '^%d+')
     local is_kept = within == p[1] or p[4] and within and tonumber(p[4]) <= tonumber(within)
     if p[1] and not version and use ~= MENTIONS then
-      refuse('NOTKEYED', object.id)
+      refuse(object, 'NOTKEYED', object.id)
     elseif not p[1] and is_kept then
       object.permits, object.is_orphan = 0, true
       return

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_d2e51f2bc2"
+NAME: Final = "konductor_d2b3f181aa"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

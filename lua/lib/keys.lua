@@ -10,7 +10,7 @@
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
---@import journal: broadcast, set, wake
+--@import journal: broadcast, save, set, wake
 --@import key_lists: key_lists
 --@import names: awaited_key, index_key, meta_of, split_id
 --@import records: records
@@ -26,8 +26,12 @@ local keys = {}
 do
   local FIRST_WAITERS = 3
 
-  -- Refuses a call before its first write, with a word that clients translate.
-  local function refuse(word, id)
+  -- Refuses a call, with a word that clients translate. Opening the object may have ended expired leases, whose permits
+  -- would stay counted unless the object is saved.
+  local function refuse(object, word, id)
+    if object.changed then
+      save(object)
+    end
     error('KONDUCTOR ' .. word .. ' ' .. id)
   end
 
@@ -79,7 +83,7 @@ do
   -- Counts a new key, unless its parent has as many as it may and none is idle.
   local function count_key(object)
     if not key_lists.make_room(object) then
-      refuse('KEYLIMIT', object.parent_id)
+      refuse(object, 'KEYLIMIT', object.parent_id)
     end
   end
 
@@ -114,7 +118,7 @@ do
   function keys.follow(object, use, kind)
     if not object.parent then
       if use and use ~= MENTIONS and object.keyed then
-        refuse('KEYED', object.id)
+        refuse(object, 'KEYED', object.id)
       end
       return
     elseif use ~= MENTIONS then
@@ -130,7 +134,7 @@ do
     local within = string.match(object.keyed or '', '^%d+')
     local is_kept = within == p[1] or p[4] and within and tonumber(p[4]) <= tonumber(within)
     if p[1] and not version and use ~= MENTIONS then
-      refuse('NOTKEYED', object.id)
+      refuse(object, 'NOTKEYED', object.id)
     elseif not p[1] and is_kept then
       -- The parent was deleted, and may be created again: its leases live on, and no new ones begin.
       object.permits, object.is_orphan = 0, true

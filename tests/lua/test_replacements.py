@@ -2,6 +2,7 @@
 
 import pytest
 
+from konductor_core.errors import KeyNeeded
 from konductor_core.storage.reply_codes import Code
 from tests.lua.audit import keys_without_ttl
 
@@ -91,3 +92,13 @@ def test_a_successor_takes_over_a_lease_without_an_end_that_was_renewed_meanwhil
     bench.semaphore(1, owner="cr/2")
     bench.clock.advance(600 * SECOND)
     assert request.renew(token) == Code.RENEWED
+
+
+def test_a_refused_call_frees_all_permits_of_the_leases_that_it_finds_expired(bench):
+    bench.semaphore(3, owner="cr/1").acquire(3, ttl="10s", timeout=0)
+    recreate(bench, permits=3)
+    bench.clock.advance(11 * SECOND)
+    with pytest.raises(KeyNeeded):
+        bench.ask("without a key").attempt()
+    bench.k.semaphore("x").delete("cr/2")
+    assert bench.semaphore(3, owner="cr/3").status().in_use == 0
