@@ -7,18 +7,13 @@
 -- A *latch* is a barrier, wait group or gate.
 -- A *key* is one independent copy of a keyed object: `barrier/etl/monday` is a key of `barrier/etl`.
 
---@import barrier: BARRIER
---@import gate: GATE
 --@import keys: MENTIONS
 --@import latch: finish
+--@import latch_kinds: kind_of_latch
 --@import latch_lifecycle: latch_for
---@import names: id_of
---@import waitgroup: WAITGROUP
-
-local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
 
 operation('latch_keep', FREES, function()
-  local object = latch_for(MENTIONS, KINDS[string.match(id_of(KEY), '^%a+')])
+  local object = latch_for(MENTIONS, kind_of_latch())
   -- `finish` renews the TTLs of a key that is `used`.
   object.used = true
   finish(object)

@@ -110,7 +110,6 @@
 --@include lib/failing
 --@include lib/snapshot
 --@include latch_delete
---@include latch_leave
 --@include latch_expect
 --@include latch_repeat
 --@include latch_hold
@@ -147,4 +146,6 @@
 --@include gate_inherit
 
 --@include keys_read
+--@include lib/latch_kinds
+--@include latch_leave
 --@include latch_keep

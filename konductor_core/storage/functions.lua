@@ -1,5 +1,5 @@
-#!lua name=konductor_d2b3f181aa
-local LIBRARY = 'konductor_d2b3f181aa'
+#!lua name=konductor_8e9f506a2a
+local LIBRARY = 'konductor_8e9f506a2a'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -7229,15 +7229,6 @@ operation('latch_delete', FREES, function()
 end)
 end
 do
-local finish, latch, unregister = lib[183], lib[184], lib[192]
-operation('latch_leave', FREES, function()
-  local object = latch()
-  unregister(object, ARGV[1])
-  finish(object)
-  return {'left', -1}
-end)
-end
-do
 local coming = lib[201]
 local failing = lib[202]
 local record = lib[36]
@@ -8607,14 +8598,46 @@ end
 do
 local BARRIER = lib[205]
 local GATE = lib[223]
-local MENTIONS = lib[47]
-local finish = lib[183]
-local latch_for = lib[196]
 local id_of = lib[12]
 local WAITGROUP = lib[216]
 local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
+local function kind_of_latch()
+  return KINDS[string.match(id_of(KEY), '^%a+')]
+end
+lib[231] = kind_of_latch
+end
+do
+local announce = lib[29]
+local MENTIONS = lib[47]
+local finish, latch, unregister = lib[183], lib[184], lib[192]
+local kind_of_latch = lib[231]
+local latch_for = lib[196]
+local function leave_once(request)
+  local object = latch()
+  unregister(object, request)
+  if object.changed then
+    announce(object)
+  end
+end
+operation('latch_leave', FREES, function()
+  local request, kind = ARGV[1], kind_of_latch()
+  if kind then
+    local object = latch_for(MENTIONS, kind)
+    unregister(object, request)
+    finish(object)
+  else
+    leave_once(request)
+  end
+  return {'left', -1}
+end)
+end
+do
+local MENTIONS = lib[47]
+local finish = lib[183]
+local kind_of_latch = lib[231]
+local latch_for = lib[196]
 operation('latch_keep', FREES, function()
-  local object = latch_for(MENTIONS, KINDS[string.match(id_of(KEY), '^%a+')])
+  local object = latch_for(MENTIONS, kind_of_latch())
   object.used = true
   finish(object)
   return {object.epoch and 'updated' or 'absent', -1}

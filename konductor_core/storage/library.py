@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_d2b3f181aa"
+NAME: Final = "konductor_8e9f506a2a"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

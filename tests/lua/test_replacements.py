@@ -4,7 +4,9 @@ import pytest
 
 from konductor_core.errors import KeyNeeded
 from konductor_core.storage.reply_codes import Code
+from konductor_core.values.identity import Kind
 from tests.lua.audit import keys_without_ttl
+from tests.lua.keyed import define
 
 SECOND = 1_000
 
@@ -102,3 +104,35 @@ def test_a_refused_call_frees_all_permits_of_the_leases_that_it_finds_expired(be
         bench.ask("without a key").attempt()
     bench.k.semaphore("x").delete("cr/2")
     assert bench.semaphore(3, owner="cr/3").status().in_use == 0
+
+
+def test_a_waiter_that_leaves_a_deleted_cyclic_barrier_leaves_nothing(bench):
+    barrier = bench.barrier(2, name="x", cyclic=True, keyed=True)
+    meta = bench.keys("x/monday", Kind.BARRIER).meta
+    for worker in "ab":
+        bench.k.barrier("x", key="monday").arrive(worker)
+    assert bench.fcall("barrier_wait", meta, "request", "w", 0, "", "- w")[0] == Code.WAITING
+    barrier.delete()
+    bench.fcall("latch_leave", meta, "request")
+    assert lasting_keys(bench) == []
+
+
+@pytest.mark.parametrize("kind", [Kind.BARRIER, Kind.WAITGROUP, Kind.GATE])
+def test_a_waiter_that_leaves_lists_no_key_that_a_reset_has_ended(bench, kind):
+    latch, keys = define(bench, kind.key), bench.keys("x/monday", kind)
+    arguments = {Kind.BARRIER: ("w", 0, ""), Kind.WAITGROUP: (0, ""), Kind.GATE: ()}[kind]
+    assert bench.fcall(f"{kind.key}_wait", keys.meta, "request", *arguments, "- w")[0] == Code.WAITING
+    latch.reset()
+    bench.fcall("latch_leave", keys.meta, "request")
+    assert not bench.client.exists(f"{keys.parent.meta}:keys")
+
+
+def test_a_waiter_that_leaves_a_once_does_not_end_the_key_whose_task_runs(bench):
+    once, meta = define(bench, "once", key_ttl="10s"), bench.keys("x/monday", Kind.ONCE).meta
+    run = bench.k.once("x", key="monday").begin(ttl="10m", timeout=0)
+    assert bench.fcall("once_wait", meta, "request", "- w")[0] == Code.WAITING
+    bench.fcall("latch_leave", meta, "request")
+    assert not bench.client.exists(f"{meta}:waiters")
+    bench.clock.advance(60 * SECOND)
+    assert once.keys().busy == 1
+    run.complete()
