@@ -4,6 +4,7 @@ import pytest
 
 from konductor_core import InvalidInput, Kind, Konductor, WouldBlock
 from konductor_core.models import BarrierSpec
+from konductor_core.values.amounts import MODE_PERMITS
 
 pytestmark = pytest.mark.connections
 
@@ -53,3 +54,26 @@ def test_a_refusal_without_a_window_has_no_retry_after(k):
     with k.semaphore("two").acquire(2), pytest.raises(WouldBlock) as caught:
         k.semaphore("two").acquire(timeout=0)
     assert caught.value.retry_after is None
+
+
+LOCKING = [("mutex", "lock"), ("rwmutex", "read"), ("rwmutex", "write"), ("lease", "acquire"), ("once", "begin")]
+
+
+@pytest.mark.parametrize("kind,method", LOCKING)
+def test_every_lock_takes_a_priority(k, kind, method):
+    handle, priorities = getattr(k, kind)("x"), []
+    handle.define()
+    holder = handle.take(MODE_PERMITS["write"] if kind == "rwmutex" else 1, holder="first")
+
+    def note_and_release(_progress):
+        priorities.extend(waiter.priority for waiter in handle.status().waiters)
+        holder.release()
+
+    getattr(handle, method)(priority=5, holder="second", on_progress=note_and_release).release()
+    assert priorities == [5]
+
+
+@pytest.mark.parametrize("kind,method", LOCKING)
+def test_a_lock_takes_no_number_of_permits(k, kind, method):
+    with pytest.raises(TypeError, match=r"^got an unexpected keyword argument 'permits'$"):
+        getattr(getattr(k, kind)("x"), method)(permits=2)

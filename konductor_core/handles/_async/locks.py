@@ -105,14 +105,18 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
 
     @acquiring
     async def lock(
-        self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AsyncAcquireOptions]
+        self,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        priority: int = 0,
+        **options: Unpack[AsyncAcquireOptions],
     ) -> AsyncLease:
         """Lock the mutex. A `timeout` of None waits without end, 0 tries once. A `ttl` of None is the mutex's.
 
-        Waiters are served in arrival order. If this holder already has the lock, its TTL is renewed. The other
-        arguments and the errors are those of `AsyncSemaphore.acquire`. Raises `Superseded` as `on_conflict` asks.
+        If this holder already has the lock, its TTL is renewed. The other arguments and the errors are those of
+        `AsyncSemaphore.acquire`. Raises `Superseded` as `on_conflict` asks.
         """
-        return await self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=0)
+        return await self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=priority)
 
     @for_calling_task
     async def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
@@ -131,24 +135,32 @@ class AsyncRWMutex(AsyncLockHandle, AsyncPausable):
 
     @acquiring
     async def read(
-        self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AsyncAcquireOptions]
+        self,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        priority: int = 0,
+        **options: Unpack[AsyncAcquireOptions],
     ) -> AsyncLease:
         """Lock for reading, next to other readers. A `timeout` of None waits without end, 0 tries once.
 
         New readers queue behind a waiting writer. The other arguments and the errors are those of
         `AsyncSemaphore.acquire`. Raises `Denied` for a holder that has the lock for writing.
         """
-        return await self._take(options, permits=MODE_PERMITS["read"], ttl=ttl, timeout=timeout, priority=0)
+        return await self._take(options, permits=MODE_PERMITS["read"], ttl=ttl, timeout=timeout, priority=priority)
 
     @acquiring
     async def write(
-        self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AsyncAcquireOptions]
+        self,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        priority: int = 0,
+        **options: Unpack[AsyncAcquireOptions],
     ) -> AsyncLease:
         """Lock for writing, exclusively. Otherwise as `read`.
 
         Raises `Denied` for a holder that has the lock for reading: no lock is upgraded.
         """
-        return await self._take(options, permits=MODE_PERMITS["write"], ttl=ttl, timeout=timeout, priority=0)
+        return await self._take(options, permits=MODE_PERMITS["write"], ttl=ttl, timeout=timeout, priority=priority)
 
     @for_calling_task
     async def unlock(self, holder: str | None = None, token: int | None = None) -> Released:

@@ -98,7 +98,11 @@ class AsyncOnce(AsyncLockHandle):
 
     @acquiring
     async def begin(
-        self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AsyncAcquireOptions]
+        self,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        priority: int = 0,
+        **options: Unpack[AsyncAcquireOptions],
     ) -> AsyncRun:
         """Acquire the lease to run it. Waits while another holder runs it: without end if `timeout` is None.
 
@@ -106,7 +110,7 @@ class AsyncOnce(AsyncLockHandle):
         `AsyncSemaphore.acquire`.
         """
         run = await self._use(
-            lambda _: self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=0), timeout_ms(timeout)
+            lambda _: self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=priority), timeout_ms(timeout)
         )
         return run  # type: ignore[return-value]  # noqa: RET504 - during `cast`, a signal's exception could drop it
 

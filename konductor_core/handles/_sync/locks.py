@@ -104,14 +104,18 @@ class Mutex(LockHandle, GuardedHandle):
         return self.define_spec(models.MutexSpec(on_conflict=on_conflict, **fields), labels, owner)
 
     def lock(
-        self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AcquireOptions]
+        self,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        priority: int = 0,
+        **options: Unpack[AcquireOptions],
     ) -> Lease:
         """Lock the mutex. A `timeout` of None waits without end, 0 tries once. A `ttl` of None is the mutex's.
 
-        Waiters are served in arrival order. If this holder already has the lock, its TTL is renewed. The other
-        arguments and the errors are those of `Semaphore.acquire`. Raises `Superseded` as `on_conflict` asks.
+        If this holder already has the lock, its TTL is renewed. The other arguments and the errors are those of
+        `Semaphore.acquire`. Raises `Superseded` as `on_conflict` asks.
         """
-        return self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=0)
+        return self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=priority)
 
     def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock as `release` does, and return whether it was held, expired or not held. Raises `NotFound`."""
@@ -128,23 +132,31 @@ class RWMutex(LockHandle, Pausable):
     kind = Kind.RWMUTEX
 
     def read(
-        self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AcquireOptions]
+        self,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        priority: int = 0,
+        **options: Unpack[AcquireOptions],
     ) -> Lease:
         """Lock for reading, next to other readers. A `timeout` of None waits without end, 0 tries once.
 
         New readers queue behind a waiting writer. The other arguments and the errors are those of
         `Semaphore.acquire`. Raises `Denied` for a holder that has the lock for writing.
         """
-        return self._take(options, permits=MODE_PERMITS["read"], ttl=ttl, timeout=timeout, priority=0)
+        return self._take(options, permits=MODE_PERMITS["read"], ttl=ttl, timeout=timeout, priority=priority)
 
     def write(
-        self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AcquireOptions]
+        self,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        priority: int = 0,
+        **options: Unpack[AcquireOptions],
     ) -> Lease:
         """Lock for writing, exclusively. Otherwise as `read`.
 
         Raises `Denied` for a holder that has the lock for reading: no lock is upgraded.
         """
-        return self._take(options, permits=MODE_PERMITS["write"], ttl=ttl, timeout=timeout, priority=0)
+        return self._take(options, permits=MODE_PERMITS["write"], ttl=ttl, timeout=timeout, priority=priority)
 
     def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock as `release` does, and return whether the lock was held, expired or not held. Raises `NotFound`."""

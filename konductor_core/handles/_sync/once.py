@@ -97,7 +97,11 @@ class Once(LockHandle):
     _claims = False  # only a confirmed run can be completed
 
     def begin(
-        self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AcquireOptions]
+        self,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        priority: int = 0,
+        **options: Unpack[AcquireOptions],
     ) -> Run:
         """Acquire the lease to run it. Waits while another holder runs it: without end if `timeout` is None.
 
@@ -105,7 +109,7 @@ class Once(LockHandle):
         `Semaphore.acquire`.
         """
         run = self._use(
-            lambda _: self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=0), timeout_ms(timeout)
+            lambda _: self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=priority), timeout_ms(timeout)
         )
         return run  # type: ignore[return-value]  # noqa: RET504 - during `cast`, a signal's exception could drop it
 

@@ -70,7 +70,7 @@ class AcquireOptions(TypedDict, total=False):
 
 
 class GuardOptions(AcquireOptions, total=False):
-    """The keyword arguments of guards. `permits` is for semaphores, and `priority` for semaphores and lease objects."""
+    """The keyword arguments of guards. `permits` is for semaphores."""
 
     permits: int
     ttl: Duration | None
@@ -118,6 +118,8 @@ class PermitHandle(Handle):
 
         This does not call `take`: on the return from a call with `**`, a signal's exception could drop the lease.
         """
+        if "permits" in options and "permits" in terms:  # a lock takes a fixed number
+            raise lock_compat_hints.no_keyword({"permits": options["permits"]})
         other_options = {**options}
         on_progress = other_options.pop("on_progress", None)
         flow, make_lease = self._acquisition(**terms, **other_options)
