@@ -70,7 +70,9 @@ async def finish(work: Work[object], *, needs_connections: bool = True) -> None:
         cancellation = await outlast(task) or cancellation
         if not task.cancelled():  # `asyncio.run` cancels all tasks at its end, and then waits for the caller
             break
-    if error := cancellation or task.exception():
+    # Read the error even if a cancellation replaces it, or asyncio would log that it was never retrieved.
+    work_error = task.exception()
+    if error := cancellation or work_error:
         raise error
 
 
