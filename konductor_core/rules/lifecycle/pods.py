@@ -247,7 +247,9 @@ class Pod:
             return self.origin
         name = holder_in(namespace, home, self.origin.name)
         owners = tuple(holder_in(namespace, home, owner) for owner in self.origin.owners)
-        return self.origin._replace(name=name, owners=owners, arrivals=(), awaits=(), waited=())
+        return self.origin._replace(
+            name=name, owners=owners, arrivals=(), arrives_at=(), awaits=(), waited=(), unfinished_waits=()
+        )
 
     @property
     def parsed_annotations(self) -> ParsedAnnotations:
@@ -438,7 +440,7 @@ def _is_connected(pod: KubePod) -> bool:
 
 
 def _origin(pod: KubePod, attempt: Attempt | None) -> Origin:
-    """Return the workload that a pod belongs to, with the pod's owners and the arrival IDs that it has chosen."""
+    """Return the workload that a pod belongs to, with the pod's owners, and where and as whom it arrives."""
     kind, name = pod.controller.get("kind", ""), pod.controller.get("name", "")
     template_hash = pod.labels.get("pod-template-hash")
     if pod.job.name:
@@ -447,8 +449,12 @@ def _origin(pod: KubePod, attempt: Attempt | None) -> Origin:
         kind, name = "Deployment", name.removesuffix(f"-{template_hash}")
     elif kind not in {"Deployment", "ReplicaSet", "ReplicationController", "DaemonSet"}:
         kind, name = "Pod", pod.name  # the pods of a StatefulSet or a workflow do not replace each other
-    arrivals = _chosen_arrivals(attempt) if attempt else ()
-    return Origin(kind, name, pod.index, arrivals, pod.created_ms, uid=pod.uid, owners=owners_of(pod))
+    origin = Origin(kind, name, pod.index, created_ms=pod.created_ms, uid=pod.uid, owners=owners_of(pod))
+    if attempt is None:
+        return origin
+    latches = [attempt.object_of(target) for target in attempt.targets]
+    arrives_at = tuple(latch._replace(key=latch.key or attempt.run).id for latch in latches)
+    return origin._replace(arrivals=_chosen_arrivals(attempt), arrives_at=arrives_at)
 
 
 def owners_of(pod: KubePod) -> tuple[str, ...]:

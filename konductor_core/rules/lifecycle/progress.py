@@ -13,7 +13,7 @@ from konductor_core.pods.annotations import ACQUIRER, RELEASER, SCHEDULING_GATE,
 from konductor_core.pods.grants import RELEASED
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Custody, Plan, is_sidecar
-from konductor_core.rules.arrivals.attempts import Attempt, is_expiring, main_phase
+from konductor_core.rules.arrivals.attempts import Attempt, exit_of, is_expiring, main_phase
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, moment_ms
 from konductor_core.values.origins import Origin
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED, Result
@@ -91,10 +91,17 @@ def with_progress(origin: Origin, pod: KubePod, requested: ParsedAnnotations, us
     origin = origin._replace(started_ms=_started_ms(pod), awaits_readiness=use.awaits_readiness)
     if use.has_released:
         origin = origin._replace(released_early=tuple(acquire.ref(pod.namespace).id for acquire in requested.acquires))
-    if main_phase(pod, requested.main_containers) not in ENDED_PHASES:
+    origin = origin._replace(failed_container=exit_of(pod).container)
+    has_ended = main_phase(pod, requested.main_containers) in ENDED_PHASES
+    is_before_waits_end = bool(requested.waits) and not origin.started_ms
+    if not has_ended and not is_before_waits_end:
         return origin
+
+    # A pod that is deleted while it waits may vanish without a last status, so its waits are noted from the start.
     attempt = Attempt.from_pod(pod, requested)
-    if not attempt.is_over:  # its sidecar may yet report that it has stopped the app
+    waits = attempt.failed_waits(is_cut_short=is_before_waits_end and not attempt.has_failed_by_itself)
+    origin = origin._replace(unfinished_waits=tuple(wait for wait in waits if wait not in attempt.gated_for))
+    if not attempt.is_over:  # it has not ended, or its sidecar may yet report that it has stopped the app
         return origin
     return origin._replace(ended_ms=attempt.ended_ms, result=_result(attempt))
 
