@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.conditions.observed_states import ObservedState
+from konductor_core.conditions.observed_states import UNUSED_KEY, ObservedState
 from konductor_core.models import Check
 from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.legacy import ABSENT
@@ -83,10 +83,10 @@ def judge(
     for condition in spec.conditions:
         reference = reference_of(condition, namespace)
         check, is_hopeless = check_condition(condition, reference, observed_states.get(reference), namespace)
-        if reference in observed_states:
-            is_superseded = observed_states[reference].is_superseded
-        else:
+        if observed_states.get(reference) in (None, UNUSED_KEY):
             is_superseded = reference in superseded_before
+        else:
+            is_superseded = observed_states[reference].is_superseded
         checks.append(replace(check, is_superseded=is_superseded and not check.met))
         needs_action |= is_hopeless and not is_superseded
         if not check.met:

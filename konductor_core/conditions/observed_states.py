@@ -24,6 +24,7 @@ __all__ = [
     "NO_ENDPOINTS",
     "QUOTED",
     "STATE_FROM_BODY",
+    "UNUSED_KEY",
     "ObservedState",
     "daemon_set_state",
     "deployment_state",
@@ -268,6 +269,13 @@ STATE_FROM_BODY: Final[Mapping[str, Callable[[Mapping[str, Any]], ObservedState]
 
 
 # ----------------------------------------------------------------------------------------------- states of our kinds
+
+
+UNUSED_KEY: Final = ObservedState("nothing has used this key yet")
+"""The state of a missing key of a keyed barrier, wait group, gate or Once.
+
+It meets no condition. But nothing is wrong with it, because the first arrival or wait of a run creates the key.
+"""
 
 
 def state_from_status(status: Status) -> ObservedState:

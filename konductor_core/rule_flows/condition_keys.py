@@ -12,8 +12,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.evaluate import reference_of
+from konductor_core.conditions.observed_states import UNUSED_KEY
 from konductor_core.errors import InvalidInput, NotFound
-from konductor_core.flows.maintenance import gated_waiters
+from konductor_core.flows.maintenance import gated_waiters, object_metadata
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading.snapshots import read_summary
 from konductor_core.storage.keys import ObjectKeys
@@ -22,11 +23,12 @@ from konductor_core.values.identity import Kind
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from konductor_core.conditions.observed_states import ObservedState
     from konductor_core.flows.protocol.steps import Flow
     from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["resolve_and_create_keys"]
+__all__ = ["resolve_and_create_keys", "state_of_missing"]
 
 _KONDUCTOR_KINDS: Final = frozenset(Kind)
 
@@ -47,6 +49,18 @@ def resolve_and_create_keys(
             yield from _create_key_if_missing(target, pod.name, uid)
         resolved_conditions.append(replace(condition, key=target.key) if target.key else condition)
     return resolved_conditions
+
+
+def state_of_missing(target: ObjectRef) -> Flow[ObservedState | None]:
+    """Return the state of an object or key that Redis does not have: `UNUSED_KEY`, or None for "does not exist".
+
+    A missing key of a lock does not exist, because no run is due to use it.
+    """
+    kind = Kind(target.kind)
+    if not target.key or not kind.opens:
+        return None
+    parent_epoch = yield from object_metadata.epoch_of(ObjectKeys(target.namespace, kind, target.name))
+    return UNUSED_KEY if parent_epoch else None
 
 
 def _create_key_if_missing(gate: ObjectRef, pod: str, uid: str) -> Flow[None]:

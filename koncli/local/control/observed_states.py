@@ -24,6 +24,7 @@ from konductor_core.conditions.selections import is_of_run, selection_state
 from konductor_core.errors import InvalidInput, NotFound
 from konductor_core.flows.reading import snapshots
 from konductor_core.models.gate import STATES
+from konductor_core.rule_flows.condition_keys import state_of_missing
 from konductor_core.rule_flows.superseded import workload_state
 from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.storage.keys import ObjectKeys
@@ -84,7 +85,7 @@ class LocalStateReader:
         try:
             return state_from_status(await self.read(reference))
         except NotFound:
-            return None
+            return await self._k.driver.run(state_of_missing(reference))
         except InvalidInput as error:  # as for `barrier/loaded/monday`, if `loaded` has no copies by key (`keyed`)
             return ObservedState(str(error))
 

@@ -22,6 +22,7 @@ from konductor_core.controller.watches.event_handlers import notify
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import COORDINATED_LABEL
+from konductor_core.rule_flows.condition_keys import state_of_missing
 from konductor_core.rule_flows.superseded import are_superseded, job_state_and_fatal_waits, state_and_fatal_waits
 from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.rules.wait_for.jobs import SeenJob
@@ -206,7 +207,9 @@ class ObservedStateReader:
             status = await self._store.read_summary(target)
         except InvalidInput as error:  # the object is not keyed, or has no key without a name
             return ObservedState(str(error))
-        return None if status is None else state_from_status(status)
+        if status is None:
+            return await self._store.run(state_of_missing(target))
+        return state_from_status(status)
 
     async def _watch_suffices(self, target: ObjectRef) -> bool:
         """Return whether the watch's state of a workload can be used without a look at its pods."""

@@ -325,7 +325,8 @@ class Blockers:
         graph = self.graphs[target.namespace]
         check = condition.check
         # `PENDING_STATES` are those such as Open or Unlocked, which an object reaches when it stops being closed.
-        if target in graph.statuses and check.state in PENDING_STATES and self._is_closed(target):
+        is_defined = target in graph.statuses or (graph.is_unused_key(target) and condition.outlook == "pending")
+        if is_defined and check.state in PENDING_STATES and self._is_closed(target):
             return [Closed(target)]
         if refused := graph.refused_for(target):  # a workload that the target needs cannot create its pods
             return [self._obstacle_root(graph.namespace, obstacle) for obstacle in refused]
@@ -454,7 +455,8 @@ class Blockers:
         suspended = [self._suspended_root(graph.namespace, job) for job in graph.suspended_for(closed.ref)]
         match status:
             case None if graph.is_unused_key(closed.ref):
-                yield from suspended or [self._root_at("unknown", closed)]
+                blockers = [*self._of_work_due_at(closed), *suspended]
+                yield from blockers or [self._root_at("unknown", closed)]
             case None:
                 yield self._root_at("absent", closed)
             case PermitStatus() if is_paused(status):
@@ -596,6 +598,12 @@ class Blockers:
                 # and now take up the place on the node that this participant needs.
                 workload = status.namespace, graph.origins.of(participant.shown).name
                 yield from (self._obstacle_root(*sibling) for sibling in self._obstacles.get(workload, ())[:1])
+
+    def _of_work_due_at(self, unused_key: Closed) -> Iterator[Node]:
+        """Yield what keeps the first participants of an unused key from arriving. One that simply works is a root."""
+        namespace = unused_key.ref.namespace
+        for work in self.graphs[namespace].work_due_at(unused_key.ref):
+            yield from self._of_work(namespace, work) or [self._root_at("running", unused_key, work)]
 
     def _of_conditions(self, closed: Closed, gate: GateStatus) -> Iterator[Node]:
         """Yield what keeps each unmet condition of a gate from being met, or else the gate's own state."""

@@ -185,6 +185,9 @@ class Chain:
         condition = self._graph.condition_on(ref)
         if condition and self._first_visit(ref):
             self._behind_condition(ref, condition, depth)
+        if self._graph.is_unused_key(ref) and self._first_visit((ref, "due")):
+            for work in self._graph.work_due_at(ref)[:MISSING_FOLLOWED]:
+                self._follow_workload(work, depth)
         if status is None or not self._first_visit(ref):
             return
         self.obstacles(self._unable_to_start(status), depth)

@@ -207,6 +207,11 @@ class WaitGraph:
         parent = self.statuses.get(ref.parent)
         return parent is not None and parent.spec.keyed and ref not in self.statuses
 
+    def work_due_at(self, ref: ObjectRef) -> list[str]:
+        """Return the Jobs, indexes and pods that will arrive at an unused key, which cannot list them itself."""
+        due = {origin.work for origin in self.origins.pods.values() if origin.is_live and ref.id in origin.arrives_at}
+        return sorted(due)
+
     def barrier_of(self, held: Held) -> BarrierStatus | None:
         """Return the barrier that ends a hold, if that barrier is of this namespace and still waiting."""
         end = held.end

@@ -133,6 +133,9 @@ def advice_for(graph: WaitGraph, waits: Iterable[Wait]) -> str:
 def of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
     """Yield the steps that correct the name of a missing object, or create the object."""
     how = f": {_IN_MANIFEST}" if any(wait.pod for wait in graph.waiting_for(ref)) else ""
+    if graph.is_unused_key(ref):
+        yield Remedy(_use_the_key(ref) + how)
+        return
     # `acquire-semaphore: semaphore/warehouse` names the key `warehouse` of a semaphore that is called `semaphore`.
     if ref.parent not in graph.statuses and (meant := behind_kind(ref)):
         # Do not offer to create a semaphore named `semaphore`: its users would bypass the limit of `warehouse`.
@@ -160,6 +163,11 @@ def of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
     yield Remedy(f"if the name is right, apply the manifest of {ref.parent.id}, or create it", command, risk=risk)
 
 
+def _use_the_key(ref: ObjectRef) -> str:
+    """Return the advice for a key that nothing has used, of an object that exists and so must not be created."""
+    return f"{ref.parent.id} exists, but nothing has used this key: start the work that uses it, or correct the key"
+
+
 def of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
     """Yield the steps towards one unmet condition of a gate, a failed one if any, and those that open it by hand."""
     conditions = [] if gate.override else unmet(gate)
@@ -169,7 +177,9 @@ def of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
     for condition in candidates[:1]:
         target = condition.ref
         state = observed_state(condition.message)
-        if state == ABSENT and (suggestion := suggestion_for(graph, target)):
+        if graph.is_unused_key(target):
+            yield Remedy(f"{_use_the_key(target)} in the gate")
+        elif state == ABSENT and (suggestion := suggestion_for(graph, target)):
             yield Remedy(f"{suggestion} Then correct the name in the gate; else create {target.id}")
         elif state == ABSENT:
             yield Remedy(f"create {target.id}, or correct its name in the gate")
