@@ -2,7 +2,7 @@
 
 If a pod waits for the Job `migrate`, Redis does not show why that Job is stuck. So this module lists the pods behind
 awaited Jobs, workloads and Services. For one that does not exist, it lists the other names of its kind, which may show
-a misspelling.
+a misspelling. If a wait has failed, it lists the failed Jobs, whose pods may be deleted or unknown to Konductor.
 """
 
 from __future__ import annotations
@@ -10,16 +10,20 @@ from __future__ import annotations
 import time
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from konductor_core.errors import InvalidInput
-from konductor_core.explain.live.awaited_pods import targets_with_pods
+from konductor_core.explain.live.awaited_pods import may_involve_failed_jobs, targets_with_pods
 from konductor_core.explain.live.misspellings import absent_targets
 from konductor_core.rules.lifecycle.pod_problems import NamespacePods
-from konductor_core.values.kube_objects import KubeObject
+from konductor_core.rules.schedules import cron_job_of
+from konductor_core.values.failed_jobs import JobFailure
+from konductor_core.values.kube_objects import KubeJob, KubeObject
 from konductor_core.values.names import check_namespace
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from koncli.cluster.connection import Cluster
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.values.awaited_pods import AwaitedPod
@@ -32,30 +36,32 @@ MAX_NAME_LISTS_READ: Final = 5
 CACHE_SECONDS: Final = 10.0
 """Seconds for which `top` and the web UI use the same lists."""
 
+_Listing = TypeVar("_Listing")
+
 
 class PodReader:
-    """Lists and caches the pods and names that `add_pods` adds to a snapshot.
+    """Lists and caches the pods, Jobs and names that `add_pods` adds to a snapshot.
 
     It reads only a cluster in which Redis was found. Any other cluster would show other pods of the same names.
     """
 
     def __init__(self, cluster: Cluster | None) -> None:
         self._cluster = cluster
-        self._pods: dict[str, tuple[float, NamespacePods | None]] = {}
-        """Namespace → when it was listed, and its pods."""
-        self._names: dict[tuple[str, str], tuple[float, tuple[str, ...]]] = {}
-        """(namespace, kind) → when it was listed, and the names."""
+        self._listings: dict[tuple[object, ...], tuple[float, Any]] = {}
+        """A function that lists, and its arguments → when it was called, and its result."""
 
     def add_pods(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
-        """Return the snapshot with its `awaited_pods` and `cluster_names`, as far as the user may list them."""
+        """Return the snapshot with its `job_failures`, `awaited_pods` and `cluster_names`, if they can be listed."""
         if self._cluster is None or not self._cluster.has_redis:
             return snapshot
+        if may_involve_failed_jobs(snapshot):
+            snapshot = replace(snapshot, job_failures=self._cached(_read_job_failures, snapshot.namespace))
         # The snapshot's own namespace comes first, so that the limit never cuts it off.
         targets = sorted(targets_with_pods(snapshot), key=lambda target: target.namespace != snapshot.namespace)
         pods_by_target: dict[ObjectRef, tuple[AwaitedPod, ...]] = {}
         for namespace in [*dict.fromkeys(target.namespace for target in targets)][:MAX_NAMESPACES_READ]:
             with suppress(InvalidInput):  # skip an invalid namespace name, which any pod could have written to Redis
-                if pods := self._pods_of(self._cluster, check_namespace(namespace)):
+                if pods := self._cached(_read_pods, check_namespace(namespace)):
                     pods_by_target |= {
                         target: pods.behind(target) for target in targets if target.namespace == namespace
                     }
@@ -64,29 +70,27 @@ class PodReader:
         scopes = dict.fromkeys((target.namespace, target.kind) for target in absent_targets(snapshot))
         for namespace, kind in [*scopes][:MAX_NAME_LISTS_READ]:
             with suppress(InvalidInput):
-                names[namespace, kind] = self._names_of(self._cluster, check_namespace(namespace), kind)
+                names[namespace, kind] = self._cached(_read_names, check_namespace(namespace), kind)
         return replace(snapshot, awaited_pods=pods_by_target, cluster_names=names)
 
-    def _names_of(self, cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:
-        """Return the result of `_read_names`, from the cache if that is recent enough."""
-        scope = namespace, kind
-        if scope in self._names:
-            listed_at, names = self._names[scope]
-            if time.monotonic() <= listed_at + CACHE_SECONDS:
-                return names
-        names = _read_names(cluster, namespace, kind)
-        self._names[scope] = time.monotonic(), names
-        return names
+    def _cached(self, read: Callable[..., _Listing], *arguments: str) -> _Listing:
+        """Return `read(cluster, *arguments)`, from the cache if that is recent enough."""
+        call = read, *arguments
+        if call not in self._listings or time.monotonic() > self._listings[call][0] + CACHE_SECONDS:
+            listing = read(self._cluster, *arguments)
+            self._listings[call] = time.monotonic(), listing
+        _, listing = self._listings[call]
+        return cast("_Listing", listing)
 
-    def _pods_of(self, cluster: Cluster, namespace: str) -> NamespacePods | None:
-        """Return the result of `_read_pods`, from the cache if that is recent enough."""
-        if namespace in self._pods:
-            listed_at, pods = self._pods[namespace]
-            if time.monotonic() <= listed_at + CACHE_SECONDS:
-                return pods
-        pods = _read_pods(cluster, namespace)
-        self._pods[namespace] = time.monotonic(), pods
-        return pods
+
+def _read_job_failures(cluster: Cluster, namespace: str) -> dict[str, JobFailure]:
+    """Return the failed Jobs of a namespace, by name. The result is also empty if the user may not list Jobs."""
+    jobs = map(KubeJob, cluster.get(namespace, "jobs").get("items", ()))
+    return {
+        job.name: JobFailure(job.reason, job.created_ms, cron_job_of(job.metadata))
+        for job in jobs
+        if job.outcome == "Failed" and not job.is_deleting
+    }
 
 
 def _read_names(cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:

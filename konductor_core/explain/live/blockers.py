@@ -6,6 +6,9 @@ the roots. For example, `report` waits for a mutex whose holder `load` waits at 
 
     Wait(report) → Closed(mutex/db) → Wait(load) → Closed(barrier/extracted) → FailedWork(extract) → Root("failed")
 
+A wait that has timed out is followed like one that goes on, so a Job that has only waited is no root. A failure is
+`FailedWork` if an object reports it, and else a `FailedJob`.
+
 A *hold* is a lock that belongs to a whole Job or pipeline run, whose Jobs are its *steps*. A *guest* namespace uses the
 locks of a *host*. A *latch* is an object that opens, such as a barrier, and a *participant* is a Job, index or pod that
 it counts. *Superseded* work was skipped or cancelled because of a mutex's `onConflict`. An *obstacle* keeps a pod from
@@ -22,13 +25,20 @@ from __future__ import annotations
 
 from collections import defaultdict
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.awaited_pods import WITH_PODS, own_waits, pod_in_the_way
 from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, cycle_from, find_deadlocks
-from konductor_core.explain.live.expired_waits import ExpiredWaits, LastPod
+from konductor_core.explain.live.failed_jobs import FailedJob, awaited_job
+from konductor_core.explain.live.failure_nodes import (
+    failed_earlier_in_hold,
+    failures_behind,
+    failures_of_job,
+    unreported_victims,
+)
+from konductor_core.explain.live.nodes import Closed, FailedWork, Node, Root, RootType
 from konductor_core.explain.live.participants import counted_as
 from konductor_core.explain.live.past_failures import past_failures
 from konductor_core.explain.live.statuses import (
@@ -46,7 +56,6 @@ from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, Semap
 from konductor_core.models.gate import WORKLOADS
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.kube_objects import is_own_container
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -55,34 +64,10 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.waits import Vanished
     from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
     from konductor_core.flows.reading.shortages import Shortage
-    from konductor_core.models import Check, Failure, Status
+    from konductor_core.models import Check, Status
     from konductor_core.values.awaited_pods import PodProblem
 
-__all__ = ["Blockers", "Closed", "FailedWork", "Node", "Root", "RootType", "distances"]
-
-RootType = Literal[
-    "controller",
-    "deadlock",
-    "failed",
-    "node",
-    "quota",
-    "webhook",
-    "start",
-    "absent",
-    "paused",
-    "stopped",
-    "superseded",
-    "room",
-    "suspended",
-    "finished",
-    "vanished",
-    "retry",
-    "unknown",
-    "held",
-    "rate",
-    "running",
-]
-"""The types of causes, the worst first. Those after `superseded` may end by themselves."""
+__all__ = ["Blockers", "distances"]
 
 _ROOT_TYPE_BY_POD_PROBLEM: Final[Mapping[PodProblem, RootType]] = {
     "stuck": "start",
@@ -95,37 +80,9 @@ _ROOT_TYPE_BY_POD_PROBLEM: Final[Mapping[PodProblem, RootType]] = {
 """The type of root for each problem of an awaited pod, while the pod's Job or workload has not failed."""
 
 
-class Closed(NamedTuple):
-    """An object that does not let its waiters proceed: a lock that is taken, or a barrier that is not open."""
-
-    ref: ObjectRef
-    at_cap: str | None = None
-    """The namespace whose `maxPerNamespace` blocks the wait: a guest, or "" for the host. None if no cap blocks it."""
-
-
-class FailedWork(NamedTuple):
-    """A pod or Job that has failed, perhaps while it waited."""
-
-    ref: ObjectRef
-    """The object that reports the failure, or in whose wait the pod has failed."""
-    name: str
-    failure: Failure | None = None
-    """The report of a barrier or wait group. None if only the failed wait is known."""
-
-
-class Root(NamedTuple):
-    """A root cause: a node that depends on nothing else."""
-
-    type: RootType
-    namespace: str
-    name: str
-    """What tells the roots of one type apart, such as the name of a Job, a pod or an object."""
-
-
-Node: TypeAlias = "Wait | Closed | FailedWork | LastPod | Held | Obstacle | Root"
 Evidence: TypeAlias = (
     "Deadlock | FailedWork | Obstacle | Shortage | SuspendedJob | FinishedPod | Vanished | Held | Closed | Unmet"
-    " | LastPod | str"
+    " | FailedJob | str"
 )
 
 
@@ -167,8 +124,7 @@ class Blockers:
         failed = [work for work in failed if work.ref not in past_failure_refs]
         broken = [closed for closed in broken if closed.ref not in past_failure_refs]
         webhook_refusals = [obstacle for obstacle in home.obstacles.values() if obstacle.webhook]
-        self._expired = ExpiredWaits(home)
-        expired = [victim for victim in self._expired.victims.values() if not self._expired.is_past(victim)]
+        expired = unreported_victims(home, past_runs={ref.key for ref in past_failure_refs if ref.key})
         crashed = [Closed(ref) for ref in home.crashed_runners]  # each Once whose last runner cannot start again
         self.add([*home.waits(), *waits_in_hosts, *failed, *holds, *broken, *crashed, *webhook_refusals, *expired])
 
@@ -280,6 +236,8 @@ class Blockers:
         first_leases = leases[0] if leases else None
         if first_leases and (not waits or is_known_to_resolve):
             return self._root_at("held", objects[0], *first_leases)
+        if not waits and not objects:  # Jobs have timed out in their waits for each other
+            return self._failure_root(next(node for node in nodes if isinstance(node, FailedJob | FailedWork)))
         if not waits:
             return self._root_at("superseded" if is_superseded(self.status(objects[0].ref)) else "stopped", objects[0])
         steps = []
@@ -297,8 +255,8 @@ class Blockers:
                 return self._of_wait(node)
             case FailedWork():
                 return self._of_failed(node)
-            case LastPod():
-                return [*self._of_expired_wait(node)]
+            case FailedJob():
+                return self._of_failed_job(node)
             case Closed() if is_superseded(self.status(node.ref)):
                 return [*self._of_superseded(node)] or [self._root_at("superseded", node)]
             case Closed():
@@ -326,24 +284,42 @@ class Blockers:
         check = condition.check
         # `PENDING_STATES` are those such as Open or Unlocked, which an object reaches when it stops being closed.
         is_defined = target in graph.statuses or (graph.is_unused_key(target) and condition.outlook == "pending")
-        if is_defined and check.state in PENDING_STATES and self._is_closed(target):
+        if is_defined and check.state in PENDING_STATES and graph.is_closed(target):
             return [Closed(target)]
         if refused := graph.refused_for(target):  # a workload that the target needs cannot create its pods
             return [self._obstacle_root(graph.namespace, obstacle) for obstacle in refused]
         for work in condition.jobs or (target.name,):
-            if target.kind == "Job" and condition.outlook == "failed" and (reports := graph.failures_of(work)):
-                return [FailedWork(ref, failure.shown, failure) for ref, failure in reports]
-            if target.kind in WORKLOADS and condition.outlook == "pending":
-                if target.kind == "Job" and (job := graph.suspended.get(work)):
-                    return [self._suspended_root(graph.namespace, job)]
-                if blockers := self._of_work(graph.namespace, work, target.id):
-                    return _one_root_of_each_type(blockers)
+            if target.kind == "Job" and condition.outlook == "failed":
+                blockers = self._of_hopeless_job(graph, work, condition)
+            elif target.kind == "Job" and condition.outlook == "pending":
+                blockers = self._of_unfinished_job(graph, work)
+            elif target.kind in WORKLOADS and condition.outlook == "pending":
+                blockers = _one_root_of_each_type(self._of_work(graph.namespace, work, target.id))
+            else:
+                blockers = []
+            if blockers:
+                return blockers
         if condition.outlook == "pending" and (blockers := self._of_pods(graph, condition)):
             return blockers
         name = f"{check.state} {condition.describe(graph.namespace)}"
         if condition.outlook == "failed":  # one cause, whether pods await the Job by its name or by its labels
             name = condition.subjects[0].relative_to(graph.namespace)
         return [self._root(_root_type(condition), graph.namespace, name, condition)]
+
+    def _of_hopeless_job(self, graph: WaitGraph, name: str, condition: Unmet) -> list[Node]:
+        """Return the failure of a Job that cannot meet a condition, if that says more than the condition does."""
+        has_failed = condition.summary == "Failed" and not condition.check.remedy
+        return [
+            failure
+            for failure in failures_of_job(graph, name)
+            if isinstance(failure, FailedWork) or (has_failed and failure.expired_waits)
+        ]
+
+    def _of_unfinished_job(self, graph: WaitGraph, name: str) -> list[Node]:
+        """Return what keeps a Job from working, or an empty list if it works."""
+        if job := graph.suspended.get(name):
+            return [self._suspended_root(graph.namespace, job)]
+        return _one_root_of_each_type(self._of_work(graph.namespace, name, f"job/{name}"))
 
     def _of_pods(self, graph: WaitGraph, condition: Unmet) -> list[Node]:
         """Return what is wrong with the pods of an object that may yet meet a condition, as the cluster shows it."""
@@ -360,7 +336,9 @@ class Blockers:
     def _of_failed(self, work: FailedWork) -> list[Node]:
         """Return why a pod or Job has failed: an object that it waited for, an earlier failure, or else itself."""
         ref, name, failure = work
-        awaited = [target for target in self._awaited_by(work) if self._is_closed(target)]
+        graph = self.graphs[ref.namespace]
+        objects, jobs = self._awaited_by(work)
+        awaited = [target for target in objects if self._is_still_blocking(target)]
         # The work was superseded, or ended because of superseded work. The Job that has won is not its cause.
         if failure and not failure.needs_action:
             latches = [latch for latch in awaited if latch != ref and is_superseded(self.status(latch))]
@@ -368,59 +346,71 @@ class Blockers:
                 return [Closed(latch) for latch in latches]
             return [self._root("superseded", ref.namespace, failure.job or name, work)]
 
-        # An object that it has waited for is still closed.
+        # What it has waited for is still closed, has failed, or waits itself.
         if failure:
             awaited = [target for target in awaited if not is_superseded(self.status(target))]
-            interrupted_hold = self.graphs[ref.namespace].interruption_of(failure)
+            interrupted_hold = graph.interruption_of(failure)
             if interrupted_hold and interrupted_hold.state != "waiting":
                 # The pod's hold had lost its lock, so the pod would have failed even if the lock had been free.
                 # Therefore drop the locks, and keep only latches as possible causes.
                 awaited = [target for target in awaited if Kind(target.kind).opens]
-        if awaited:
-            return [Closed(target) for target in awaited]
+        run = graph.origins.run_of(failure.pod if failure else name)
+        if blockers := self._of_ended_waits(graph, awaited, jobs, run):
+            return blockers
 
-        # Other work has failed before it, or else it is the root itself.
+        # An earlier step of its hold has failed, or else it is the root itself.
         if failure is None:
             return []
-        if earlier := [*self._failed_before(self.graphs[ref.namespace], failure)]:
-            return earlier
-        return [self._root("retry" if failure.has_tries_left else "failed", ref.namespace, failure.job or name, work)]
+        return [*failed_earlier_in_hold(graph, failure)] or [self._failure_root(work)]
 
-    def _of_expired_wait(self, victim: LastPod) -> Iterator[Node]:
-        """Yield the failed Jobs because of which the last pod of a Job has failed in its `wait-for`."""
-        for pod in self._expired.causes(victim):
-            if reports := self.graphs[self._home].failures_of(pod.origin.name):
-                yield from (FailedWork(ref, failure.shown, failure) for ref, failure in reports)
-            else:
-                yield self._root("failed", self._home, f"job/{pod.origin.name}", pod)
+    def _of_failed_job(self, job: FailedJob) -> list[Node]:
+        """Return why a Job has failed that no object reports: what it has waited for, or else itself."""
+        graph = self.graphs[self._home]
+        latches = [latch for latch in graph.failed_jobs.awaited_latches(job) if self._is_still_blocking(latch)]
+        jobs = graph.failed_jobs.awaited_jobs(job)
+        return self._of_ended_waits(graph, latches, jobs, job.origin.run) or [self._failure_root(job)]
 
-    def _failed_before(self, graph: WaitGraph, victim: Failure) -> Iterator[Node]:
-        """Yield the failures that have kept a pod from starting: of the Jobs in its `wait-for`, and of its hold."""
-        # A step that fails in one of Konductor's own containers has not run its app, so the cause lies earlier.
-        is_refused = bool(victim.hold) and is_own_container(victim.container)
-        if not is_refused and not victim.waited_for:
-            return
-        for ref in graph.failed:
-            for failure in failures(graph.statuses[ref]):
-                is_awaited = f"job/{failure.job}" in victim.waited_for.split() and failure.at_ms < victim.at_ms
-                has_ended_hold = is_refused and failure.hold == victim.hold and not is_own_container(failure.container)
-                is_earlier_step = has_ended_hold and failure.at_ms <= victim.at_ms and not failure.waited_for
-                if is_awaited or is_earlier_step:
-                    yield FailedWork(ref, failure.shown, failure)
+    def _of_ended_waits(self, graph: WaitGraph, closed: list[ObjectRef], jobs: list[str], run: str) -> list[Node]:
+        """Return what would still block a pod of a run that has given up waiting for some closed objects and Jobs."""
+        blockers: list[Node] = [Closed(ref) for ref in closed]
+        for name in jobs:
+            blockers += failures_of_job(graph, name, run) or self._of_unfinished_job(graph, name)
+        return blockers
 
-    def _awaited_by(self, work: FailedWork) -> Iterator[ObjectRef]:
-        """Yield the objects in whose wait a pod or Job may have failed."""
+    def _failure_root(self, work: FailedWork | FailedJob) -> Root:
+        """Return the root for work that nothing else has made fail."""
+        if isinstance(work, FailedJob):
+            return self._root("failed", self._home, f"job/{work.name}", work)
+        ref, name, failure = work
+        if failure is None:
+            return self._root("failed", ref.namespace, name, work)
+        return self._root("retry" if failure.has_tries_left else "failed", ref.namespace, failure.job or name, work)
+
+    def _awaited_by(self, work: FailedWork) -> tuple[list[ObjectRef], list[str]]:
+        """Return the objects and the Jobs in whose wait a pod or Job may have failed."""
+        graph = self.graphs[work.ref.namespace]
         failure = work.failure
-        pod = failure.pod if failure else work.name
-        if ref := self.graphs[work.ref.namespace].failed_waits.get(pod):
-            yield ref
-        if not failure:
-            return
+        failed_object = graph.failed_waits.get(failure.pod if failure else work.name)
+        objects = [failed_object] if failed_object else []
+        if failure is None:
+            return objects, []
+
+        jobs = []
         for text in failure.waited_for.split():
+            if name := awaited_job(text):
+                jobs.append(name)
             with suppress(InvalidInput):
                 ref = self._resolve(text)
                 if ref.namespace in self.graphs:
-                    yield ref
+                    objects.append(ref)
+
+        # The report lacks the Job that a selector stood for, and the waits of a pod that is gone. Its origin has both.
+        has_own_failure = bool(failure.container) and not failure.waited_for
+        job = None if has_own_failure else graph.failed_jobs.get(failure.job)
+        if job and job.origin.created_ms <= failure.at_ms:  # else it is a later Job of that name
+            objects += graph.failed_jobs.awaited_latches(job)
+            jobs += graph.failed_jobs.awaited_jobs(job)
+        return objects, jobs
 
     def _resolve(self, text: str) -> ObjectRef:
         """Return the first existing object that a text may name, here or in a host, with or without its key.
@@ -429,22 +419,17 @@ class Blockers:
         """
         refs = [ObjectRef.parse(text, namespace) for namespace in self.graphs]
         for ref in refs:
-            if ref.namespace in self.graphs:
-                for candidate in (ref, ref.parent):
-                    if self.status(candidate):
-                        return candidate
+            if ref.namespace in self.graphs and (defined := self.graphs[ref.namespace].defined(ref)):
+                return defined
         return refs[0].parent
 
-    def _is_closed(self, ref: ObjectRef) -> bool:
-        """Return whether a new wait for an object would block. That includes an object that does not exist."""
-        status = self.status(ref)
-        if status is None:
-            return True
-        if status.spec.keyed and not ref.key:  # only its keys can be waited for
-            return False
-        if isinstance(status, PermitStatus) and ref.kind != Kind.ONCE:
-            return is_paused(status) or not fits(status, 1)
-        return status.phase not in {"Open", "Done"}
+    def _is_still_blocking(self, ref: ObjectRef) -> bool:
+        """Return whether an object explains a wait for it that has ended.
+
+        An unused key does not, unless work is due there: the key may have opened, and expired since.
+        """
+        graph = self.graphs[ref.namespace]
+        return bool(graph.work_due_at(ref)) if graph.is_unused_key(ref) else graph.is_closed(ref)
 
     def _of_object(self, closed: Closed) -> Iterator[Node]:
         """Yield what keeps an object from granting a permit, or from opening."""
@@ -607,6 +592,9 @@ class Blockers:
 
     def _of_conditions(self, closed: Closed, gate: GateStatus) -> Iterator[Node]:
         """Yield what keeps each unmet condition of a gate from being met, or else the gate's own state."""
+        if failed_work := [*failures_behind(self.graphs[gate.namespace], gate)]:
+            yield from failed_work
+            return
         is_evaluated = gate.phase == "Waiting" and gate.override != "Closed" and not gate.unattended
         conditions = unmet(gate) if is_evaluated else []
         for condition in conditions:
@@ -621,7 +609,7 @@ class Blockers:
             return self._of_superseded_condition(gate, target)
         if condition.namespace == graph.namespace:
             is_konductor_object = target.kind in set(Kind)
-            if is_konductor_object and condition.state in PENDING_STATES and self._is_closed(target):
+            if is_konductor_object and condition.state in PENDING_STATES and graph.is_closed(target):
                 return [Closed(target)]
             if target.kind == "Job":
                 if reports := graph.failures_of(target.name):

@@ -13,8 +13,8 @@ pod, if that is known. A pod's *origin* is the controller's record of it, and th
 CronJob, or else of its workload. A *hold* is a lock that belongs to a whole Job or pipeline run.
 
 A `Node` is a point in the graph of `blockers`, not a machine. It is a `Wait`, a `Closed` object (a taken lock, or a
-barrier that is not open), a `Held` lock, `FailedWork`, an `Obstacle` to a pod's start, a Job's `LastPod` that has
-failed in its `wait-for`, or a `Root`. `Blockers.needs` has the edges towards the roots, and `Blockers.blocks` the same
+barrier that is not open), a `Held` lock, `FailedWork`, an `Obstacle` to a pod's start, a `FailedJob` that no object
+reports, or a `Root`. `Blockers.needs` has the edges towards the roots, and `Blockers.blocks` the same
 edges reversed. `distances` follows edges from some nodes, and returns each node it reaches with its number of steps,
 the nearest first.
 """
@@ -30,9 +30,10 @@ from typing import TYPE_CHECKING, Any, Final, get_args
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live import sentences
 from konductor_core.explain.live.awaited_pods import pod_in_the_way
-from konductor_core.explain.live.blockers import Blockers, Closed, FailedWork, Root, RootType, distances
+from konductor_core.explain.live.blockers import Blockers, distances
 from konductor_core.explain.live.deadlock import Deadlock
-from konductor_core.explain.live.expired_waits import LastPod
+from konductor_core.explain.live.failed_jobs import FailedJob
+from konductor_core.explain.live.nodes import Closed, FailedWork, Root, RootType
 from konductor_core.explain.live.remedies import Remedy
 from konductor_core.explain.live.remedies.conditions import advice_for, meeting
 from konductor_core.explain.live.remedies.failed_work import ending_waits, recovery, without_waiters
@@ -54,8 +55,8 @@ from konductor_core.values.origins import Origin
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from konductor_core.explain.live.blockers import Node
     from konductor_core.explain.live.graph import WaitGraph
+    from konductor_core.explain.live.nodes import Node
     from konductor_core.models import Status
 
 __all__ = ["Cause", "Diagnosis", "Victim", "without_repeats"]
@@ -235,11 +236,11 @@ class Diagnosis:
 
         # Walk back from the root to everything that it blocks.
         behind = distances([root], blockers.blocks)
-        # Roots, obstacles and last pods refer to no object. All other nodes do.
-        refs = [node.ref for node in behind if not isinstance(node, Root | Obstacle | LastPod)]
+        # Roots, obstacles and failed Jobs refer to no object. All other nodes do.
+        refs = [node.ref for node in behind if not isinstance(node, Root | Obstacle | FailedJob)]
         waits = [node for node in behind if isinstance(node, Wait)]
         statuses = self._blocked_statuses(behind)
-        failed_victims = [node for node in behind if isinstance(node, FailedWork) and node not in evidence]
+        failed_victims = [node for node in behind if isinstance(node, FailedWork | FailedJob) and node not in evidence]
         victims = self._victims(root, {node: steps for node, steps in behind.items() if node not in evidence})
 
         if root.type == "controller":
@@ -308,8 +309,8 @@ class Diagnosis:
             elif isinstance(node, FailedWork) and (node.failure or self._group_name(node) not in reported_jobs):
                 pod = node.name
                 name = self._group_name(node)
-            elif isinstance(node, LastPod):  # a Job's newest pod, which has failed in its `wait-for`
-                pod = node.name
+            elif isinstance(node, FailedJob):
+                pod = node.pod or node.name
                 name = node.origin.group
             else:
                 continue
@@ -375,8 +376,8 @@ def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  #
             failures = [work.failure for work in evidence]
             hold = graph.superseded_record(failures[0].hold) or graph.interruption_of(failures[0])
             return sentences.failed(failures, hold)
-        case LastPod():
-            return sentences.last_pod(first)
+        case FailedJob():
+            return sentences.failed_job(graph, first)
         case SuspendedJob() | FinishedPod():
             return sentences.idle(first._replace(name=root.name))
         case Vanished():

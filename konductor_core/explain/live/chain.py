@@ -185,9 +185,7 @@ class Chain:
         condition = self._graph.condition_on(ref)
         if condition and self._first_visit(ref):
             self._behind_condition(ref, condition, depth)
-        if self._graph.is_unused_key(ref) and self._first_visit((ref, "due")):
-            for work in self._graph.work_due_at(ref)[:MISSING_FOLLOWED]:
-                self._follow_workload(work, depth)
+        self._work_due_at(ref, depth)
         if status is None or not self._first_visit(ref):
             return
         self.obstacles(self._unable_to_start(status), depth)
@@ -204,6 +202,12 @@ class Chain:
                     self._follow(member, depth)
             case GateStatus():
                 self._conditions(status, depth)
+
+    def _work_due_at(self, ref: ObjectRef, depth: int) -> None:
+        """If an object is a key that nothing has used yet, follow the waits of the Jobs that will arrive there."""
+        if self._graph.is_unused_key(ref) and self._first_visit((ref, "due")):
+            for work in self._graph.work_due_at(ref)[:MISSING_FOLLOWED]:
+                self._follow_workload(work, depth)
 
     def _behind_condition(self, ref: ObjectRef, condition: Unmet, depth: int) -> None:
         """Follow the object of a `wait-for` to the refusals and the waits of its own pods."""

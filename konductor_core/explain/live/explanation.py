@@ -18,20 +18,20 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.deprecated import warn_renamed
 from konductor_core.errors import NotFound, did_you_mean, quoted
-from konductor_core.explain.live.blockers import Closed, FailedWork
 from konductor_core.explain.live.caps import cap_of
 from konductor_core.explain.live.causes import Cause, Diagnosis
 from konductor_core.explain.live.chain import HOLDERS_SHOWN, Chain, Link
 from konductor_core.explain.live.deadlock import Deadlock, find_deadlock
-from konductor_core.explain.live.expired_waits import ExpiredWaits
+from konductor_core.explain.live.failed_jobs import awaited_job
 from konductor_core.explain.live.graph import WaitGraph
-from konductor_core.explain.live.remedies.failed_work import rerun_of_job
+from konductor_core.explain.live.nodes import Closed, FailedWork
+from konductor_core.explain.live.remedies.failed_work import logs_of_job, rerun_of_job
 from konductor_core.explain.live.sentences import (
     NO_CONTROLLER,
     deadlocked,
     elsewhere,
+    failed_job,
     idle,
-    last_pod,
     named,
     not_waiting,
     recorded,
@@ -49,7 +49,7 @@ from konductor_core.values.identity import ObjectRef
 from konductor_core.values.results import FAILED
 
 if TYPE_CHECKING:
-    from konductor_core.explain.live.blockers import Node
+    from konductor_core.explain.live.nodes import Node
     from konductor_core.explain.live.remedies import Remedy
     from konductor_core.explain.live.waits import Wait
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
@@ -358,43 +358,59 @@ class _Subject:
                 self.chain.note(recorded(hold), what)
                 self.failed += leases
 
-    def _note_former_conditions(self, what: str) -> None:
-        """Note the `wait-for` of a pod that waits no more, and any awaited Job whose failure may have ended that wait.
+    def _note_last_pod(self, what: str, *, has_failed_wait: bool) -> None:
+        """Note how the newest pod of a name has ended, and what it has waited for.
 
-        Unless the pod is recorded as having failed in its wait, only Kubernetes knows what happened, so the note points
-        there.
+        `has_failed_wait` is true if a failed object has ended that wait, which the caller notes.
         """
         graph = self.graph
-        pods = [pod for pod in graph.awaits if graph.origins.is_called(pod, what)]
-        if pods:
-            newest = max(pods, key=lambda pod: graph.origins.of(pod).created_ms)
-            if victim := ExpiredWaits(graph).victims.get(newest):
-                self.chain.note(last_pod(victim), what)
-                self.failed.append(victim)
+        pods = [pod for pod in graph.origins.pods if graph.origins.is_called(pod, what)]
+        newest = max(pods, key=lambda pod: graph.origins.of(pod).created_ms, default="")
+        for victim in graph.failed_jobs.victims():
+            if victim.pod == newest:
+                self.chain.note(failed_job(graph, victim), what)
+                if graph.failed_jobs.needs_action(victim):
+                    self.failed.append(victim)
                 return
-            text = f"{what} is not known to wait for {named(graph.awaits[newest])} now"
-            self.chain.note(text + _kubectl_hint(graph, "what happened", "events", "--for", f"pod/{newest}"), what)
-            waiter = graph.origins.of(newest)
-            if not waiter.started_ms:  # it may have waited until its deadline
-                for target in dict.fromkeys([*waiter.awaits, *(wait.subject for wait in waiter.waited)]):
-                    self._note_failed_job(what, target, waiter.run)
+        # A guest's failed Job is not noted, because the suggested commands would name the wrong namespace.
+        guest, _ = split_guest(what)
+        has_failed = False
+        if newest in graph.jobs and not (guest or has_failed_wait):
+            has_failed = self._note_failed_job(what, graph.jobs[newest])
+        has_failed_after_wait = has_failed and graph.origins.of(newest).started_ms
+        if newest in graph.awaits and not has_failed_after_wait:
+            self._note_former_conditions(what, newest)
 
-    def _note_failed_job(self, what: str, job: str, run: str = "") -> None:
-        """Note if the last pod of `job/NAME` has ended without success, unless that pod is of another `run`."""
+    def _note_former_conditions(self, what: str, pod: str) -> None:
+        """Note the `wait-for` of a pod that waits no more, and any awaited Job whose failure may have ended that wait.
+
+        The pod is not known to have failed in its wait, so only Kubernetes knows what happened. The note points there.
+        """
         graph = self.graph
-        pods = [pod for pod, name in graph.jobs.items() if f"job/{name}" == job]
-        if not pods:
-            return
-        pod = max(pods, key=lambda pod: graph.origins.of(pod).created_ms)
-        origin = graph.origins.of(pod)
-        is_of_another_run = origin.run and run and origin.run != run
-        if is_of_another_run or not origin.result.is_bad:
-            return
-        logs = "" if origin.gone_ms else _kubectl_hint(graph, "why", "logs", f"pod/{pod}")
-        self.chain.note(f"the last known pod of {job}: {origin.result}{logs}", what)
-        remedy = rerun_of_job(graph, ObjectRef("Job", graph.namespace, origin.name))
-        if origin.result.state == FAILED and remedy.is_rerun and not remedy.risk and not graph.is_local:
-            self.chain.note(f"if {job} has no retries left, fix the cause, and then: {remedy.command}", what)
+        text = f"{what} is not known to wait for {named(graph.awaits[pod])} now"
+        events = command_line("kubectl", "-n", graph.namespace, "events", "--for", f"pod/{pod}")
+        self.chain.note(text + _hint(graph, "what happened", events), what)
+        waiter = graph.origins.of(pod)
+        if not waiter.started_ms:  # it may have waited until its deadline
+            for target in dict.fromkeys([*waiter.awaits, *(wait.subject for wait in waiter.waited)]):
+                name = awaited_job(target)
+                if graph.failed_jobs.is_of_run(name, waiter.run):
+                    self._note_failed_job(what, name)
+
+    def _note_failed_job(self, what: str, name: str) -> bool:
+        """Note if the last pod of a Job has ended without success, and return whether it has."""
+        graph = self.graph
+        job = graph.failed_jobs.get(name)
+        if job is None or not job.origin.result.is_bad:
+            return False
+        ref = ObjectRef("Job", graph.namespace, name)
+        logs = logs_of_job(graph, ref, "")
+        hint = _hint(graph, "why", logs.command) if logs.type == "logs" else ""
+        self.chain.note(f"the last known pod of {ref.id}: {job.origin.result}{hint}", what)
+        remedy = rerun_of_job(graph, ref)
+        if job.origin.result.state == FAILED and remedy.is_rerun and not remedy.risk and not graph.is_local:
+            self.chain.note(f"if {ref.id} has no retries left, fix the cause, and then: {remedy.command}", what)
+        return True
 
     def _note_parts(self, what: str, ref: ObjectRef | None) -> None:
         """Note what else is known of a name that neither holds nor waits. Raises `NotFound` if nothing is."""
@@ -411,11 +427,7 @@ class _Subject:
         if job := graph.suspended.get(what.removeprefix("job/")):
             self.chain.note(idle(job), what)
         if not (parts or unable_to_start):
-            self._note_former_conditions(what)
-        # A guest's failed Job is not noted, because the suggested commands would name the wrong namespace.
-        guest, _ = split_guest(what)
-        if not (parts or unable_to_start or failed_waits or self.chain.links or guest):
-            self._note_failed_job(what, f"job/{what}")
+            self._note_last_pod(what, has_failed_wait=bool(failed_waits))
         has_obstacles = self.chain.obstacles(unable_to_start, 0)
         if not (has_obstacles or parts or failed_waits or self.chain.links):
             # As a last resort, the name may be that of a pod that exists, and waits for nothing.
@@ -430,9 +442,9 @@ class _Subject:
             self.chain.note(f"{what} waits for nothing and holds nothing; {'; '.join(map(taking_part, parts))}", what)
 
 
-def _kubectl_hint(graph: WaitGraph, what: str, *words: str) -> str:
+def _hint(graph: WaitGraph, what: str, kubectl_command: str) -> str:
     """Return `; to see WHAT: kubectl …` to end a sentence, or "" in a local run, which has no cluster."""
-    return "" if graph.is_local else f"; to see {what}: {command_line('kubectl', '-n', graph.namespace, *words)}"
+    return "" if graph.is_local else f"; to see {what}: {kubectl_command}"
 
 
 def _is_in_use(graph: WaitGraph, ref: ObjectRef) -> bool:

@@ -18,14 +18,17 @@ A wait or lease has three names. Its `holder` is the name under which it was ask
 from __future__ import annotations
 
 from collections import defaultdict
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from konductor_core.explain.live.caps import Cap, cap_of, lets_pass
+from konductor_core.explain.live.failed_jobs import FailedJobs
 from konductor_core.explain.live.participants import Absent, counted_as
 from konductor_core.explain.live.statuses import (
     failures,
     fits,
     has_failed,
+    is_paused,
     is_superseded,
     needs_repair,
     outstanding,
@@ -48,6 +51,7 @@ from konductor_core.models.permits import PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.values.guests import guest_of, holder_in, split_guest
 from konductor_core.values.holds import HoldEnd
+from konductor_core.values.identity import Kind
 from konductor_core.values.origins import Origin, Origins
 
 if TYPE_CHECKING:
@@ -80,6 +84,7 @@ class WaitGraph:
         """By pod or other waiter: the failed object that has ended its wait."""
         self.awaited_pods = snapshot.awaited_pods
         self.cluster_names = snapshot.cluster_names
+        self._snapshot = snapshot
         self.hosts = [WaitGraph(host) for host in snapshot.hosts]
         self._unknown_pods = snapshot.unknown_pods
         self.obstacles = {obstacle.who: obstacle for obstacle in snapshot.notes.obstacles}
@@ -127,6 +132,11 @@ class WaitGraph:
         """By holder: the holds that have a lease but no pod at work, because their next pod finds no node or quota."""
         self.crashed_runners = self._crashed_runners()
         """For each Once that is neither running nor done: the pod whose run failed last, if that pod cannot start."""
+
+    @cached_property
+    def failed_jobs(self) -> FailedJobs:
+        """The Jobs that have failed, and the waits in which they did."""
+        return FailedJobs(self._snapshot, self.defined, self.is_closed)
 
     def _crashed_runners(self) -> dict[ObjectRef, str]:
         runners = {}
@@ -206,6 +216,26 @@ class WaitGraph:
         """
         parent = self.statuses.get(ref.parent)
         return parent is not None and parent.spec.keyed and ref not in self.statuses
+
+    def defined(self, ref: ObjectRef) -> ObjectRef | None:
+        """Return the object or key that a pod means, whose run is in `ref` as the key. None if the object is missing.
+
+        The run counts only if the object is keyed.
+        """
+        if ref in self.statuses or self.is_unused_key(ref):
+            return ref
+        return ref.parent if ref.parent in self.statuses else None
+
+    def is_closed(self, ref: ObjectRef) -> bool:
+        """Return whether a new wait for an object would block. That includes an object that does not exist."""
+        status = self.statuses.get(ref)
+        if status is None:
+            return True
+        if status.spec.keyed and not ref.key:  # only its keys can be waited for
+            return False
+        if isinstance(status, PermitStatus) and ref.kind != Kind.ONCE:
+            return is_paused(status) or not fits(status, 1)
+        return status.phase not in {"Open", "Done"}
 
     def work_due_at(self, ref: ObjectRef) -> list[str]:
         """Return the Jobs, indexes and pods that will arrive at an unused key, which cannot list them itself."""

@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, cast
 
 from konductor_core.conditions.evaluate import present_state
-from konductor_core.explain.live.awaited_pods import WITH_PODS
+from konductor_core.explain.live.awaited_pods import WITH_PODS, failed_pod_of
 from konductor_core.explain.live.caps import cap_of, terms
 from konductor_core.explain.live.statuses import is_lock, is_superseded, unmet
 from konductor_core.explain.live.waits import is_bound
@@ -29,7 +29,7 @@ from konductor_core.models.permits import PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.durations import about
-from konductor_core.values.identity import Kind
+from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.legacy import blames
 from konductor_core.values.selectors import is_selector
 
@@ -38,14 +38,13 @@ if TYPE_CHECKING:
 
     from konductor_core.conditions.wait_for import Unmet
     from konductor_core.explain.live.deadlock import Deadlock, Step
-    from konductor_core.explain.live.expired_waits import LastPod
+    from konductor_core.explain.live.failed_jobs import FailedJob
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.waits import Held, Participation, Vanished, Wait
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Holder, Status, Waiter
     from konductor_core.models.holds import Hold, HoldPod
-    from konductor_core.values.identity import ObjectRef
 
 __all__ = [
     "ahead",
@@ -55,12 +54,12 @@ __all__ = [
     "deadlocked",
     "elsewhere",
     "failed",
+    "failed_job",
     "headline",
     "hindered",
     "holding",
     "idle",
     "lacking",
-    "last_pod",
     "named",
     "not_met",
     "not_waiting",
@@ -390,21 +389,29 @@ def failed(failures: Sequence[Failure], interruption: Hold | None = None) -> str
     return f"{who} failed{waited}: {first.short_reason or first.reason}{retry}"
 
 
-def last_pod(pod: LastPod) -> str:
-    """Describe how a Job's last pod ended: `the last pod of job/report has failed in its wait for job/load`.
+def failed_job(graph: WaitGraph, job: FailedJob) -> str:
+    """Describe a Job's failure: `the last pod of job/report has failed in its wait for job/load`.
 
-    The sentence blames only the pod, because the Job may have retries left.
+    Unless the cluster shows that the Job has failed, the sentence blames only a pod: the Job may have retries left.
     """
-    who = f"the last pod of job/{pod.origin.name}"
-    if pod.expired_waits:
+    listed = graph.failed_jobs.listed.get(job.name)
+    who = f"job/{job.name}" if listed else f"the last pod of job/{job.name}"
+    if job.expired_waits:
         subjects = []
-        for wait in pod.expired_waits:
+        for wait in job.expired_waits:
             # For a selector such as `job[app=etl]`, `subject` names a selected Job that was unfinished or had failed.
             # If it names the selector instead, there was no such Job, so the pod has waited for more Jobs to exist.
             lacked_jobs = is_selector(wait.subject.removeprefix("job"))
             subjects.append(f"{wait.subject} (too few Jobs matched)" if lacked_jobs else wait.subject)
-        return f"{who} has failed in its wait for {named(subjects)}"
-    return f"{who} has {pod.origin.result}"
+        verb = "was deleted" if job.origin.gone_ms and not listed else "has failed"
+        return f"{who} {verb} in its wait for {named(subjects)}"
+    if listed:
+        pod = failed_pod_of(graph, ObjectRef("Job", graph.namespace, job.name))
+        return f"{who} has failed ({listed.reason})" + (f": {pod.text}" if pod else "")
+    first_pod = graph.failed_jobs.first_failed_pod(job.name)
+    if first_pod and first_pod.name != job.pod:
+        return f"{who} has {job.origin.result.state}, after pod {first_pod.name} had {first_pod.origin.result}"
+    return f"{who} has {job.origin.result}"
 
 
 def superseded(objects: Sequence[str]) -> str:

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Listener, Status, Waiter
     from konductor_core.values.awaited_pods import AwaitedPod
+    from konductor_core.values.failed_jobs import JobFailure
     from konductor_core.values.origins import Origin
 
 __all__ = [
@@ -127,6 +128,8 @@ class NamespaceSnapshot:
     cluster_names: dict[tuple[str, str], tuple[str, ...]] = field(default_factory=dict)
     """Namespace and kind of an awaited object that does not exist → the names that do. koncli reads them in the
     cluster."""
+    job_failures: dict[str, JobFailure] = field(default_factory=dict)
+    """The failed Jobs of the namespace, by name. koncli lists them in the cluster if a wait may involve one."""
 
 
 def read_namespace_snapshot(
@@ -190,17 +193,19 @@ def _complete_namespace(snapshot: NamespaceSnapshot, guest_locks: Sequence[Objec
     namespace = snapshot.namespace
     statuses = list(snapshot.statuses)
 
-    # Add the idle keys that gates and holds wait for, that failed participants acquire, and that `wait-for` names.
+    notes = yield from read_wait_notes(namespace)
+    pod_origins = yield from origins.read(namespace)
+
+    # Add the idle keys that `wait-for` names, and those for which pods have given up waiting. They may be gates.
+    awaited_by_pods = [unmet.check.ref for pod in notes.gated for unmet in pod.unmet]
+    statuses += yield from _read_idle_keys(statuses, [*awaited_by_pods, *_given_up(namespace, pod_origins)])
+    # Then add the idle keys that gates and holds wait for, and those that failed participants acquire.
     statuses += yield from _read_idle_keys(statuses, [*_awaited_by_gates(statuses), *_ends_of_holds(statuses)])
     conflict_locks = _locks_with_on_conflict(statuses, [*_locks_of_failures(statuses), *guest_locks])
     statuses += yield from _read_idle_keys(statuses, conflict_locks)
-    notes = yield from read_wait_notes(namespace)
-    awaited_by_pods = [unmet.check.ref for pod in notes.gated for unmet in pod.unmet]
-    statuses += yield from _read_idle_keys(statuses, awaited_by_pods)
 
     failed_waits = yield from read_failed_waits(statuses)
     unknown_pods = yield from unknown_among(namespace, _holder_uids_to_check(statuses)[:PODS_CHECKED])
-    pod_origins = yield from origins.read(namespace)
     return NamespaceSnapshot(
         namespace,
         tuple(statuses),
@@ -211,6 +216,14 @@ def _complete_namespace(snapshot: NamespaceSnapshot, guest_locks: Sequence[Objec
         unknown_pods=unknown_pods,
         origins=pod_origins,
     )
+
+
+def _given_up(namespace: str, pod_origins: dict[str, Origin]) -> list[ObjectRef]:
+    """Return the latches in whose waits pods may have failed, beginning with those of the newest pods."""
+    newest_first = sorted(pod_origins.values(), key=lambda origin: -origin.created_ms)
+    targets = dict.fromkeys(target for origin in newest_first for target in origin.expired_targets)
+    refs = [named_object(target, namespace) for target in targets]
+    return [ref for ref in refs if ref and Kind(ref.kind).opens]
 
 
 def _awaited_by_gates(statuses: list[Status]) -> list[ObjectRef]:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, get_args
 from konductor_core.rules.arrivals.attempts import Exit, exit_of
 from konductor_core.rules.lifecycle.pods import Pod, owners_of
 from konductor_core.values.awaited_pods import AwaitedPod, PodProblem
-from konductor_core.values.kube_objects import KubeObject, KubePod
+from konductor_core.values.kube_objects import KubeObject, KubePod, is_own_container
 from konductor_core.values.shapes import mapping
 
 if TYPE_CHECKING:
@@ -49,7 +49,10 @@ class NamespacePods:
                 self._warnings[mapping(event, "involvedObject").get("uid", "")] = event
 
     def behind(self, target: ObjectRef) -> tuple[AwaitedPod, ...]:
-        """Return the pods of a target that are not ready: in the order of `PodProblem`, and then the newest first."""
+        """Return the pods of a target that are not ready: in the order of `PodProblem`, and then the newest first.
+
+        If all its pods have failed, the first failure comes first.
+        """
         pods = self._by_id.get(target.id, [])
         service = self._services.get(target.name) if target.kind == "Service" else None
         if service:
@@ -60,11 +63,17 @@ class NamespacePods:
                 return (AwaitedPod("", "missing", f"no pod has the labels {labels}"),)
 
         # A pod that has failed matters only until it is replaced.
-        pods = [pod for pod in pods if not pod.has_ended] or pods
+        pods = [pod for pod in pods if not pod.has_ended] or sorted(pods, key=_first_failure_first)
         # `condition` returns a pod's condition only if its status is True.
         unready_pods = [_diagnose(pod, self._warnings.get(pod.uid, {})) for pod in pods if not pod.condition("Ready")]
         unready_pods.sort(key=lambda pod: get_args(PodProblem).index(pod.problem))
         return tuple(pod._replace(text=f"pod {pod.name} {pod.text}") for pod in unready_pods[:MOST_PODS])
+
+
+def _first_failure_first(pod: KubePod) -> tuple[bool, int]:
+    """Return the sort key of a failed pod. One that never got to run the user's containers says least."""
+    container = exit_of(pod).container
+    return not container or is_own_container(container), pod.created_ms
 
 
 def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:

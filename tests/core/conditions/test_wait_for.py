@@ -219,7 +219,7 @@ def test_a_job_that_gave_up_waiting_names_the_failure_before_it(k, last_try, sta
     app = Origin("Job", "app", run="v1", awaits=("service/db", "job/migrate"), started_ms=started_ms)
     pods = {"migrate-a": failed, "migrate-b": failed._replace(created_ms=1, **last_try), "app-x": app}
     k.driver.run(origins.publish("etl", pods))
-    line = "the last known pod of job/migrate: failed (exit code 3); to see why: kubectl -n etl logs pod/migrate-b"
+    line = "the last known pod of job/migrate: failed (exit code 3); to see why: kubectl -n etl logs pod/migrate-a"
     repair = "if job/migrate has no retries left, fix the cause, and then: koncli rerun job/migrate -n etl"
     assert [link.text for link in explain(read_snapshot(k), "job/app").chain[1:]] == [line, repair] * is_named
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.live.awaited_pods import pod_in_the_way
-from konductor_core.explain.live.blockers import FailedWork
 from konductor_core.explain.live.misspellings import suggestion_for
+from konductor_core.explain.live.nodes import FailedWork
 from konductor_core.explain.live.remedies.failed_work import logs_of_job, reopening, rerun, rerun_of_job
 from konductor_core.explain.live.remedies.pods import look_at_pod, of_awaited_pod
 from konductor_core.explain.live.remedies.remedy import Remedy, describe, koncli, kubectl, reopen_command
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from konductor_core.conditions.wait_for import Unmet
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.waits import Wait
-    from konductor_core.models import GateStatus
+    from konductor_core.models import Check, GateStatus
 
 __all__ = ["advice_for", "meeting", "of_absent", "of_gate"]
 
@@ -175,28 +175,7 @@ def of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
     yield from map(Remedy, dict.fromkeys(check.remedy for check in conditions if check.remedy))
     candidates = failed or [check for check in conditions if not check.remedy]
     for condition in candidates[:1]:
-        target = condition.ref
-        state = observed_state(condition.message)
-        if graph.is_unused_key(target):
-            yield Remedy(f"{_use_the_key(target)} in the gate")
-        elif state == ABSENT and (suggestion := suggestion_for(graph, target)):
-            yield Remedy(f"{suggestion} Then correct the name in the gate; else create {target.id}")
-        elif state == ABSENT:
-            yield Remedy(f"create {target.id}, or correct its name in the gate")
-        elif target.kind == "Job" and state == "Failed":
-            yield logs_of_job(graph, target, f"see why {target.id} has failed")
-            yield rerun_of_job(graph, target)
-        elif target.kind == "Job" and state == "Stopped":
-            command = f"{kubectl(target.namespace, 'delete', target.id)} && {reopen_command(gate.ref)}"
-            text = (
-                f"if it has not run again since, delete it, reset the gate, and apply the manifest of {target.id} again"
-            )
-            yield Remedy(text, command, is_partial=True)
-        else:
-            yield Remedy(f"see why {target.id} is not {condition.state}", describe(target), "inspect")
-            reports = failures(graph.statuses.get(target))
-            if state == "Failed" and reports:
-                yield rerun(graph, FailedWork(target, reports[0].shown, reports[0]))
+        yield from _of_gate_condition(graph, gate, condition)
     if gate.phase == "Failed" and gate.present_checks and not failed:
         yield reopening(gate)
     if gate.override == "Closed":
@@ -205,3 +184,27 @@ def of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
         yield Remedy("open it without its conditions", koncli(gate.ref, "open"), "override", EARLY_START)
     else:
         yield Remedy("open it, when its waiters may start", koncli(gate.ref, "open"))
+
+
+def _of_gate_condition(graph: WaitGraph, gate: GateStatus, condition: Check) -> Iterator[Remedy]:
+    """Yield the steps towards one unmet condition of a gate."""
+    target = condition.ref
+    state = observed_state(condition.message)
+    if graph.is_unused_key(target):
+        yield Remedy(f"{_use_the_key(target)} in the gate")
+    elif state == ABSENT and (suggestion := suggestion_for(graph, target)):
+        yield Remedy(f"{suggestion} Then correct the name in the gate; else create {target.id}")
+    elif state == ABSENT:
+        yield Remedy(f"create {target.id}, or correct its name in the gate")
+    elif target.kind == "Job" and state == "Failed":
+        yield logs_of_job(graph, target, f"see why {target.id} has failed")
+        yield rerun_of_job(graph, target)
+    elif target.kind == "Job" and state == "Stopped":
+        command = f"{kubectl(target.namespace, 'delete', target.id)} && {reopen_command(gate.ref)}"
+        text = f"if it has not run again since, delete it, reset the gate, and apply the manifest of {target.id} again"
+        yield Remedy(text, command, is_partial=True)
+    else:
+        yield Remedy(f"see why {target.id} is not {condition.state}", describe(target), "inspect")
+        reports = failures(graph.statuses.get(target))
+        if state == "Failed" and reports:
+            yield rerun(graph, FailedWork(target, reports[0].shown, reports[0]))

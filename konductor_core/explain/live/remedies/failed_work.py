@@ -11,10 +11,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.explain.live.blockers import Closed, FailedWork, Node
-from konductor_core.explain.live.expired_waits import ExpiredWaits, LastPod
+from konductor_core.explain.live.awaited_pods import failed_pod_of
+from konductor_core.explain.live.failed_jobs import FailedJob
 from konductor_core.explain.live.graph import WaitGraph
+from konductor_core.explain.live.nodes import Closed, FailedWork, Node
 from konductor_core.explain.live.remedies.locks import giving_up, holds_until
+from konductor_core.explain.live.remedies.pods import look_at_pod
 from konductor_core.explain.live.remedies.remedy import Remedy, describe, kubectl, reopen_command
 from konductor_core.explain.live.reruns import RerunTarget, may_run_again
 from konductor_core.explain.live.statuses import is_superseded, unmet
@@ -45,10 +47,11 @@ _AFTER_LATER_SUCCESS: Final = "a later run has succeeded, and this run may overw
 _END_WAITERS: Final = "end the Jobs that still wait for it: a newer run has taken over"
 
 
-def recovery(graph: WaitGraph, failed: Sequence[FailedWork], statuses: Iterable[Status]) -> list[Remedy]:
+def recovery(graph: WaitGraph, failed: Sequence[FailedWork | FailedJob], statuses: Iterable[Status]) -> list[Remedy]:
     """Return the step that follows the repair of a cause, if Jobs or objects have failed because of it."""
     if failed:
-        return [rerun(graph, failed[0])]
+        nearest = failed[0]
+        return [_rerun_of_failed_job(graph, nearest) if isinstance(nearest, FailedJob) else rerun(graph, nearest)]
     return [reopening(status) for status in statuses if status.phase == "Failed" and not is_superseded(status)][:2]
 
 
@@ -83,16 +86,13 @@ def without_waiters(remedy: Remedy) -> Remedy:
     return remedy
 
 
-def of_failed_work(graph: WaitGraph, work: FailedWork | LastPod) -> Iterator[Remedy]:
+def of_failed_work(graph: WaitGraph, work: FailedWork | FailedJob) -> Iterator[Remedy]:
     """Yield the steps that show why work has failed, and start it again."""
-    if isinstance(work, LastPod):
-        job = ObjectRef("Job", graph.namespace, work.origin.name)
-        if not work.expired_waits:  # a pod that has failed in its wait has no log
+    if isinstance(work, FailedJob):
+        job = ObjectRef("Job", graph.namespace, work.name)
+        if not work.expired_waits:  # a pod that has failed in its wait has not run its program
             yield logs_of_job(graph, job, f"see why {job.id} has failed")
-        job_rerun = rerun_of_job(graph, job)
-        if job_rerun.is_rerun and ExpiredWaits(graph).is_past(work):
-            job_rerun = replace(job_rerun, risk=_AFTER_LATER_SUCCESS)
-        yield job_rerun
+        yield _rerun_of_failed_job(graph, work)
         return
     failure = work.failure
     if failure and not graph.origins.is_gone(failure.pod):
@@ -102,9 +102,24 @@ def of_failed_work(graph: WaitGraph, work: FailedWork | LastPod) -> Iterator[Rem
     yield rerun(graph, work)
 
 
+def _rerun_of_failed_job(graph: WaitGraph, job: FailedJob) -> Remedy:
+    """Return the step that starts a Job again, with a warning if a later Job of its CronJob has succeeded."""
+    remedy = rerun_of_job(graph, ObjectRef("Job", graph.namespace, job.name))
+    if remedy.is_rerun and graph.failed_jobs.is_past(job):
+        return replace(remedy, risk=_AFTER_LATER_SUCCESS)
+    return remedy
+
+
 def logs_of_job(graph: WaitGraph, job: ObjectRef, text: str, *, has_pods: bool | None = None) -> Remedy:
-    """Return the remedy that shows a failed Job's logs if a pod is known to be left, or else its Events."""
-    if has_pods is None and job.namespace == graph.namespace:
+    """Return the remedy that shows the log of a Job's first failed pod, else of any pod, else the Job's Events."""
+    if awaited_pod := failed_pod_of(graph, job):
+        return look_at_pod(job.namespace, awaited_pod)
+    is_here = job.namespace == graph.namespace
+    pod = graph.failed_jobs.first_failed_pod(job.name) if is_here and has_pods is not False else None
+    if pod:
+        container = ("-c", pod.origin.failed_container) if pod.origin.failed_container else ()
+        return Remedy(text, command_line("kubectl", "-n", job.namespace, "logs", f"pod/{pod.name}", *container), "logs")
+    if has_pods is None and is_here:
         has_pods = any(name == job.name and not graph.origins.is_gone(pod) for pod, name in graph.jobs.items())
     if has_pods:
         return Remedy(text, kubectl(job.namespace, "logs", job.id), "logs")

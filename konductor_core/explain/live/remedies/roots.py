@@ -47,9 +47,9 @@ from konductor_core.values.guests import holder_in
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from konductor_core.explain.live.blockers import Node, Root
     from konductor_core.explain.live.deadlock import Deadlock
     from konductor_core.explain.live.graph import WaitGraph
+    from konductor_core.explain.live.nodes import Node, Root
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.values.identity import ObjectRef

@@ -29,7 +29,7 @@ def pending(kind, name, **more):
 
 def snapshot(waits, pods, *, events=(), statuses=(), origins=None):
     """With None for `pods`, the user may not list them."""
-    lists = {"pods": pods, "services": [service("db"), service("web")], "events": events}
+    lists = {"pods": pods, "services": [service("db"), service("web")], "events": events, "jobs": []}
     cluster = SimpleNamespace(has_redis=True, get=lambda _, kind, *__: {} if pods is None else {"items": lists[kind]})
     gated = tuple(GatedPod(name, NOW - 5_000, (unmet,)) for name, unmet in waits.items())
     return PodReader(cluster).add_pods(

@@ -102,16 +102,17 @@ def test_the_webhook_is_the_cause_for_a_workload_and_its_waiters(what, webhook, 
 @pytest.mark.parametrize(
     "has_pods, origins, command",
     [
-        (True, {}, "logs"),
-        (False, {"m": MIGRATED}, "describe"),
-        (None, {"m": MIGRATED}, "logs"),
-        (None, {"m": MIGRATED._replace(gone_ms=NOW)}, "describe"),
-        (None, {}, "describe"),
+        (True, {}, "logs job/migrate"),
+        (False, {"m": MIGRATED}, "describe job/migrate"),
+        (None, {"m": MIGRATED}, "logs pod/m"),
+        (None, {"m": MIGRATED._replace(failed_container="main")}, "logs pod/m -c main"),
+        (None, {"m": MIGRATED._replace(gone_ms=NOW)}, "describe job/migrate"),
+        (None, {}, "describe job/migrate"),
     ],
 )
 def test_logs_are_offered_only_of_a_pod_that_is_known_to_be_left(has_pods, origins, command):
     found = told("web", waits={"web": FAILED._replace(has_pods=has_pods)}, **origins)
-    assert commands(found)[0] == f"kubectl -n etl {command} job/migrate"
+    assert commands(found)[0] == f"kubectl -n etl {command}"
 
 
 @pytest.mark.parametrize("more, notes", [({}, 2), ({"gone_ms": NOW}, 2), ({"owners": ("jobset/all",)}, 1)])

@@ -1,0 +1,188 @@
+"""Answers "has this Job failed, and was it in a wait?", also for Jobs that no barrier or wait group counts.
+
+If `report` gave up waiting for `load`, it waits no more, so the wait graph lacks it. But the *origin* of its last pod,
+the controller's record of that pod, names the waits that it did not finish. `blockers` follows them like any other.
+
+Origins miss two things: pods without Konductor's annotations, and whether a pod was deleted at its Job's deadline or by
+a user. koncli adds both from the cluster, if it may list the Jobs.
+
+A *latch* is a barrier, wait group, gate or Once. A *run* is one execution of a pipeline. Work is *superseded* if a
+mutex's `onConflict` has skipped or cancelled it.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from konductor_core.conditions.selections import is_of_run
+from konductor_core.flows.reading.namespace_snapshots import named_object
+from konductor_core.pods.annotations import SUPERSEDED
+from konductor_core.values import legacy
+from konductor_core.values.identity import Kind
+from konductor_core.values.origins import Origin, PastWait
+from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["FailedJob", "FailedJobs", "JobPod", "awaited_job"]
+
+_ENDS_OF_WAITS: Final = frozenset({"WaitTimedOut", "WaitFailed"})
+"""The reasons with which the controller fails a pod behind its scheduling gate."""
+
+
+class JobPod(NamedTuple):
+    """A pod of a Job."""
+
+    name: str
+    origin: Origin
+
+
+class FailedJob(NamedTuple):
+    """A Job that has failed, or whose last pod has. In the second case it may have retries left."""
+
+    name: str
+    pod: str
+    """Its last pod. Empty if the controller knows none."""
+    origin: Origin
+    """The origin of `pod`. Without a pod, it has only the Job's name."""
+    expired_waits: tuple[PastWait, ...]
+    """The waits in which `pod` has ended."""
+
+
+def awaited_job(subject: str) -> str:
+    """Return `load` for `job/load`. Return "" for a selector, another kind, or a Job of another namespace."""
+    return subject.removeprefix("job/") if subject.startswith("job/") else ""
+
+
+class FailedJobs:
+    """The failed Jobs of one namespace. `defined` and `is_closed` are the methods of its `WaitGraph`."""
+
+    def __init__(
+        self,
+        snapshot: NamespaceSnapshot,
+        defined: Callable[[ObjectRef], ObjectRef | None],
+        is_closed: Callable[[ObjectRef], bool],
+    ) -> None:
+        self._namespace = snapshot.namespace
+        self._failed_waits = snapshot.failed_waits
+        self._defined = defined
+        self._is_closed = is_closed
+        self.listed = listed = snapshot.job_failures
+        """The Jobs that the cluster shows as failed, by name."""
+        self._pods: defaultdict[str, list[JobPod]] = defaultdict(list)
+        """The pods of each Job, the oldest first."""
+        self._last_success_ms: dict[str, int] = {}
+        """By the name of a CronJob, or else of a Job: when its last pod that has succeeded was created."""
+        pods = [JobPod(name, origin) for name, origin in snapshot.origins.items() if origin.kind == "Job"]
+        for pod in sorted(pods, key=lambda pod: pod.origin.created_ms):
+            job = pod.origin.name
+            is_of_earlier_job = job in listed and pod.origin.created_ms < listed[job].created_ms
+            if not is_of_earlier_job:
+                self._pods[job].append(pod)
+            if pod.origin.result.state == SUCCEEDED:
+                self._last_success_ms[pod.origin.group] = pod.origin.created_ms
+
+    def get(self, name: str) -> FailedJob | None:
+        """Return a Job if it has failed, or if its last pod has ended without success."""
+        pod, origin = self._last_pod(name)
+        if origin.result.is_bad:
+            return FailedJob(name, pod, origin, self._expired_waits(pod, origin))
+        return FailedJob(name, pod, origin, ()) if name in self.listed else None
+
+    def victims(self) -> list[FailedJob]:
+        """Return the Jobs that have failed in a `wait-for` or at a latch, unless a failed latch lists the pod."""
+        victims = []
+        for name in self._pods:
+            job = self.get(name)
+            if job is None or not self._has_failed_in_stage_wait(job):
+                continue
+            was_deleted_by_user = job.origin.gone_ms and name not in self.listed
+            if not was_deleted_by_user and job.pod not in self._failed_waits:
+                victims.append(job)
+        return victims
+
+    def is_past(self, job: FailedJob) -> bool:
+        """Return whether a later Job of the same CronJob has succeeded."""
+        return bool(job.pod) and self._last_success_ms.get(job.origin.group, 0) > job.origin.created_ms
+
+    def needs_action(self, failed_job: FailedJob) -> bool:
+        """Return whether a failure is a fault.
+
+        It is none if the Job, or a Job that it has waited for, was superseded or has waited for a condition that may
+        stay unmet, such as `=Failed`.
+        """
+        chain = [failed_job]
+        for job in chain:  # it grows while it is read
+            if job.origin.result.reason == SUPERSEDED or any(wait.may_stay_unmet for wait in job.expired_waits):
+                return False
+            for name in self.awaited_jobs(job):
+                earlier_job = self.get(name)
+                if earlier_job and earlier_job not in chain:
+                    chain.append(earlier_job)
+        return True
+
+    def awaited_jobs(self, job: FailedJob) -> list[str]:
+        """Return the Jobs for which a Job has waited in vain. A Job of that name from another run is left out."""
+        names = [awaited_job(wait.subject) for wait in job.expired_waits]
+        return [name for name in names if name and self.is_of_run(name, job.origin.run)]
+
+    def awaited_latches(self, job: FailedJob) -> list[ObjectRef]:
+        """Return the latches for which a Job has waited in vain."""
+        latches = [self._latch(wait.target) for wait in job.expired_waits]
+        return [latch for latch in latches if latch]
+
+    def is_of_run(self, name: str, run: str) -> bool:
+        """Return whether the present Job of a name counts for the pods of a run, as far as that is known."""
+        return is_of_run(self._last_pod(name).origin.run, run, is_selected=False)
+
+    def first_failed_pod(self, name: str) -> JobPod | None:
+        """Return the first pod of a Job that has failed by itself and still exists. Retries often only follow it."""
+        last_run = self._last_pod(name).origin.run
+        for pod in self._pods.get(name, ()):
+            has_own_failure = pod.origin.result.state == FAILED and not self._expired_waits(*pod)
+            if has_own_failure and not pod.origin.gone_ms and pod.origin.run == last_run:
+                return pod
+        return None
+
+    def cron_job_of(self, name: str) -> str:
+        """Return the CronJob of a Job, or "" if it has none. For a Job that was not listed, its name must tell."""
+        if name in self.listed:
+            return self.listed[name].cron_job
+        cron_job = legacy.without_scheduled_time(name)
+        return "" if cron_job == name else cron_job
+
+    def _last_pod(self, name: str) -> JobPod:
+        pods = self._pods.get(name)
+        return pods[-1] if pods else JobPod("", Origin("Job", name))
+
+    def _expired_waits(self, pod: str, origin: Origin) -> tuple[PastWait, ...]:
+        """Return the waits in which a pod has ended without success."""
+        waits = [wait for wait in origin.waited if not wait.is_met]
+        # A pod that was stopped from outside, as at its Job's deadline, may have been past its wait for an open latch.
+        was_cut_short = origin.result.state == STOPPED and origin.result.reason not in _ENDS_OF_WAITS
+        targets = []
+        for target in origin.unfinished_waits:
+            latch = self._latch(target)
+            if not (was_cut_short and latch and not self._is_closed(latch)):
+                targets.append(latch.id if latch else target)
+        if failed_latch := self._failed_waits.get(pod):
+            targets.append(failed_latch.id)
+        waits += [PastWait(target, origin.ended_ms, is_met=False) for target in dict.fromkeys(targets)]
+        return tuple(waits)
+
+    def _has_failed_in_stage_wait(self, job: FailedJob) -> bool:
+        """Return whether a Job has given up waiting for other work. Giving up on a lock may be what its user wants."""
+        has_failed_in_wait_for = any(not wait.is_met for wait in job.origin.waited)
+        return bool(job.expired_waits) and (has_failed_in_wait_for or bool(self.awaited_latches(job)))
+
+    def _latch(self, target: str) -> ObjectRef | None:
+        """Return the latch of this namespace that a wait names, with the pod's run as its key only if it is keyed."""
+        ref = named_object(target, self._namespace)
+        if ref is None or ref.namespace != self._namespace or not Kind(ref.kind).opens:
+            return None
+        return self._defined(ref) or ref.parent
