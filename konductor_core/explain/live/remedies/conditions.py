@@ -11,7 +11,13 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.explain.live.awaited_pods import pod_in_the_way
 from konductor_core.explain.live.misspellings import suggestion_for
 from konductor_core.explain.live.nodes import FailedWork
-from konductor_core.explain.live.remedies.failed_work import logs_of_job, reopening, rerun, rerun_of_job
+from konductor_core.explain.live.remedies.failed_work import (
+    after_correction,
+    logs_of_job,
+    reopening,
+    rerun,
+    rerun_of_job,
+)
 from konductor_core.explain.live.remedies.pods import look_at_pod, of_awaited_pod
 from konductor_core.explain.live.remedies.remedy import Remedy, describe, koncli, kubectl, reopen_command
 from konductor_core.explain.live.statuses import failures, unmet
@@ -70,7 +76,8 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
     elif condition.outlook == "failed" and target.kind == "Job":
         yield from _of_failed_job(graph, target, condition)
     elif pod:
-        yield from of_awaited_pod(target, pod)
+        cron_job = graph.failed_jobs.cron_job_of(target.name) if target.kind == "Job" else ""
+        yield from of_awaited_pod(target, pod, cron_job)
     else:
         yield Remedy(f"see why {target.id} is not {condition.check.state}", describe(target), "inspect")
         if (target.kind, condition.summary) == ("Job", "Pending") and target not in graph.awaited_pods:
@@ -92,12 +99,16 @@ def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Ite
         yield look_at_pod(target.namespace, pod)
     else:
         yield logs_of_job(graph, target, f"see how {target.id} has ended", has_pods=condition.has_pods)
+    job_rerun = rerun_of_job(graph, target) if condition.summary == "Failed" else None
+    cron_job = graph.failed_jobs.cron_job_of(target.name)
+    if job_rerun and cron_job:  # the rerun takes the CronJob's present template, so it is the way to correct the Job
+        yield after_correction(cron_job, job_rerun)
+        return
     text = f"replace {target.id} with a corrected Job"
     if condition.jobs:
         text += ", or delete it if another selected Job does its work"
     elif any(_is_of_app(graph, wait) for wait in graph.waiting_for(target)):
         text += ", or roll out a release that waits for another Job"
-    job_rerun = rerun_of_job(graph, target) if condition.summary == "Failed" else None
     # Only the user knows whether to correct the Job or to rerun it. The short form of a cause shows only the first
     # repair, so that one also mentions the rerun, as its `alternative`.
     if job_rerun and job_rerun.is_rerun and not job_rerun.risk and not graph.is_local:

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from konductor_core.models.holds import Hold
 
 __all__ = [
+    "after_correction",
     "ending_waits",
     "logs_of_job",
     "of_failed_work",
@@ -90,9 +91,12 @@ def of_failed_work(graph: WaitGraph, work: FailedWork | FailedJob) -> Iterator[R
     """Yield the steps that show why work has failed, and start it again."""
     if isinstance(work, FailedJob):
         job = ObjectRef("Job", graph.namespace, work.name)
-        if not work.expired_waits:  # a pod that has failed in its wait has not run its program
+        job_rerun = _rerun_of_failed_job(graph, work)
+        if work.expired_waits:  # its program has not run, so there is no log, and nothing to correct
+            yield job_rerun
+        else:
             yield logs_of_job(graph, job, f"see why {job.id} has failed")
-        yield _rerun_of_failed_job(graph, work)
+            yield after_correction(graph.failed_jobs.cron_job_of(work.name), job_rerun)
         return
     failure = work.failure
     if failure and not graph.origins.is_gone(failure.pod):
@@ -100,6 +104,14 @@ def of_failed_work(graph: WaitGraph, work: FailedWork | FailedJob) -> Iterator[R
         if command:
             yield Remedy(f"see why {work.name} has failed", command, "logs")
     yield rerun(graph, work)
+
+
+def after_correction(cron_job: str, job_rerun: Remedy) -> Remedy:
+    """Add to the rerun of a CronJob's Job where to correct its manifest. Without a CronJob, change nothing."""
+    if not cron_job or not job_rerun.is_rerun:
+        return job_rerun
+    text = f"{job_rerun.text}; if the manifest must change, first correct cronjob/{cron_job}"
+    return replace(job_rerun, text=text, is_partial=True)
 
 
 def _rerun_of_failed_job(graph: WaitGraph, job: FailedJob) -> Remedy:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from konductor_core.values.awaited_pods import AwaitedPod
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["look_at_pod", "of_awaited_pod", "starting_one"]
+__all__ = ["look_at_pod", "of_awaited_pod", "repeating_corrected", "starting_one"]
 
 _REMOVE_SCHEDULING_GATE: Final = {"spec": {"schedulingGates": [{"name": SCHEDULING_GATE, "$patch": "delete"}]}}
 
@@ -32,8 +32,8 @@ def look_at_pod(namespace: str, pod: AwaitedPod) -> Remedy:
     return Remedy(f"see why container {pod.container} has exited", command_line(*words), "logs")
 
 
-def of_awaited_pod(target: ObjectRef, pod: AwaitedPod) -> Iterator[Remedy]:
-    """Yield the steps for the pod that keeps a target from meeting a condition."""
+def of_awaited_pod(target: ObjectRef, pod: AwaitedPod, cron_job: str) -> Iterator[Remedy]:
+    """Yield the steps for the pod that keeps a target from meeting a condition. `cron_job` owns the target, if any."""
     if pod.problem == "missing":
         workloads = kubectl(target.namespace, "get", "deployments,statefulsets")
         yield Remedy("see whether its workload exists, and has replicas", workloads, "inspect")
@@ -41,10 +41,17 @@ def of_awaited_pod(target: ObjectRef, pod: AwaitedPod) -> Iterator[Remedy]:
         return
     yield look_at_pod(target.namespace, pod)
     correction = "replace its Job with a corrected one" if target.kind == "Job" else "correct its manifest"
+    if cron_job:
+        correction = repeating_corrected(cron_job)
     if pod.problem == "stuck":
         yield Remedy(f"provide what pod {pod.name} lacks, or {correction}")
     elif pod.problem == "crashing":
         yield Remedy(f"remove the cause of the crash of pod {pod.name}, or {correction}")
+
+
+def repeating_corrected(cron_job: str) -> str:
+    """Return how an unfinished Job of a CronJob gets another template. `koncli rerun` leaves a running Job alone."""
+    return f"correct cronjob/{cron_job}, delete its Job, and repeat that with koncli rerun"
 
 
 def starting_one(graph: WaitGraph, circle: Iterable[Wait]) -> Iterator[Remedy]:

@@ -27,7 +27,7 @@ class Remedy(Model):
     type: RemedyType = field(default="repair", metadata=text_shape("The type: logs, inspect, repair or override."))
     risk: str = field(default="", metadata=text_shape("What may go wrong.", sparse=True))
     is_partial: bool = field(default=False, metadata=internal())
-    """True if the command is only the first part of the action."""
+    """True if the command is only a part of the action."""
     is_giving_up: bool = field(default=False, metadata=internal())
     """True if the work cannot run again, so that only its waiters are left to end."""
     is_rerun: bool = field(default=False, metadata=internal())

@@ -30,7 +30,7 @@ from konductor_core.explain.live.remedies.locks import (
     releasing_by_force,
     resuming_slots,
 )
-from konductor_core.explain.live.remedies.pods import starting_one
+from konductor_core.explain.live.remedies.pods import repeating_corrected, starting_one
 from konductor_core.explain.live.remedies.remedy import Remedy, koncli, kubectl
 from konductor_core.explain.live.waits import Wait
 from konductor_core.models import (
@@ -53,6 +53,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.origins import Origin
 
 __all__ = ["making_room", "remedies_of", "starting_controller"]
 
@@ -164,12 +165,18 @@ def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]
         # Deleting it is risky then.
         risk = "a migration that runs in the pod is cut off" if origin and origin.awaits_readiness else ""
         yield Remedy("end the pod, which frees its permits", kubectl(namespace, "delete", "pod", pod), risk=risk)
-    last_step = "replace its Job"
+    yield Remedy(f"create what the pod lacks, or {_correcting_template(graph, origin)}")
+
+
+def _correcting_template(graph: WaitGraph, origin: Origin | None) -> str:
+    """Return how a pod is replaced by one with a corrected template."""
+    if origin and origin.kind == "Job" and (cron_job := graph.failed_jobs.cron_job_of(origin.name)):
+        return repeating_corrected(cron_job)
     if origin and origin.kind == "Pod" and origin.owners:  # a StatefulSet does not replace an unready pod
-        last_step = "then delete the pod"
-    elif origin and origin.kind != "Job" and origin.owners:
-        last_step = "apply it"
-    yield Remedy(f"create what the pod lacks, or correct its template and {last_step}")
+        return "correct its template and then delete the pod"
+    if origin and origin.kind != "Job" and origin.owners:
+        return "correct its template and apply it"
+    return "correct its template and replace its Job"
 
 
 def _of_idle_work(root: Root) -> Iterator[Remedy]:

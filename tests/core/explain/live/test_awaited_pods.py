@@ -27,9 +27,9 @@ def pending(kind, name, **more):
     return Unmet(check(kind, name, "Complete" if kind == "Job" else "Ready", "Pending", **more), "pending", "Pending")
 
 
-def snapshot(waits, pods, *, events=(), statuses=(), origins=None):
+def snapshot(waits, pods, *, events=(), jobs=(), statuses=(), origins=None):
     """With None for `pods`, the user may not list them."""
-    lists = {"pods": pods, "services": [service("db"), service("web")], "events": events, "jobs": []}
+    lists = {"pods": pods, "services": [service("db"), service("web")], "events": events, "jobs": jobs}
     cluster = SimpleNamespace(has_redis=True, get=lambda _, kind, *__: {} if pods is None else {"items": lists[kind]})
     gated = tuple(GatedPod(name, NOW - 5_000, (unmet,)) for name, unmet in waits.items())
     return PodReader(cluster).add_pods(
@@ -106,6 +106,23 @@ def test_each_kind_leads_to_its_broken_pod_and_to_no_other(unmet, owner):
 def test_the_advice_is_to_replace_a_job_and_to_correct_a_workload(kind, correction, container, repair):
     (cause,) = overview(snapshot({"w": pending(kind, "db")}, [pod("p", f"{kind}/db", container=container)])).causes
     assert f"{repair}, or {correction}" in [remedy.text for remedy in cause.remedies]
+
+
+def test_an_unfinished_job_of_a_cron_job_is_corrected_in_the_cron_job():
+    job = "db-29971863"
+    (cause,) = overview(snapshot({"w": pending("Job", job)}, [pod("p", f"Job/{job}", container=NO_IMAGE)])).causes
+    assert cause.remedies[-1].text.endswith("or correct cronjob/db, delete its Job, and repeat that with koncli rerun")
+
+
+@pytest.mark.parametrize("name, is_listed", [("db-29971863", False), ("by-hand", True)])
+def test_a_failed_job_of_a_cron_job_is_corrected_in_the_cron_job_and_rerun(name, is_listed):
+    metadata = {"name": name, "ownerReferences": [{"kind": "CronJob", "name": "db"}]}
+    jobs = [{"metadata": metadata, "status": {"conditions": [{"type": "Failed", "status": "True"}]}}] * is_listed
+    failed = Unmet(check("Job", name, "Complete", "Failed"), "failed", "Failed")
+    (cause,) = overview(snapshot({"w": failed}, [], jobs=jobs)).causes
+    *_, repair, (_, explanation) = cause.rows(NOW)
+    assert repair == ("Repair", f"koncli rerun job/{name} -n etl")
+    assert explanation.endswith("if the manifest must change, first correct cronjob/db")
 
 
 def test_all_ways_to_wait_for_one_pod_are_one_cause():
