@@ -340,7 +340,8 @@ class Annotation(StrEnum):
             "Names the containers that decide whether the pod has succeeded. By default, all containers do. Once "
             "the named containers have succeeded, the pod arrives at its barriers, even if a proxy or another "
             "sidecar keeps running, fails, or is deleted with the pod. A container that was stopped, as by an "
-            "eviction, does not count as a success."
+            "eviction, does not count as a success. The annotation does not apply to `wait-for` or to a gate, for "
+            "which a Job is complete only when all containers of its pods have ended."
         ),
         "base",
     )

@@ -2,8 +2,11 @@
 
 from typing import Literal, NamedTuple
 
-PodProblem = Literal["stuck", "crashing", "failed", "unready", "gated", "missing"]
-"""The most telling problem first. A pod that is `stuck` cannot start, and one that is `unready` may only need time."""
+PodProblem = Literal["stuck", "crashing", "failed", "lingering", "unready", "gated", "missing"]
+"""The most telling problem first. A pod that is `stuck` cannot start, and one that is `unready` may only need time.
+
+A `lingering` pod has a container that has succeeded, and another that keeps the pod from completing.
+"""
 
 
 class AwaitedPod(NamedTuple):
@@ -18,3 +21,5 @@ class AwaitedPod(NamedTuple):
     """The container whose log says more, if there is one."""
     has_restarted: bool = False
     """True if the container runs again, so that its failure is in its previous log."""
+    helpers: tuple[str, ...] = ()
+    """The containers that still run in a `lingering` pod."""

@@ -78,6 +78,6 @@ def failed_pod_of(graph: WaitGraph, job: ObjectRef) -> AwaitedPod | None:
 
 def own_waits(graph: WaitGraph, condition: Unmet, pod: AwaitedPod) -> list[Wait]:
     """Return what the pod behind a condition waits for. The graph has no waits of other namespaces."""
-    if condition.check.namespace != graph.namespace or pod.problem not in {"gated", "unready"}:
+    if condition.check.namespace != graph.namespace or pod.problem not in {"gated", "lingering", "unready"}:
         return []
     return graph.waits_of_pod(pod.name)

@@ -73,6 +73,7 @@ _ROOT_TYPE_BY_POD_PROBLEM: Final[Mapping[PodProblem, RootType]] = {
     "stuck": "start",
     "crashing": "start",
     "failed": "retry",
+    "lingering": "finished",
     "unready": "running",
     "gated": "running",
     "missing": "absent",

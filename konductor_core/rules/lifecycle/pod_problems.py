@@ -96,10 +96,35 @@ def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:
         obstacle = warning.get("message", "")
     if obstacle:
         return AwaitedPod(body.name, "stuck", f"cannot start: {obstacle}")
+    if lingering_pod := _lingering(body):
+        return lingering_pod
     text = "runs, but is not ready" if pod.containers.app_runs else "is starting"
     if warning.get("reason") == _PROBE_FAILURE:
         text += f": {warning.get('message', '').strip()}"
     return AwaitedPod(body.name, "unready", text)
+
+
+def _lingering(pod: KubePod) -> AwaitedPod | None:
+    """Return the problem of a pod in which one container has succeeded while another, such as a proxy, runs on."""
+    succeeded = []
+    running = []
+    for status in pod.app_statuses:
+        state = mapping(status, "state")
+        if "running" in state:
+            running.append(status["name"])
+        elif mapping(state, "terminated").get("exitCode") == 0:
+            succeeded.append(status["name"])
+    if not succeeded or not running:
+        return None
+    have = "have" if len(succeeded) > 1 else "has"
+    still_run = "still run" if len(running) > 1 else "still runs"
+    text = f"has not completed: {_containers(succeeded)} {have} succeeded, but {_containers(running)} {still_run}"
+    return AwaitedPod(pod.name, "lingering", text, helpers=tuple(running))
+
+
+def _containers(names: list[str]) -> str:
+    """Return `container main`, or `containers proxy, agent`."""
+    return f"container{'s' if len(names) > 1 else ''} {', '.join(names)}"
 
 
 def _crash(pod: KubePod) -> AwaitedPod | None:

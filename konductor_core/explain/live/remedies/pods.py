@@ -45,6 +45,10 @@ def of_awaited_pod(target: ObjectRef, pod: AwaitedPod, cron_job: str) -> Iterato
         correction = repeating_corrected(cron_job)
     if pod.problem == "stuck":
         yield Remedy(f"provide what pod {pod.name} lacks, or {correction}")
+    elif pod.problem == "lingering":
+        helpers = " or ".join(pod.helpers)
+        sidecar = "make it a native sidecar (an init container with restartPolicy: Always)"
+        yield Remedy(f"if {helpers} is not meant to end, {sidecar}: {correction}")
     elif pod.problem == "crashing":
         yield Remedy(f"remove the cause of the crash of pod {pod.name}, or {correction}")
 

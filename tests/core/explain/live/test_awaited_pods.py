@@ -108,6 +108,25 @@ def test_the_advice_is_to_replace_a_job_and_to_correct_a_workload(kind, correcti
     assert f"{repair}, or {correction}" in [remedy.text for remedy in cause.remedies]
 
 
+@pytest.mark.parametrize("way", ["name", "selector", "gate"])
+@pytest.mark.parametrize(
+    "helpers, still_running",
+    [(["proxy"], "container proxy still runs"), (["proxy", "agent"], "containers proxy, agent still run")],
+)
+def test_a_helper_that_keeps_a_job_from_completing_is_named(way, helpers, still_running):
+    statuses = [{"name": "main", "state": exited(0)}, *({"name": name, **RUNS} for name in helpers)]
+    pods = [pod("p", spec={"restartPolicy": "Never"}, phase="Running", containerStatuses=statuses)]
+    waits = {
+        "name": {"w": pending("Job", "migrate")},
+        "selector": {"w": pending("Job", "[a=b]")._replace(jobs=("migrate",))},
+    }
+    gates = (gate("g", check("Job", "migrate", "Complete")),) * (way == "gate")
+    (cause,) = overview(snapshot(waits.get(way, {}), pods, statuses=gates)).causes
+    assert cause.text.endswith(f"pod p has not completed: container main has succeeded, but {still_running}")
+    assert "is not meant to end, make it a native sidecar" in dict(cause.rows(NOW))["Repair"]
+    assert not cause.needs_action  # the second container may have work of its own
+
+
 def test_an_unfinished_job_of_a_cron_job_is_corrected_in_the_cron_job():
     job = "db-29971863"
     (cause,) = overview(snapshot({"w": pending("Job", job)}, [pod("p", f"Job/{job}", container=NO_IMAGE)])).causes
