@@ -319,7 +319,9 @@ class _Subject:
         for holder in holders:
             self.chain.holder(holder)
             self.waits += graph.waits_of(holder)
-            self.failed += (held for held in graph.held_by(holder) if held.lease.hold)
+            leases = graph.held_by(holder)
+            self.failed += (held for held in leases if held.lease.hold)
+            self.failed += (graph.obstacles[held.actor] for held in leases if held.actor in graph.obstacles)
             self._note_failed_runs(holder)
         self.failed += (FailedWork(at, failure.shown, failure) for at, failure in graph.failures_of(what))
         for once, pod in graph.crashed_runners.items():  # the pod failed while it ran the Once, and cannot start again

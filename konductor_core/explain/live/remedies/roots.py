@@ -43,6 +43,7 @@ from konductor_core.models import (
 )
 from konductor_core.models.failures import command_line
 from konductor_core.values.guests import holder_in
+from konductor_core.values.kube_objects import is_own_container
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -154,8 +155,16 @@ def _of_webhook(namespace: str, obstacle: Obstacle) -> Iterator[Remedy]:
 
 def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]) -> Iterator[Remedy]:
     """Yield the remedies for a pod that cannot start."""
-    yield Remedy("see why it cannot start", kubectl(namespace, "describe", "pod", pod), "inspect")
     origin = graph.origins.pods.get(holder_in(graph.namespace, namespace, pod))
+    if origin and origin.failed_container and not is_own_container(origin.failed_container):
+        # Deleting the pod would not help: its log would be lost, and its replacement would crash in the same way.
+        container = origin.failed_container
+        logs = command_line("kubectl", "-n", namespace, "logs", f"pod/{pod}", "-c", container)
+        yield Remedy(f"see why container {container} has exited", logs, "logs")
+        correction = _correcting_template(graph, origin)
+        yield Remedy(f"remove the cause of the crash, and the pod tries again by itself; or {correction}")
+        return
+    yield Remedy("see why it cannot start", kubectl(namespace, "describe", "pod", pod), "inspect")
     if origin and origin.awaits_readiness and origin.started_ms:
         logs = kubectl(namespace, "logs", f"pod/{pod}")
         yield Remedy("read its log", logs and f"{logs} --all-containers --ignore-errors", "logs")

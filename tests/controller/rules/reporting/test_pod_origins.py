@@ -119,3 +119,21 @@ async def test_the_first_result_of_a_pod_outlives_the_pod(world, changes, result
     world.remove_pod("p")
     await world.wait(REPUBLISH_INTERVAL_S)
     assert str((await stored(world))["p"].result) == result
+
+
+CRASHED = {"exitCode": 1, "reason": "Error"}
+
+
+@pytest.mark.parametrize(
+    "status, container",
+    [
+        ({"state": {"terminated": CRASHED}}, "migrate"),
+        ({"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": CRASHED}}, "migrate"),
+        ({"state": {"terminated": {"exitCode": 0}}, "lastState": {"terminated": CRASHED}}, ""),
+        ({"state": {"waiting": {"reason": "ImagePullBackOff"}}}, ""),
+    ],
+)
+async def test_the_origin_names_a_container_until_it_has_recovered_from_its_crash(world, status, container):
+    world.add_pod("p", {"status": {"initContainerStatuses": [{"name": "migrate", **status}]}}, phase="Pending")
+    await start(world)
+    assert (await stored(world))["p"].failed_container == container

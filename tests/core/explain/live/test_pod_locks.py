@@ -55,3 +55,14 @@ def test_replicas_behind_a_siblings_migration_need_action_only_if_it_crashes(obs
     )
     for found in (explain(snapshot, "b"), explain(snapshot, "shop"), overview(snapshot)):
         assert [(cause.text, cause.needs_action) for cause in found.causes] == [(text, bool(obstacles))]
+
+
+@pytest.mark.parametrize("what", ["b", "a"], ids=["a waiter", "the holder"])
+@pytest.mark.parametrize("awaits_readiness", [False, True], ids=["acquire-for", "early-release"])
+def test_a_crashing_migration_gets_its_log_and_no_advice_to_delete_its_pod(what, awaits_readiness):
+    origin = Origin("Deployment", "shop", owners=("deployment/shop",), awaits_readiness=awaits_readiness)
+    origins = {"a": origin._replace(failed_container="migrate")}
+    snapshot = snapshot_with(lease("a", pod="a"), Obstacle("a", "container migrate: exit code 1"), origins=origins)
+    logs, repair = explain(snapshot, what).remedies
+    assert (logs.type, logs.command) == ("logs", "kubectl -n etl logs pod/a -c migrate")
+    assert (repair.command, repair.text.endswith("or correct its template and apply it")) == ("", True)
