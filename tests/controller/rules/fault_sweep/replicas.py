@@ -76,7 +76,7 @@ def _site(action):
 
 
 class Replicas:
-    """Runs a leader, and lets its call `chosen` meet `fault`."""
+    """Runs a leader, and lets its call `chosen` meet `fault`. Both may be None."""
 
     def __init__(self, world, monkeypatch, fault, chosen):
         self._world = world
@@ -107,6 +107,11 @@ class Replicas:
     def has_met_fault(self):
         return self._chosen is not None and self._call_counts[self._chosen.site] >= self._chosen.number
 
+    @property
+    def leader(self):
+        """The first leader's `Controller`."""
+        return self._first._controller
+
     def _start(self):
         process = _Process(self, self._world, self._monkeypatch)
         self._processes.append(process)
@@ -123,7 +128,7 @@ class Replicas:
     # ---- calls
 
     def _meets_fault(self, process, action):
-        if process is None or process is not self._first:
+        if self._fault is None or process is not self._first:
             return False
         site = _site(action)
         self._call_counts[site] += 1

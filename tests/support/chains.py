@@ -1,0 +1,180 @@
+"""Generates pipelines in which each Job waits for the one before it, and judges what the tools say of them."""
+
+import random
+import re
+from enum import Enum
+from typing import NamedTuple
+
+from konductor_core.rules.schedules import SCHEDULED
+
+STAGES = ("extract", "clean", "transform", "load", "report")
+RUN = "2026-12-14"
+NIGHT = f"{RUN}T23:30:00Z"
+NIGHT_MINUTES = 29954850
+EXIT_CODE = 9
+
+
+class Link(Enum):
+    """How a stage waits for the one before it."""
+
+    NAME = "name"
+    SELECTOR = "selector"
+    BARRIER = "barrier"
+    WAIT_FOR_BARRIER = "wait-for barrier"
+    WAITGROUP = "waitgroup"
+    GATE_ON_JOB = "gate on job"
+    GATE_ON_BARRIER = "gate on barrier"
+
+    @property
+    def is_wait_for(self):
+        return self in {Link.NAME, Link.SELECTOR, Link.WAIT_FOR_BARRIER}
+
+    @property
+    def has_barrier(self):
+        return self in {Link.BARRIER, Link.WAIT_FOR_BARRIER, Link.GATE_ON_BARRIER}
+
+
+class Chain(NamedTuple):
+    links: tuple[Link, ...]
+    timeouts: tuple[int, ...]
+    """For each link, the seconds after which the waiting stage gives up."""
+    broken: str = ""
+    """The stage whose program fails."""
+    has_run: bool = False
+    has_cron_jobs: bool = False
+    wait_mode: str = "init"
+    tries: int = 1
+    """The number of pods that the broken stage gets."""
+    on_failure: str = "Wait"
+    """The `onFailure` of the barriers and wait groups."""
+
+    @classmethod
+    def random(cls, seed):
+        choose = random.Random(seed)
+        links = tuple(choose.choices(list(Link), k=choose.randint(2, 4)))
+        return cls(
+            links,
+            timeouts=tuple(choose.sample(range(300, 500, 50), len(links))),
+            broken=choose.choice(["", *STAGES[: len(links) + 1]]),
+            has_run=choose.random() < 0.5,
+            has_cron_jobs=choose.random() < 0.5,
+            wait_mode=choose.choice(["init", "schedule"]),
+            tries=choose.choice([1, 2]),
+            on_failure=choose.choice(["Wait", "Wait", "Fail"]),
+        )
+
+    @property
+    def stages(self):
+        return STAGES[: len(self.links) + 1]
+
+    def job_name(self, stage):
+        return f"{stage}-{NIGHT_MINUTES}" if self.has_cron_jobs else stage
+
+    def resources(self):
+        """Return the manifests of the barriers, wait groups and gates. Each has the name of the stage before it."""
+        specs = []
+        for stage, link in zip(self.stages, self.links, strict=False):
+            if link.has_barrier:
+                specs.append(("Barrier", stage, {"expected": 1, "onFailure": self.on_failure}))
+            if link is Link.WAITGROUP:
+                specs.append(("WaitGroup", stage, {"onFailure": self.on_failure}))
+            elif link is Link.GATE_ON_JOB:
+                specs.append(("Gate", stage, {"conditions": [{"type": "Job", "name": self.job_name(stage)}]}))
+            elif link is Link.GATE_ON_BARRIER:
+                specs.append(("Gate", stage, {"conditions": [{"type": "Barrier", "name": stage}]}))
+        keyed = {"keyed": self.has_run}
+        return [
+            {"apiVersion": "konductor.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec | keyed}
+            for kind, name, spec in specs
+        ]
+
+    def waitgroups(self):
+        """Return the wait groups or their keys. Each needs one member before the Jobs start."""
+        names = [stage for stage, link in zip(self.stages, self.links, strict=False) if link is Link.WAITGROUP]
+        return [f"{name}/{RUN}" if self.has_run else name for name in names]
+
+    def job(self, stage, pod_spec, cron_job_uid=""):
+        """Return the manifest of a stage's Job, as the user or the stage's CronJob creates it."""
+        number = self.stages.index(stage)
+        annotations = {"run": RUN} if self.has_run else {}
+        spec = {"backoffLimit": self.tries - 1 if stage == self.broken else 0}
+        if number:
+            annotations |= self._wait(number - 1)
+            # Behind its scheduling gate, only the pod of a CronJob fails at its `wait-timeout`.
+            is_gated = self.links[number - 1].is_wait_for or self.wait_mode == "schedule"
+            if is_gated and not self.has_cron_jobs:
+                spec["activeDeadlineSeconds"] = self.timeouts[number - 1]
+            else:
+                annotations["wait-timeout"] = f"{self.timeouts[number - 1]}s"
+        for link in self.links[number : number + 1]:
+            if link.has_barrier:
+                annotations["arrive-barrier"] = stage
+            elif link is Link.WAITGROUP:
+                annotations["done-waitgroup"] = stage
+
+        metadata = {"name": self.job_name(stage), "labels": {"stage": stage}}
+        if self.has_cron_jobs:
+            owner = {"apiVersion": "batch/v1", "kind": "CronJob", "name": stage, "uid": cron_job_uid}
+            metadata |= {"annotations": {SCHEDULED: NIGHT}, "ownerReferences": [owner | {"controller": True}]}
+        pod_metadata = {"annotations": {f"konductor.io/{name}": value for name, value in annotations.items()}}
+        spec["template"] = {"metadata": pod_metadata, "spec": pod_spec}
+        return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
+
+    def _wait(self, number):
+        stage, mode = self.stages[number], {"wait-mode": self.wait_mode}
+        return {
+            Link.NAME: {"wait-for": f"job/{self.job_name(stage)}"},
+            Link.SELECTOR: {"wait-for": f"job[stage={stage}]"},
+            Link.BARRIER: {"wait-barrier": stage, **mode},
+            Link.WAIT_FOR_BARRIER: {"wait-for": f"barrier/{stage}"},
+            Link.WAITGROUP: {"wait-waitgroup": stage, **mode},
+            Link.GATE_ON_JOB: {"wait-gate": stage, **mode},
+            Link.GATE_ON_BARRIER: {"wait-gate": stage, **mode},
+        }[self.links[number]]
+
+    def complaints(self, causes, first_pod):
+        """Return what is wrong with the causes of a chain whose broken stage has failed, and has stages behind it.
+
+        `causes` are as in the JSON of `koncli explain`. `first_pod` is the first pod of the broken stage.
+        """
+        if len(causes) != 1:
+            return [f"the causes are {[cause['text'] for cause in causes]}"]
+        (cause,) = causes
+        job = self.job_name(self.broken)
+        logs = [remedy.get("command", "") for remedy in cause["remedies"] if remedy["type"] == "logs"]
+        repairs = [remedy for remedy in cause["remedies"] if remedy["type"] == "repair"]
+        repair_commands = [remedy["command"] for remedy in repairs if "command" in remedy]
+        later_stages = set(self.stages[self.stages.index(self.broken) + 1 :])
+        checks = {
+            f"the cause is {cause['text']}": _stages_in(cause["text"]) == {self.broken} and cause["needsAction"],
+            f"it blocks {cause['blocks']}": {victim["name"] for victim in cause["blocks"]} == later_stages,
+            f"the logs are {logs}": len(logs) == 1 and f"logs pod/{first_pod} -c main" in logs[0],
+            f"the first repair is {repairs[:1]}": repairs and _stages_in(repairs[0]["text"]) == {self.broken},
+            f"the repairs run {repair_commands}": len(repair_commands) == 1
+            and re.match(rf"koncli rerun (job/{job}|--run {RUN}) ", repair_commands[0]),
+            # A CronJob's Job cannot be replaced by a corrected one, and its rerun takes the CronJob's template.
+            f"a CronJob's repairs are {repairs}": not (self.has_cron_jobs and "replace" in str(repairs)),
+        }
+        return [complaint for complaint, is_right in checks.items() if not is_right]
+
+
+ON_CLUSTER = {
+    "night of CronJobs": Chain(
+        (Link.SELECTOR, Link.BARRIER, Link.SELECTOR), (300, 350, 400), "extract", has_run=True, has_cron_jobs=True
+    ),
+    "Jobs with deadlines": Chain(
+        (Link.NAME, Link.WAITGROUP, Link.GATE_ON_JOB, Link.NAME), (450, 400, 350, 300), "extract", tries=2
+    ),
+    "keyed latches": Chain(
+        (Link.WAIT_FOR_BARRIER, Link.GATE_ON_BARRIER, Link.WAIT_FOR_BARRIER),
+        (450, 400, 300),
+        "clean",
+        has_run=True,
+        wait_mode="schedule",
+    ),
+}
+"""The chains that a real cluster plays too. Together they have each link."""
+
+
+def _stages_in(text):
+    return set(re.findall("|".join(STAGES), text))
