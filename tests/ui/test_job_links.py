@@ -148,6 +148,15 @@ def test_a_job_that_explain_lists_as_blocked_has_failed_upstream(monkeypatch):
     assert boxes(view)["extract"] == "upstream failed"
 
 
+@pytest.mark.parametrize("run", ["", "monday"])
+def test_a_job_that_has_timed_out_at_a_barrier_keeps_its_arrow(run):
+    load = worker("load", Result("failed", 3), unfinished_waits=("barrier/extracted/monday",))._replace(started_ms=0)
+    pods = {"l": load, "r": waiter("load", is_met=False)}
+    view = shown(pods, statuses=[barrier("extracted", 1)], run=run)
+    assert leads(view, "barrier/extracted", "report")
+    assert boxes(view)["load"] == "upstream failed"
+
+
 def test_a_job_that_only_handles_a_failure_has_not_failed_upstream():
     pods = {"e": worker(result=Result("succeeded")), "r": waiter("extract", is_met=False, may_stay_unmet=True)}
     assert boxes(shown(pods)) == {"extract": "ended", "report": "gave up"}

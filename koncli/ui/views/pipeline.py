@@ -38,6 +38,7 @@ from koncli.ui.views.wait_for import RUNNING, present_selections, recorded_uses,
 from konductor_core.explain.live.sentences import counted
 from konductor_core.explain.live.statuses import failures, is_superseded, unmet
 from konductor_core.explain.past.runs import PAUSE
+from konductor_core.flows.reading.namespace_snapshots import named_object
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.values.legacy import workloads_of
 
@@ -98,14 +99,18 @@ def view(
         run_pods = {
             pod: origin for pod, origin in state.snapshot.origins.items() if pod in run.actors or origin.run == run.name
         }
+        latch_uses = set(_expired_latch_uses(state, run_pods, job_of))
         results = results_of(run_pods, job_of)
         past_states = with_results(_past_states(run, origins, job_of, is_over=is_over), results)
         states = _usage_counts(run.activities) | past_states
     else:
         present_uses = set(_present_uses(state, job_of))
         uses = present_uses | past_uses | {*_gate_uses(state), *planned, *recorded_uses(state, job_of)}
-        uses.update(present_selections(state))
-        results = results_of(state.snapshot.origins, job_of)
+        uses.update(present_selections(state), _arrivals_at_unused_keys(state, job_of))
+        latch_uses = set(_expired_latch_uses(state, state.snapshot.origins, job_of))
+        # The controller has no record of a Job without Konductor's annotations, but the cluster may list it as failed.
+        results = {boxes.name_of(f"job/{job}"): FAILED for job in state.graph.failed_jobs.listed}
+        results |= results_of(state.snapshot.origins, job_of)
         # Each source of states overrides those before it.
         past_states = _past_states(run, origins, job_of, is_over=is_over) if run else {}
         states = _usage_counts(state.past.activities) | _condition_states(state, boxes)
@@ -120,8 +125,9 @@ def view(
                 states[job] = phase.lower(), phase
         results |= victims_of(state.causes, job_of)
 
-    uses = boxes.connected(uses)
-    states = excused(states, results, uses)
+    uses = boxes.connected(uses | latch_uses)
+    latch_victims = {use.actor: UPSTREAM_FAILED for use in latch_uses if results.get(use.actor) != SUPERSEDED}
+    states = excused(states, results | latch_victims, uses)
     content |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
     return {"drawing": draw(uses, states, run.name if run else ""), **content}
 
@@ -172,6 +178,17 @@ def _past_state(last: Activity, origins: Origins, *, is_over: bool) -> tuple[str
     return ("works", "works") if is_at_work else ("ended", "ended")
 
 
+def _expired_latch_uses(state: State, pods: Collection[str], job_of: JobOf) -> Iterator[Use]:
+    """Yield the waits for a barrier, wait group, gate or Once in which one of `pods` has failed.
+
+    A wait that times out leaves no event at its object.
+    """
+    failed_jobs = state.graph.failed_jobs
+    for job in failed_jobs.victims():
+        if job.pod in pods:
+            yield from (Use(job_of(job.pod), latch.id, "waits") for latch in failed_jobs.awaited_latches(job))
+
+
 def _usage_counts(activities: Iterable[Activity]) -> States:
     """Return how often each object was used, as its state, such as `3 arrived` or `held 2 times`."""
     counts = Counter((activity.ref.id, activity.kind) for activity in activities)
@@ -199,6 +216,17 @@ def _present_uses(state: State, job_of: JobOf) -> Iterator[Use]:
         for failure in failures(status):
             awaited = (name for name in failure.waited_for.split() if name in state.objects)
             yield from (Use(job_of(failure.shown), name, "waits") for name in awaited)
+
+
+def _arrivals_at_unused_keys(state: State, job_of: JobOf) -> Iterator[Use]:
+    """Yield the arrivals that live pods will make at keys that do not exist yet, and so cannot list them."""
+    for pod, origin in state.snapshot.origins.items():
+        if not origin.is_live:
+            continue
+        for object_id in origin.arrives_at:
+            ref = named_object(object_id, state.namespace)
+            if ref and state.graph.is_unused_key(ref):
+                yield Use(job_of(pod), ref.id, "arrives")
 
 
 def _participants(status: object) -> Iterable[str]:

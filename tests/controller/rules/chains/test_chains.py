@@ -6,6 +6,7 @@
 import asyncio
 import html
 import os
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -46,7 +47,8 @@ class Night:
         self._replicas = Replicas(world, monkeypatch, None, None)
         self.kubernetes = Kubernetes(world, self._replicas.api_changed)
         self._feed = None
-        self._pages = Pages(SimpleNamespace(where="", runnable=str), SimpleNamespace(get=lambda _: self._feed))
+        source = SimpleNamespace(where="", runnable=str, planned=lambda _: (), phases=lambda _: {})
+        self._pages = Pages(source, SimpleNamespace(get=lambda _: self._feed))
 
     async def start(self):
         chain, world = self._chain, self._world
@@ -90,6 +92,18 @@ class Night:
         for cause in causes:
             assert all(text in page for text in (cause.text, *(remedy.command for remedy in cause.remedies)))
         return [cause.to_dict() for cause in causes]
+
+    def graph(self, job):
+        """Return the Jobs that the web UI's graph draws as failed, and the boxes that arrows connect with `job`.
+
+        Call `causes` first, which reads the data.
+        """
+        page = self._pages.render("/etl/pipeline", {}).html
+        arrows = re.findall(r'marker-end="url\(#arrow\)"><title>(\S+) .*? (\S+)</title>', page)
+        connected = {job}
+        for _ in arrows:
+            connected.update(*(arrow for arrow in arrows if connected.intersection(arrow)))
+        return re.findall(r'class="box job failed"><title>([^:]+):', page), connected
 
     def alarms(self):
         """Return the warning Events, and the series that an alert reports after some minutes."""
@@ -135,6 +149,9 @@ async def test_the_tools_name_the_broken_stage_and_nothing_else(world, monkeypat
     # Judge while the later stages wait, and again each time that one of them has given up.
     while True:
         assert chain.complaints(night.causes(), first_pod) == [], (chain, outcomes)
+        failed_boxes, connected_boxes = night.graph(broken_job)
+        assert failed_boxes == [broken_job], (chain, outcomes)
+        assert chain.job_name(chain.stages[-1]) in connected_boxes, (chain, outcomes)
         about_last_job = explain(night.snapshot(), f"job/{chain.job_name(chain.stages[-1])}").to_dict()
         assert chain.complaints(about_last_job["causes"], first_pod) == [], (chain, outcomes)
         ended = len(outcomes)
