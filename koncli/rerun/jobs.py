@@ -84,6 +84,8 @@ class PipelineJob(KubeJob):
         """The `waits` that come from annotations, and that a pod cannot pass while the object is closed."""
         self.waits: set[ObjectRef] = set()
         """The objects that its annotations or commands wait for. The run is not filled in as their key."""
+        self.wait_for_latches: set[ObjectRef] = set()
+        """The `waits` that come from its `wait-for`."""
         self.awaited_jobs: set[str] = set()
         """The names of the Jobs of its namespace whose success its `wait-for` needs."""
         self._selectors: list[JobSelector] = []
@@ -106,8 +108,7 @@ class PipelineJob(KubeJob):
             self.waits |= self.annotated_waits | {step.ref for step in steps if step.verb == "wait"}
             acquired = {acquire.ref(self.namespace) for acquire in requested.acquires}
             self.locks |= acquired
-            hold_end = HoldEnd.of(requested.hold_until, self.namespace)
-            self.hold = hold_end.ref if hold_end else None
+            self.hold = _end_of_hold(requested, self.namespace)
             """The barrier until which it holds its `locks` (`hold-until`), with the run in place of a key."""
             mutexes_by_pod.append({ref for ref in acquired if ref.kind == Kind.MUTEX})
             self._arrival_ids.append(
@@ -136,6 +137,7 @@ class PipelineJob(KubeJob):
             self.awaited_jobs.add(ref.name)
         elif ref.kind in set(Kind) and condition.wanted in {"Open", "Done"}:
             self.waits.add(ref)
+            self.wait_for_latches.add(ref)
             # A condition with a value, a least number of arrivals, can be met while the barrier is closed.
             if condition.value is None:
                 self.annotated_waits.add(ref)
@@ -338,3 +340,9 @@ def time_of(work: str, cron_job: str) -> datetime | None:
 def _without_controller_labels(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the labels without those in which Kubernetes writes a Job's name and uid."""
     return {name: value for name, value in labels.items() if name not in job_labels("", "")}
+
+
+def _end_of_hold(requested: ParsedAnnotations, namespace: str) -> ObjectRef | None:
+    """Return the object that a pod's `hold-until` names, if any."""
+    hold_end = HoldEnd.of(requested.hold_until, namespace)
+    return hold_end.ref if hold_end else None

@@ -18,7 +18,7 @@ An *object* is a resource of Konductor, such as a barrier. It is *closed* while 
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from koncli.rerun.arrivals import JobArrivals
@@ -247,7 +247,7 @@ def _with_victims(
         size_before = len(jobs) + len(closed)
         # Add the closed objects at which the Jobs arrive, and the gates with an unmet condition on any of them.
         for job in jobs.values():
-            targets = _read_all(namespace, job.arrives, job.run).values()
+            targets = _read_with_unused_keys(namespace, job.arrives, job.run).values()
             closed |= {status.ref: status for status in targets if status.phase not in {"Open", "Done"}}
         causes = {*closed, *(ObjectRef("Job", job.namespace, job.name) for job in jobs.values())}
         closed |= {gate.ref: gate for gate in namespace.gates if any(row.ref in causes for row in unmet(gate))}
@@ -255,7 +255,8 @@ def _with_victims(
         jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_held_up(namespace, job, closed)}
         jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_behind(namespace, job, jobs)}
         if size_before == len(jobs) + len(closed):  # this round has added nothing
-            return jobs, closed
+            # An unused key has only connected the Jobs. It has no state that the rerun could repair.
+            return jobs, {ref: status for ref, status in closed.items() if namespace.read(ref, "")}
 
 
 def _behind_superseded(namespace: Namespace, chosen: Sequence[PipelineJob]) -> tuple[dict[str, str], set[ObjectRef]]:
@@ -374,6 +375,21 @@ def _read_all(namespace: Namespace, refs: Collection[ObjectRef], run: str) -> di
     return {ref: status for ref in sorted(refs) if (status := namespace.read(ref, run))}
 
 
+def _read_with_unused_keys(namespace: Namespace, refs: Collection[ObjectRef], run: str) -> dict[ObjectRef, Status]:
+    """Return what `_read_all` does, and a closed stand-in for each key that nothing has used yet.
+
+    `wait-for` creates no key. So a Job can have timed out at one whose first participant still waits itself.
+    """
+    statuses = _read_all(namespace, refs, run)
+    for ref in sorted(set(refs) - statuses.keys()):
+        parent = namespace.read(ref.parent, "")
+        key = ref.key or run
+        if parent and parent.spec.keyed and key:
+            statuses[ref] = replace(parent, key=key)
+    return statuses
+
+
 def _waits_among(namespace: Namespace, job: PipelineJob, refs: Collection[ObjectRef]) -> dict[ObjectRef, Status]:
     """Return the objects among `refs` that a Job waits for, by the names that the Job has for them."""
-    return {wait: status for wait, status in _read_all(namespace, job.waits, job.run).items() if status.ref in refs}
+    statuses = _read_with_unused_keys(namespace, job.waits, job.run)
+    return {wait: status for wait, status in statuses.items() if status.ref in refs}

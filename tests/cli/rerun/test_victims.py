@@ -11,6 +11,7 @@ from tests.cli.rerun.given import T0, barrier, cron_job_of, ended, failure_of, j
 
 SCRIPT = "prepare && koncli barrier wait a && work"
 ANNOTATED, CALLS = spec_of(wait_barrier="a,b"), spec_of(SCRIPT)
+WAIT_FOR = spec_of(wait_for="barrier/a")
 A_FAILED, B_FAILED = "waiting for barrier/b\nerror: barrier/a/monday has failed", "barrier/a\nerror: barrier/b: no"
 
 
@@ -81,6 +82,9 @@ def test_the_pods_show_where_a_job_failed(spec, pods, expected):
     "spec, pods, reason, past, expected",
     [
         pytest.param(ANNOTATED, [IN_WAIT], "", history(epoch=21), False, id="failed in an earlier epoch"),
+        pytest.param(WAIT_FOR, [gated()], "", history(epoch=21), True, id="gave up before the key's first use"),
+        pytest.param(WAIT_FOR, [], "DeadlineExceeded", history(epoch=21), True, id="the same, at its deadline"),
+        pytest.param(WAIT_FOR, [gated()], "", history(21, 21), False, id="gave up before a reset"),
         pytest.param(ANNOTATED, [IN_WAIT], "", history(20, 20), True, id="waited through a reset"),
         pytest.param(CALLS, [pod_of(main=command(3))], "", history(closed=12), False, id="may have passed"),
         pytest.param(CALLS, [pod_of(main=command(3))], "", history(closed=11), True, id="cannot have passed"),
