@@ -51,11 +51,12 @@ class PodReader:
         """A function that lists, and its arguments → when it was called, and its result."""
 
     def add_pods(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
-        """Return the snapshot with its `job_failures`, `awaited_pods` and `cluster_names`, if they can be listed."""
+        """Return the snapshot with its Jobs, `awaited_pods` and `cluster_names`, as far as they can be listed."""
         if self._cluster is None or not self._cluster.has_redis:
             return snapshot
         if may_involve_failed_jobs(snapshot):
-            snapshot = replace(snapshot, job_failures=self._cached(_read_job_failures, snapshot.namespace))
+            job_failures, active_jobs = self._cached(_read_jobs, snapshot.namespace)
+            snapshot = replace(snapshot, job_failures=job_failures, active_jobs=active_jobs)
         # The snapshot's own namespace comes first, so that the limit never cuts it off.
         targets = sorted(targets_with_pods(snapshot), key=lambda target: target.namespace != snapshot.namespace)
         pods_by_target: dict[ObjectRef, tuple[AwaitedPod, ...]] = {}
@@ -83,14 +84,15 @@ class PodReader:
         return cast("_Listing", listing)
 
 
-def _read_job_failures(cluster: Cluster, namespace: str) -> dict[str, JobFailure]:
-    """Return the failed Jobs of a namespace, by name. The result is also empty if the user may not list Jobs."""
-    jobs = map(KubeJob, cluster.get(namespace, "jobs").get("items", ()))
-    return {
+def _read_jobs(cluster: Cluster, namespace: str) -> tuple[dict[str, JobFailure], frozenset[str]]:
+    """Return the failed Jobs of a namespace, and the names of those that have not ended; none if listing fails."""
+    jobs = [job for job in map(KubeJob, cluster.get(namespace, "jobs").get("items", ())) if not job.is_deleting]
+    failures = {
         job.name: JobFailure(job.reason, job.created_ms, cron_job_of(job.metadata))
         for job in jobs
-        if job.outcome == "Failed" and not job.is_deleting
+        if job.outcome == "Failed"
     }
+    return failures, frozenset(job.name for job in jobs if not job.outcome)
 
 
 def _read_names(cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:

@@ -219,10 +219,8 @@ def _present_uses(state: State, job_of: JobOf) -> Iterator[Use]:
 
 
 def _arrivals_at_unused_keys(state: State, job_of: JobOf) -> Iterator[Use]:
-    """Yield the arrivals that live pods will make at keys that do not exist yet, and so cannot list them."""
-    for pod, origin in state.snapshot.origins.items():
-        if not origin.is_live:
-            continue
+    """Yield the arrivals that unfinished work will make at keys that do not exist yet, and so cannot list them."""
+    for pod, origin in state.graph.unfinished_work.items():
         for object_id in origin.arrives_at:
             ref = named_object(object_id, state.namespace)
             if ref and state.graph.is_unused_key(ref):

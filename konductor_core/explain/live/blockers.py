@@ -33,6 +33,7 @@ from konductor_core.explain.live.awaited_pods import WITH_PODS, own_waits, pod_i
 from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, cycle_from, find_deadlocks
 from konductor_core.explain.live.failed_jobs import FailedJob, awaited_job
 from konductor_core.explain.live.failure_nodes import (
+    awaiting_retry,
     failed_earlier_in_hold,
     failures_behind,
     failures_of_job,
@@ -366,7 +367,7 @@ class Blockers:
 
     def _of_failed_job(self, job: FailedJob) -> list[Node]:
         """Return why a Job has failed that no object reports: what it has waited for, or else itself."""
-        graph = self.graphs[self._home]
+        graph = self.graphs[job.ref.namespace]
         latches = [latch for latch in graph.failed_jobs.awaited_latches(job) if self._is_still_blocking(latch)]
         jobs = graph.failed_jobs.awaited_jobs(job)
         return self._of_ended_waits(graph, latches, jobs, job.origin.run) or [self._failure_root(job)]
@@ -381,7 +382,7 @@ class Blockers:
     def _failure_root(self, work: FailedWork | FailedJob) -> Root:
         """Return the root for work that nothing else has made fail."""
         if isinstance(work, FailedJob):
-            return self._root("failed", self._home, f"job/{work.name}", work)
+            return self._root("retry" if work.has_retries_left else "failed", work.ref.namespace, work.ref.id, work)
         ref, name, failure = work
         if failure is None:
             return self._root("failed", ref.namespace, name, work)
@@ -534,7 +535,10 @@ class Blockers:
         roots += [self._without_room[name] for name in full_names if name in self._without_room]
         if roots:
             return roots
-        return [wait for name in full_names for wait in self._waits_by_alias.get(name, ())]
+        waits: list[Node] = [wait for name in full_names for wait in self._waits_by_alias.get(name, ())]
+        if waits or namespace not in self.graphs:
+            return waits
+        return [*awaiting_retry(self.graphs[namespace], names)]
 
     def _obstacle_roots(self, full_names: Iterable[tuple[str, str]]) -> list[Node]:
         """Return a root for each obstacle of some pods or Jobs, which are given by namespace and name."""

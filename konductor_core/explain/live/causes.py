@@ -25,7 +25,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from itertools import groupby
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Final, get_args
+from typing import TYPE_CHECKING, Any, Final, TypeGuard, get_args
 
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live import sentences
@@ -236,11 +236,11 @@ class Diagnosis:
 
         # Walk back from the root to everything that it blocks.
         behind = distances([root], blockers.blocks)
-        # Roots, obstacles and failed Jobs refer to no object. All other nodes do.
+        # Roots, obstacles and failed Jobs refer to none of Konductor's objects. All other nodes do.
         refs = [node.ref for node in behind if not isinstance(node, Root | Obstacle | FailedJob)]
         waits = [node for node in behind if isinstance(node, Wait)]
         statuses = self._blocked_statuses(behind)
-        failed_victims = [node for node in behind if isinstance(node, FailedWork | FailedJob) and node not in evidence]
+        failed_victims = [node for node in behind if _needs_rerun(node) and node not in evidence]
         victims = self._victims(root, {node: steps for node, steps in behind.items() if node not in evidence})
 
         if root.type == "controller":
@@ -334,6 +334,11 @@ class Diagnosis:
         if work.failure and work.failure.job:
             return Origin("Job", work.failure.job).group
         return self._graph.origins.of(work.name).group
+
+
+def _needs_rerun(node: Node) -> TypeGuard[FailedWork | FailedJob]:
+    """Return whether a node is failed work, unless its Job is known to try again by itself."""
+    return isinstance(node, FailedWork) or (isinstance(node, FailedJob) and not node.has_retries_left)
 
 
 def _lasts_until_repaired(root: Root, blocked_statuses: list[Status]) -> bool:

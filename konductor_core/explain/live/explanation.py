@@ -45,7 +45,6 @@ from konductor_core.models import OnceStatus
 from konductor_core.models.failures import command_line
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in, split_guest
-from konductor_core.values.identity import ObjectRef
 from konductor_core.values.results import FAILED
 
 if TYPE_CHECKING:
@@ -54,6 +53,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.waits import Wait
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.models import PermitStatus
+    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Explanation", "bare_name", "explain", "explain_idle", "explain_in", "explainable", "ref_of"]
 
@@ -405,7 +405,7 @@ class _Subject:
         job = graph.failed_jobs.get(name)
         if job is None or not job.origin.result.is_bad:
             return False
-        ref = ObjectRef("Job", graph.namespace, name)
+        ref = job.ref
         logs = logs_of_job(graph, ref, "")
         hint = _hint(graph, "why", logs.command) if logs.type == "logs" else ""
         self.chain.note(f"the last known pod of {ref.id}: {job.origin.result}{hint}", what)

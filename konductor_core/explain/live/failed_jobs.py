@@ -19,7 +19,7 @@ from konductor_core.conditions.selections import is_of_run
 from konductor_core.flows.reading.namespace_snapshots import named_object
 from konductor_core.pods.annotations import SUPERSEDED
 from konductor_core.values import legacy
-from konductor_core.values.identity import Kind
+from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED
 
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
-    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["FailedJob", "FailedJobs", "JobPod", "awaited_job"]
 
@@ -45,13 +44,20 @@ class JobPod(NamedTuple):
 class FailedJob(NamedTuple):
     """A Job that has failed, or whose last pod has. In the second case it may have retries left."""
 
-    name: str
+    ref: ObjectRef
     pod: str
     """Its last pod. Empty if the controller knows none."""
     origin: Origin
     """The origin of `pod`. Without a pod, it has only the Job's name."""
     expired_waits: tuple[PastWait, ...]
     """The waits in which `pod` has ended."""
+    has_retries_left: bool = False
+    """True if the cluster shows that the Job has not ended."""
+
+    @property
+    def name(self) -> str:
+        """The Job's name."""
+        return self.ref.name
 
 
 def awaited_job(subject: str) -> str:
@@ -70,6 +76,7 @@ class FailedJobs:
     ) -> None:
         self._namespace = snapshot.namespace
         self._failed_waits = snapshot.failed_waits
+        self._active = snapshot.active_jobs
         self._defined = defined
         self._is_closed = is_closed
         self.listed = listed = snapshot.job_failures
@@ -90,9 +97,10 @@ class FailedJobs:
     def get(self, name: str) -> FailedJob | None:
         """Return a Job if it has failed, or if its last pod has ended without success."""
         pod, origin = self._last_pod(name)
+        ref = ObjectRef("Job", self._namespace, name)
         if origin.result.is_bad:
-            return FailedJob(name, pod, origin, self._expired_waits(pod, origin))
-        return FailedJob(name, pod, origin, ()) if name in self.listed else None
+            return FailedJob(ref, pod, origin, self._expired_waits(pod, origin), has_retries_left=name in self._active)
+        return FailedJob(ref, pod, origin, ()) if name in self.listed else None
 
     def victims(self) -> list[FailedJob]:
         """Return the Jobs that have failed in a `wait-for` or at a latch, unless a failed latch lists the pod."""
@@ -105,6 +113,11 @@ class FailedJobs:
             if not was_deleted_by_user and job.pod not in self._failed_waits:
                 victims.append(job)
         return victims
+
+    def between_tries(self) -> list[FailedJob]:
+        """Return the Jobs whose last pod has failed and still exists, unless they are known to have given up."""
+        jobs = (self.get(name) for name in self._pods if name not in self.listed)
+        return [job for job in jobs if job and not job.origin.gone_ms]
 
     def is_past(self, job: FailedJob) -> bool:
         """Return whether a later Job of the same CronJob has succeeded."""

@@ -16,14 +16,14 @@ from konductor_core.values.kube_objects import is_own_container
 from konductor_core.values.legacy import observed_state
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterator
+    from collections.abc import Collection, Container, Iterator
 
     from konductor_core.explain.live.failed_jobs import FailedJob
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.nodes import Node
     from konductor_core.models import Failure, GateStatus
 
-__all__ = ["failed_earlier_in_hold", "failures_behind", "failures_of_job", "unreported_victims"]
+__all__ = ["awaiting_retry", "failed_earlier_in_hold", "failures_behind", "failures_of_job", "unreported_victims"]
 
 
 def failures_of_job(graph: WaitGraph, name: str, run: str = "") -> list[FailedWork | FailedJob]:
@@ -37,6 +37,19 @@ def failures_of_job(graph: WaitGraph, name: str, run: str = "") -> list[FailedWo
         return reports
     job = graph.failed_jobs.get(name)
     return [job] if job and graph.failed_jobs.needs_action(job) else []
+
+
+def awaiting_retry(graph: WaitGraph, names: Collection[str]) -> Iterator[FailedJob]:
+    """Yield the unfinished Job that has one of these names, or such an index, if its last pod has failed in a wait.
+
+    Until its next pod waits again, nothing else shows what keeps such a Job from working.
+    """
+    for job_name in sorted({graph.origins.of(name).name for name in names}):
+        job = graph.failed_jobs.get(job_name)
+        if job and job.expired_waits and not job.origin.gone_ms and graph.failed_jobs.needs_action(job):
+            is_named = job.name in names or job.origin.work in names
+            if is_named:
+                yield job
 
 
 def unreported_victims(graph: WaitGraph, past_runs: Container[str]) -> list[FailedJob]:

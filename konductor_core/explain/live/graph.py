@@ -138,6 +138,12 @@ class WaitGraph:
         """The Jobs that have failed, and the waits in which they did."""
         return FailedJobs(self._snapshot, self.defined, self.is_closed)
 
+    @cached_property
+    def unfinished_work(self) -> dict[str, Origin]:
+        """The origins of the live pods, and of the last pod of each Job that may yet try again, by the pod's name."""
+        live_pods = {pod: origin for pod, origin in self.origins.pods.items() if origin.is_live}
+        return live_pods | {job.pod: job.origin for job in self.failed_jobs.between_tries()}
+
     def _crashed_runners(self) -> dict[ObjectRef, str]:
         runners = {}
         for ref, status in self.statuses.items():
@@ -239,8 +245,7 @@ class WaitGraph:
 
     def work_due_at(self, ref: ObjectRef) -> list[str]:
         """Return the Jobs, indexes and pods that will arrive at an unused key, which cannot list them itself."""
-        due = {origin.work for origin in self.origins.pods.values() if origin.is_live and ref.id in origin.arrives_at}
-        return sorted(due)
+        return sorted({origin.work for origin in self.unfinished_work.values() if ref.id in origin.arrives_at})
 
     def barrier_of(self, held: Held) -> BarrierStatus | None:
         """Return the barrier that ends a hold, if that barrier is of this namespace and still waiting."""

@@ -29,7 +29,7 @@ from konductor_core.models.permits import PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.durations import about
-from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.identity import Kind
 from konductor_core.values.legacy import blames
 from konductor_core.values.selectors import is_selector
 
@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Holder, Status, Waiter
     from konductor_core.models.holds import Hold, HoldPod
+    from konductor_core.values.identity import ObjectRef
 
 __all__ = [
     "ahead",
@@ -406,7 +407,7 @@ def failed_job(graph: WaitGraph, job: FailedJob) -> str:
         verb = "was deleted" if job.origin.gone_ms and not listed else "has failed"
         return f"{who} {verb} in its wait for {named(subjects)}"
     if listed:
-        pod = failed_pod_of(graph, ObjectRef("Job", graph.namespace, job.name))
+        pod = failed_pod_of(graph, job.ref)
         return f"{who} has failed ({listed.reason})" + (f": {pod.text}" if pod else "")
     first_pod = graph.failed_jobs.first_failed_pod(job.name)
     if first_pod and first_pod.name != job.pod:

@@ -130,6 +130,8 @@ class NamespaceSnapshot:
     cluster."""
     job_failures: dict[str, JobFailure] = field(default_factory=dict)
     """The failed Jobs of the namespace, by name. koncli lists them in the cluster if a wait may involve one."""
+    active_jobs: frozenset[str] = frozenset()
+    """The Jobs of that list that have not ended."""
 
 
 def read_namespace_snapshot(

@@ -90,13 +90,7 @@ def without_waiters(remedy: Remedy) -> Remedy:
 def of_failed_work(graph: WaitGraph, work: FailedWork | FailedJob) -> Iterator[Remedy]:
     """Yield the steps that show why work has failed, and start it again."""
     if isinstance(work, FailedJob):
-        job = ObjectRef("Job", graph.namespace, work.name)
-        job_rerun = _rerun_of_failed_job(graph, work)
-        if work.expired_waits:  # its program has not run, so there is no log, and nothing to correct
-            yield job_rerun
-        else:
-            yield logs_of_job(graph, job, f"see why {job.id} has failed")
-            yield after_correction(graph.failed_jobs.cron_job_of(work.name), job_rerun)
+        yield from _of_failed_job(graph, work)
         return
     failure = work.failure
     if failure and not graph.origins.is_gone(failure.pod):
@@ -104,6 +98,16 @@ def of_failed_work(graph: WaitGraph, work: FailedWork | FailedJob) -> Iterator[R
         if command:
             yield Remedy(f"see why {work.name} has failed", command, "logs")
     yield rerun(graph, work)
+
+
+def _of_failed_job(graph: WaitGraph, job: FailedJob) -> Iterator[Remedy]:
+    """Yield the steps for a Job that no object reports."""
+    has_run_program = not job.expired_waits  # else it has no log, and nothing to correct
+    if has_run_program:
+        yield logs_of_job(graph, job.ref, f"see why {job.ref.id} has failed")
+    if not job.has_retries_left:
+        cron_job = graph.failed_jobs.cron_job_of(job.name) if has_run_program else ""
+        yield after_correction(cron_job, _rerun_of_failed_job(graph, job))
 
 
 def after_correction(cron_job: str, job_rerun: Remedy) -> Remedy:
@@ -116,7 +120,7 @@ def after_correction(cron_job: str, job_rerun: Remedy) -> Remedy:
 
 def _rerun_of_failed_job(graph: WaitGraph, job: FailedJob) -> Remedy:
     """Return the step that starts a Job again, with a warning if a later Job of its CronJob has succeeded."""
-    remedy = rerun_of_job(graph, ObjectRef("Job", graph.namespace, job.name))
+    remedy = rerun_of_job(graph, job.ref)
     if remedy.is_rerun and graph.failed_jobs.is_past(job):
         return replace(remedy, risk=_AFTER_LATER_SUCCESS)
     return remedy

@@ -158,3 +158,17 @@ def test_a_job_that_has_failed_after_its_wait_for_says_so(name):
     found = explain(snapshot(report), name)
     assert found.summary.startswith("the last known pod of job/report-29971863: failed (exit code 4)")
     assert "is not known to wait" not in str(found.chain)
+
+
+@pytest.mark.parametrize(
+    "active, statuses, expected",
+    [
+        ({"load"}, (barrier("b", 2),), ("unknown", False)),
+        ({"load"}, (replace(barrier("b", 2), phase="Open"),), ("retry", False)),
+        (set(), (barrier("b", 2),), ("unknown", True)),
+    ],
+)
+def test_a_job_that_will_try_its_wait_again_needs_no_rerun(active, statuses, expected):
+    (cause,) = overview(replace(snapshot(gave_up("barrier/b"), statuses=statuses), active_jobs=active)).causes
+    assert (cause.type, cause.needs_action) == expected
+    assert ("koncli rerun" in str(cause.remedies)) == cause.needs_action
