@@ -2,6 +2,7 @@
 
 import json
 import shlex
+from contextlib import suppress
 
 import pytest
 
@@ -9,7 +10,7 @@ from tests.e2e.cluster import pod
 from tests.e2e.nights import ends, koncli, soon
 from tests.support.chains import EXIT_CODE, ON_CLUSTER
 
-TIME_SCALE = 5
+TIME_SCALE = 6
 """The virtual timeouts are divided by this. The shortest still outlasts the Jobs up to the failure."""
 FIXED = {"name": "FIXED", "valueFrom": {"configMapKeyRef": {"name": "fix", "key": "fixed", "optional": True}}}
 
@@ -39,24 +40,22 @@ def add_cron_job(namespace, name, job):
     return namespace.get(f"cronjob/{name}")["metadata"]["uid"]
 
 
+def causes(namespace):
+    return json.loads(koncli(namespace, "explain", "-o", "json"))["causes"]
+
+
 def right_cause(namespace, chain):
     """Wait until `koncli explain` names the broken stage alone, check `koncli top`, and return the cause."""
     job = chain.job_name(chain.broken)
     pods = namespace("get", "pods", f"--selector=job-name={job}", "--sort-by=.metadata.creationTimestamp", "-o", "name")
     first_pod = pods.split()[0].removeprefix("pod/")
-    causes = []
-
-    def is_right():
-        causes[:] = json.loads(koncli(namespace, "explain", "-o", "json"))["causes"]
-        complaints = chain.complaints(causes, first_pod)
-        print(complaints)
-        return not complaints
-
-    soon(is_right, "explain names the broken stage alone")
+    with suppress(AssertionError):  # the next assertion says more
+        soon(lambda: not chain.complaints(causes(namespace), first_pod), "the controller has caught up")
+    assert chain.complaints(causes(namespace), first_pod) == []
     screen = " ".join(koncli(namespace, "top", "--once").split())
     assert screen.count("Cause ") == 1
     assert f"logs pod/{first_pod}" in screen
-    return causes[0]
+    return causes(namespace)[0]
 
 
 @pytest.mark.parametrize("chain", ON_CLUSTER.values(), ids=ON_CLUSTER)
@@ -74,4 +73,4 @@ def test_the_broken_stage_stays_the_cause_after_the_timeouts_and_one_rerun_compl
     namespace("create", "configmap", "fix", "--from-literal=fixed=yes")
     koncli(namespace, *repair[1:])
     ends(namespace, "Complete", *jobs)
-    soon(lambda: not json.loads(koncli(namespace, "explain", "-o", "json"))["causes"], "no cause is left")
+    soon(lambda: not causes(namespace), "no cause is left")

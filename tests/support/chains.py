@@ -44,7 +44,7 @@ class Chain(NamedTuple):
     has_cron_jobs: bool = False
     wait_mode: str = "init"
     tries: int = 1
-    """The number of pods that the broken stage gets."""
+    """The number of pods after whose failure a Job gives up."""
     on_failure: str = "Wait"
     """The `onFailure` of the barriers and wait groups."""
 
@@ -97,7 +97,7 @@ class Chain(NamedTuple):
         """Return the manifest of a stage's Job, as the user or the stage's CronJob creates it."""
         number = self.stages.index(stage)
         annotations = {"run": RUN} if self.has_run else {}
-        spec = {"backoffLimit": self.tries - 1 if stage == self.broken else 0}
+        spec = {"backoffLimit": self.tries - 1}
         if number:
             annotations |= self._wait(number - 1)
             # Behind its scheduling gate, only the pod of a CronJob fails at its `wait-timeout`.

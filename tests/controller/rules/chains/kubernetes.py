@@ -17,7 +17,7 @@ from tests.controller.rules.waiting.revisions import create, now, owned_by
 from tests.controller.rules.world import merged, pod_key
 from tests.webhook.pods import DEFAULTS
 
-BACKOFF_SECONDS = 10
+BACKOFF_SECONDS = 20
 HEARTBEAT_SECONDS = 20
 
 
@@ -33,6 +33,7 @@ class Kubernetes:
         self.working = set()
         """The Jobs whose programs run."""
         self.outcomes = {}
+        self.failed_pods = 0
 
     def get(self, namespace, plural, *_options):
         objects = self._world.api.objects.items()
@@ -61,12 +62,14 @@ class Kubernetes:
                     if await self._run_pod(key, pod, seconds, exit_code):
                         self._end_job(key, "Complete", "CompletionsReached")
                         return
+                    self.failed_pods += 1
                     self._set_status(key, active=0, ready=0, failed=attempt + 1)
             self._end_job(key, "Failed", "BackoffLimitExceeded")
         except TimeoutError:
             # The pod has no node, so it vanishes as soon as the Job controller has counted it.
             self._change_pod(pod, {"metadata": {"deletionTimestamp": now(self._world)}})
             self._world.remove_pod(pod)
+            self.failed_pods += 1
             self._end_job(key, "Failed", "DeadlineExceeded")
 
     def _end_job(self, key, outcome, reason):

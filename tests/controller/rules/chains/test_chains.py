@@ -13,6 +13,8 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from koncli.cluster.awaited_pods import PodReader
+from koncli.rerun.plan import make_plan
+from koncli.rerun.state import ClusterState
 from koncli.screen.board import Board
 from koncli.ui.feeds import Feed
 from koncli.ui.pages import Pages
@@ -105,6 +107,19 @@ class Night:
             connected.update(*(arrow for arrow in arrows if connected.intersection(arrow)))
         return re.findall(r'class="box job failed"><title>([^:]+):', page), connected
 
+    def repeated_jobs(self, name):
+        """Return the Jobs that `koncli rerun job/NAME` would start."""
+
+        def by_name(plural):
+            return {body["metadata"]["name"]: body for body in self.kubernetes.get("etl", plural)["items"]}
+
+        api = SimpleNamespace(
+            jobs=lambda: by_name("jobs"), cron_jobs=lambda: by_name("cronjobs"), pods=by_name("pods").values
+        )
+        state = ClusterState(api, {}, self._world.k, "")
+        plan = make_plan(state, state.of_job(name), (), all_indexes=False, force=False)
+        return {start.job.name for start in plan.start}
+
     def alarms(self):
         """Return the warning Events, and the series that an alert reports after some minutes."""
         alarms = [event["message"] for event in self._world.events() if event["type"] == "Warning"]
@@ -146,7 +161,7 @@ async def test_the_tools_name_the_broken_stage_and_nothing_else(world, monkeypat
         assert f"koncli rerun job/{broken_job}" in about_job, chain
         return
 
-    # Judge while the later stages wait, and again each time that one of them has given up.
+    # Judge while the later stages wait, and again each time that a pod of theirs has given up.
     while True:
         assert chain.complaints(night.causes(), first_pod) == [], (chain, outcomes)
         failed_boxes, connected_boxes = night.graph(broken_job)
@@ -154,10 +169,12 @@ async def test_the_tools_name_the_broken_stage_and_nothing_else(world, monkeypat
         assert chain.job_name(chain.stages[-1]) in connected_boxes, (chain, outcomes)
         about_last_job = explain(night.snapshot(), f"job/{chain.job_name(chain.stages[-1])}").to_dict()
         assert chain.complaints(about_last_job["causes"], first_pod) == [], (chain, outcomes)
-        ended = len(outcomes)
-        if ended == len(chain.stages):
+        failed_jobs = {job for job, outcome in outcomes.items() if outcome == "Failed"}
+        assert night.repeated_jobs(broken_job) == failed_jobs, (chain, outcomes)
+        if len(outcomes) == len(chain.stages):
             return
-        await night.until(lambda ended=ended: len(outcomes) > ended)
+        failed_pods = night.kubernetes.failed_pods
+        await night.until(lambda failed_pods=failed_pods: night.kubernetes.failed_pods > failed_pods)
 
 
 def test_the_chains_have_each_link_behind_a_failure_with_and_without_runs_and_cron_jobs():
