@@ -84,8 +84,8 @@ class PipelineJob(KubeJob):
         """The `waits` that come from annotations, and that a pod cannot pass while the object is closed."""
         self.waits: set[ObjectRef] = set()
         """The objects that its annotations or commands wait for. The run is not filled in as their key."""
-        self.wait_for_latches: set[ObjectRef] = set()
-        """The `waits` that come from its `wait-for`."""
+        self.unmet_conditions: Collection[str] = ()
+        """The objects of its `wait-for` that were unmet when its last pod ended, as the controller has noted."""
         self.awaited_jobs: set[str] = set()
         """The names of the Jobs of its namespace whose success its `wait-for` needs."""
         self._selectors: list[JobSelector] = []
@@ -137,7 +137,6 @@ class PipelineJob(KubeJob):
             self.awaited_jobs.add(ref.name)
         elif ref.kind in set(Kind) and condition.wanted in {"Open", "Done"}:
             self.waits.add(ref)
-            self.wait_for_latches.add(ref)
             # A condition with a value, a least number of arrivals, can be met while the barrier is closed.
             if condition.value is None:
                 self.annotated_waits.add(ref)

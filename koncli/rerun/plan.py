@@ -385,7 +385,7 @@ def _read_with_unused_keys(namespace: Namespace, refs: Collection[ObjectRef], ru
         parent = namespace.read(ref.parent, "")
         key = ref.key or run
         if parent and parent.spec.keyed and key:
-            statuses[ref] = replace(parent, key=key)
+            statuses[ref] = replace(parent, key=key, created_ms=parent.now_ms)  # as if it were first used now
     return statuses
 
 

@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from konductor_core.flows.protocol.steps import Flow
     from konductor_core.models import Failure, Status
+    from konductor_core.values.origins import Origin
 
 ARRIVALS_READ: Final = 20_000
 """The most arrivals that Redis lists of one object."""
@@ -90,6 +91,7 @@ class ClusterState:
                     self._add_deleted(failure)
         for job in self.jobs.values():
             job.resolve_selectors(self.jobs.values())
+        self._add_unmet_conditions(snapshot.origins.values())
 
     def read(self, ref: ObjectRef, run: str) -> Status | None:
         """Return the object that a pod of a run means by a name, or None.
@@ -246,6 +248,13 @@ class ClusterState:
                     self.jobs[name].added_waits = saved.added_waits
             except InvalidInput as error:
                 self.not_rerunnable[name] = f"cannot start: {error.message}"
+
+    def _add_unmet_conditions(self, origins: Iterable[Origin]) -> None:
+        """Note in each Job what its last pod has waited for in vain. The pod itself may be deleted."""
+        for origin in sorted(origins, key=lambda origin: origin.created_ms):
+            job = self.jobs.get(origin.name) if origin.kind == "Job" else None
+            if job and origin.created_ms >= job.created_ms:  # else the pod is of an earlier Job of that name
+                job.unmet_conditions = [wait.target for wait in origin.waited if not wait.is_met]
 
     def _add_deleted(self, failure: Failure) -> None:
         """Add a deleted failed Job, made again from its CronJob. If that fails, note it as `not_rerunnable`."""

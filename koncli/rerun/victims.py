@@ -87,10 +87,11 @@ class History(NamedTuple):
 
 def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
     """Return whether a failed Job has failed in one of its `waits`, in the present epoch of that object."""
-    # `wait-for` does not create a key, so the Job may have ended before the epoch of a key that was closed all along.
-    was_closed_at_end = wait in job.wait_for_latches and job.ended_ms >= history.closed_ms
-    if job.ended_ms < history.epoch_ms and not was_closed_at_end:
-        return False
+    if job.ended_ms < history.epoch_ms:
+        # `wait-for` does not create a key, so the Job may have given up before the key's first use. Times cannot show
+        # that, because an earlier key of that name may have opened and expired.
+        has_given_up = not {wait.id, wait._replace(key=wait.key or job.run).id}.isdisjoint(job.unmet_conditions)
+        return has_given_up and job.ended_ms >= history.closed_ms
     if job.failure and job.failure.container:  # the Job is deleted, and the controller has noted what failed
         return _reported_in_wait(job, wait, history, job.failure.container, job.failure.exit_code)
     pods = _last_failed_pods(job.pods)

@@ -11,7 +11,6 @@ from tests.cli.rerun.given import T0, barrier, cron_job_of, ended, failure_of, j
 
 SCRIPT = "prepare && koncli barrier wait a && work"
 ANNOTATED, CALLS = spec_of(wait_barrier="a,b"), spec_of(SCRIPT)
-WAIT_FOR = spec_of(wait_for="barrier/a")
 A_FAILED, B_FAILED = "waiting for barrier/b\nerror: barrier/a/monday has failed", "barrier/a\nerror: barrier/b: no"
 
 
@@ -82,9 +81,6 @@ def test_the_pods_show_where_a_job_failed(spec, pods, expected):
     "spec, pods, reason, past, expected",
     [
         pytest.param(ANNOTATED, [IN_WAIT], "", history(epoch=21), False, id="failed in an earlier epoch"),
-        pytest.param(WAIT_FOR, [gated()], "", history(epoch=21), True, id="gave up before the key's first use"),
-        pytest.param(WAIT_FOR, [], "DeadlineExceeded", history(epoch=21), True, id="the same, at its deadline"),
-        pytest.param(WAIT_FOR, [gated()], "", history(21, 21), False, id="gave up before a reset"),
         pytest.param(ANNOTATED, [IN_WAIT], "", history(20, 20), True, id="waited through a reset"),
         pytest.param(CALLS, [pod_of(main=command(3))], "", history(closed=12), False, id="may have passed"),
         pytest.param(CALLS, [pod_of(main=command(3))], "", history(closed=11), True, id="cannot have passed"),
@@ -141,6 +137,20 @@ def test_a_key_has_been_closed_since_its_last_reset_or_opening(types, closed, wa
     events = [Event(at_ms=ms(20 + n), id="", type=kind, holder=f"w{n}") for n, kind in enumerate(types.split())]
     past = History.of(barrier("a/monday", created=10.5), barrier("a", "Waiting", created=0), events)
     assert past == history(10, closed, has_failed=True, waiters=waiters.split())
+
+
+@pytest.mark.parametrize(
+    "unmet, past, expected",
+    [
+        pytest.param(["barrier/a/monday"], history(epoch=21), True, id="gave up before the key's first use"),
+        pytest.param(["barrier/a/monday"], history(21, 21), False, id="gave up before a reset"),
+        pytest.param([], history(epoch=21), False, id="passed a key that has expired since"),
+    ],
+)
+def test_a_job_that_ended_before_its_key_began_needs_a_record_of_its_wait(unmet, past, expected):
+    job = job_of("j", spec_of(wait_for="barrier/a", run="monday"), reason="DeadlineExceeded")
+    job.unmet_conditions = unmet
+    assert failed_in_wait(job, ref("barrier/a"), past) is expected
 
 
 def test_an_object_that_waits_has_not_failed():
