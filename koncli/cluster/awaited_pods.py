@@ -55,8 +55,8 @@ class PodReader:
         if self._cluster is None or not self._cluster.has_redis:
             return snapshot
         if may_involve_failed_jobs(snapshot):
-            job_failures, active_jobs = self._cached(_read_jobs, snapshot.namespace)
-            snapshot = replace(snapshot, job_failures=job_failures, active_jobs=active_jobs)
+            job_failures, job_outcomes = self._cached(_read_jobs, snapshot.namespace)
+            snapshot = replace(snapshot, job_failures=job_failures, job_outcomes=job_outcomes)
         # The snapshot's own namespace comes first, so that the limit never cuts it off.
         targets = sorted(targets_with_pods(snapshot), key=lambda target: target.namespace != snapshot.namespace)
         pods_by_target: dict[ObjectRef, tuple[AwaitedPod, ...]] = {}
@@ -84,15 +84,18 @@ class PodReader:
         return cast("_Listing", listing)
 
 
-def _read_jobs(cluster: Cluster, namespace: str) -> tuple[dict[str, JobFailure], frozenset[str]]:
-    """Return the failed Jobs of a namespace, and the names of those that have not ended; none if listing fails."""
-    jobs = [job for job in map(KubeJob, cluster.get(namespace, "jobs").get("items", ())) if not job.is_deleting]
+def _read_jobs(cluster: Cluster, namespace: str) -> tuple[dict[str, JobFailure], dict[str, str] | None]:
+    """Return the failed Jobs of a namespace, and the outcomes of all its Jobs. Those are None if listing fails."""
+    listing = cluster.get(namespace, "jobs")
+    if not listing:
+        return {}, None
+    jobs = [job for job in map(KubeJob, listing["items"]) if not job.is_deleting]
     failures = {
-        job.name: JobFailure(job.reason, job.created_ms, cron_job_of(job.metadata))
+        job.name: JobFailure(job.reason, job.created_ms, cron_job_of(job.metadata), job.own_labels)
         for job in jobs
         if job.outcome == "Failed"
     }
-    return failures, frozenset(job.name for job in jobs if not job.outcome)
+    return failures, {job.name: job.outcome for job in jobs}
 
 
 def _read_names(cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:

@@ -1,5 +1,7 @@
 """What the cluster shows of a Job that has failed."""
 
+from collections.abc import Mapping
+from types import MappingProxyType
 from typing import NamedTuple
 
 
@@ -11,3 +13,4 @@ class JobFailure(NamedTuple):
     created_ms: int
     cron_job: str = ""
     """The CronJob that owns the Job, if any."""
+    labels: Mapping[str, object] = MappingProxyType({})

@@ -47,6 +47,8 @@ class Chain(NamedTuple):
     """The number of pods after whose failure a Job gives up."""
     on_failure: str = "Wait"
     """The `onFailure` of the barriers and wait groups."""
+    latch_timeout: int = 0
+    """The `timeout` of the barriers and gates in seconds, or 0. It passes after the failure, and before `timeouts`."""
 
     @classmethod
     def random(cls, seed):
@@ -61,6 +63,7 @@ class Chain(NamedTuple):
             wait_mode=choose.choice(["init", "schedule"]),
             tries=choose.choice([1, 2]),
             on_failure=choose.choice(["Wait", "Wait", "Fail"]),
+            latch_timeout=choose.choice([0, 0, 280]),
         )
 
     @property
@@ -73,15 +76,18 @@ class Chain(NamedTuple):
     def resources(self):
         """Return the manifests of the barriers, wait groups and gates. Each has the name of the stage before it."""
         specs = []
+        timeout = {"timeout": f"{self.latch_timeout}s"} if self.latch_timeout else {}
         for stage, link in zip(self.stages, self.links, strict=False):
             if link.has_barrier:
-                specs.append(("Barrier", stage, {"expected": 1, "onFailure": self.on_failure}))
+                specs.append(("Barrier", stage, {"expected": 1, "onFailure": self.on_failure, **timeout}))
             if link is Link.WAITGROUP:
                 specs.append(("WaitGroup", stage, {"onFailure": self.on_failure}))
             elif link is Link.GATE_ON_JOB:
-                specs.append(("Gate", stage, {"conditions": [{"type": "Job", "name": self.job_name(stage)}]}))
+                specs.append(
+                    ("Gate", stage, {"conditions": [{"type": "Job", "name": self.job_name(stage)}], **timeout})
+                )
             elif link is Link.GATE_ON_BARRIER:
-                specs.append(("Gate", stage, {"conditions": [{"type": "Barrier", "name": stage}]}))
+                specs.append(("Gate", stage, {"conditions": [{"type": "Barrier", "name": stage}], **timeout}))
         keyed = {"keyed": self.has_run}
         return [
             {"apiVersion": "konductor.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec | keyed}

@@ -183,6 +183,9 @@ def _expired_latch_uses(state: State, pods: Collection[str], job_of: JobOf) -> I
 
     A wait that times out leaves no event at its object.
     """
+    for pod, latch in state.graph.failed_waits.items():
+        if pod in pods:
+            yield Use(job_of(pod), latch.id, "waits")
     failed_jobs = state.graph.failed_jobs
     for job in failed_jobs.victims():
         if job.pod in pods:

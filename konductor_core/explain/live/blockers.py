@@ -109,6 +109,8 @@ class Blockers:
         """The waits by namespace and each name under which a barrier may count the waiter, such as its Job's."""
         self._obstacles: defaultdict[tuple[str, str], list[tuple[str, Obstacle]]] = defaultdict(list)
         """The obstacles by namespace and name, each with the namespace of the graph that lists it."""
+        self._needs_cache: dict[Node, list[Node]] = {}
+        """What `_ends_behind` has found out about nodes, whether or not they are in the graph."""
         self._deadlocked: dict[Wait, Root] = {}
         self._without_room: dict[tuple[str, str], Root] = {}
         """The roots of holds whose next pod finds no node or quota, by namespace and name of the hold, Job or pod."""
@@ -370,7 +372,50 @@ class Blockers:
         graph = self.graphs[job.ref.namespace]
         latches = [latch for latch in graph.failed_jobs.awaited_latches(job) if self._is_still_blocking(latch)]
         jobs = graph.failed_jobs.awaited_jobs(job)
-        return self._of_ended_waits(graph, latches, jobs, job.origin.run) or [self._failure_root(job)]
+        blockers = self._of_ended_waits(graph, latches, jobs, job.origin.run)
+        # Work that is merely in progress is no fault, and must not look like one because of an earlier timeout.
+        if blockers and (job.has_retries_left or any(map(_is_no_progress, self._ends_behind(blockers)))):
+            return blockers
+        return [self._failure_root(job)]
+
+    def _ends_behind(self, nodes: Iterable[Node]) -> Iterator[Node]:
+        """Yield the failures and roots that some nodes lead to, without adding anything to the graph."""
+        # Depth first and lazily, because callers stop at the first match, and a barrier may need thousands of nodes.
+        branches = [iter(nodes)]
+        seen = set()
+        while branches:
+            node = next(branches[-1], None)
+            if node is None:
+                branches.pop()
+            elif node not in seen:
+                seen.add(node)
+                if isinstance(node, Root) or self._is_failure(node):
+                    yield node
+                else:
+                    branches.append(iter(self._cached_needs_of(node)))
+
+    def _cached_needs_of(self, node: Node) -> list[Node]:
+        if node not in self._needs_cache:
+            self._needs_cache[node] = [*self._needs_of(node)]
+        return self._needs_cache[node]
+
+    def _is_failure(self, node: Node) -> bool:
+        """Return whether a node is work that has failed for good, or an object that has failed."""
+        if isinstance(node, Closed):
+            status = self.status(node.ref)
+            return status is not None and status.phase == "Failed"
+        return isinstance(node, FailedWork) or (isinstance(node, FailedJob) and not node.has_retries_left)
+
+    def _behind_timeout(self, closed: Closed, blockers: Iterable[Node]) -> list[Node]:
+        """Return those blockers of a latch that lead to a failure, if the latch has timed out waiting for them."""
+        status = self.status(closed.ref)
+        if not isinstance(status, BarrierStatus | GateStatus) or status.failed_ms != status.deadline_ms:
+            return []
+        return [
+            blocker
+            for blocker in blockers
+            if any(_is_other_failure(end, closed) for end in self._ends_behind([blocker]))
+        ]
 
     def _of_ended_waits(self, graph: WaitGraph, closed: list[ObjectRef], jobs: list[str], run: str) -> list[Node]:
         """Return what would still block a pod of a run that has given up waiting for some closed objects and Jobs."""
@@ -574,7 +619,9 @@ class Blockers:
         if not isinstance(status, BarrierStatus) or status.remaining > len(at_work):
             yield from (FailedWork(closed.ref, failure.shown, failure) for failure in failures(status))
         if status.phase == "Failed" and not any(failure.needs_rerun for failure in failures(status)):
-            yield self._root_at("stopped", closed)
+            missing = [who for who in status.missing if who.id not in failed_ids]
+            held_up = self._of_work(status.namespace, *sorted(counted_as(closed.ref, missing)))
+            yield from self._behind_timeout(closed, held_up) or [self._root_at("stopped", closed)]
         graph = self.graphs[status.namespace]
         suspended_jobs = {job.name for job in graph.suspended_for(closed.ref)}
         for participant in at_work:
@@ -597,7 +644,7 @@ class Blockers:
 
     def _of_conditions(self, closed: Closed, gate: GateStatus) -> Iterator[Node]:
         """Yield what keeps each unmet condition of a gate from being met, or else the gate's own state."""
-        if failed_work := [*failures_behind(self.graphs[gate.namespace], gate)]:
+        if gate.phase == "Failed" and (failed_work := self._of_failed_gate(closed, gate)):
             yield from failed_work
             return
         is_evaluated = gate.phase == "Waiting" and gate.override != "Closed" and not gate.unattended
@@ -606,6 +653,14 @@ class Blockers:
             yield from self._of_gate_condition(closed, self.graphs[gate.namespace], condition)
         if not conditions:
             yield self._root_at("unknown" if gate.phase == "Open" else "stopped", closed)
+
+    def _of_failed_gate(self, closed: Closed, gate: GateStatus) -> list[Node]:
+        """Return the failures in a gate's conditions, or else those that have made the gate time out."""
+        graph = self.graphs[gate.namespace]
+        if failed_work := [*failures_behind(graph, gate)]:
+            return failed_work
+        blockers = (node for condition in unmet(gate) for node in self._of_gate_condition(closed, graph, condition))
+        return self._behind_timeout(closed, blockers)
 
     def _of_gate_condition(self, gate: Closed, graph: WaitGraph, condition: Check) -> list[Node]:
         """Return what keeps one condition of a gate from being met. `graph` is that of the gate's namespace."""
@@ -637,6 +692,16 @@ def distances(starts: Iterable[Node], edges: Mapping[Node, list[Node]]) -> dict[
                 steps_to[other] = steps_to[node] + 1
                 todo.append(other)
     return steps_to
+
+
+def _is_no_progress(end: Node) -> bool:
+    """Return whether a search has ended at anything other than work that runs, or holds a lock."""
+    return not (isinstance(end, Root) and end.type in {"running", "held"})
+
+
+def _is_other_failure(end: Node, latch: Closed) -> bool:
+    """Return whether a search that began at a failed latch has ended at another failure."""
+    return end.type == "failed" if isinstance(end, Root) else end != latch
 
 
 def _namespace_and_name(namespace: str, name: str) -> tuple[str, str]:

@@ -22,6 +22,7 @@ from konductor_core.values import legacy
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED
+from konductor_core.values.selectors import is_selector, selects
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -76,7 +77,7 @@ class FailedJobs:
     ) -> None:
         self._namespace = snapshot.namespace
         self._failed_waits = snapshot.failed_waits
-        self._active = snapshot.active_jobs
+        self._outcomes = snapshot.job_outcomes
         self._defined = defined
         self._is_closed = is_closed
         self.listed = listed = snapshot.job_failures
@@ -85,6 +86,10 @@ class FailedJobs:
         """The pods of each Job, the oldest first."""
         self._last_success_ms: dict[str, int] = {}
         """By the name of a CronJob, or else of a Job: when its last pod that has succeeded was created."""
+        self._jobs: dict[str, FailedJob | None] = {}
+        """The results of `get`, which a long chain of Jobs needs again and again."""
+        self._faults: set[str] = set()
+        """The Jobs that `needs_action` has found to be faults."""
         pods = [JobPod(name, origin) for name, origin in snapshot.origins.items() if origin.kind == "Job"]
         for pod in sorted(pods, key=lambda pod: pod.origin.created_ms):
             job = pod.origin.name
@@ -96,11 +101,24 @@ class FailedJobs:
 
     def get(self, name: str) -> FailedJob | None:
         """Return a Job if it has failed, or if its last pod has ended without success."""
+        if name not in self._jobs:
+            self._jobs[name] = self._failed_job(name)
+        return self._jobs[name]
+
+    def _failed_job(self, name: str) -> FailedJob | None:
         pod, origin = self._last_pod(name)
         ref = ObjectRef("Job", self._namespace, name)
-        if origin.result.is_bad:
-            return FailedJob(ref, pod, origin, self._expired_waits(pod, origin), has_retries_left=name in self._active)
-        return FailedJob(ref, pod, origin, ()) if name in self.listed else None
+        if not origin.result.is_bad:
+            return FailedJob(ref, pod, origin, ()) if name in self.listed else None
+        expired_waits = self._expired_waits(pod, origin)
+        if expired_waits and self.first_failed_pod(name):  # a crash says more than the timeout of a retry
+            expired_waits = ()
+        has_retries_left = self._outcomes is not None and self._outcomes.get(name) == ""
+        return FailedJob(ref, pod, origin, expired_waits, has_retries_left)
+
+    def is_deleted(self, name: str) -> bool:
+        """Return whether the cluster's list of Jobs lacks a Job."""
+        return self._outcomes is not None and name not in self._outcomes
 
     def victims(self) -> list[FailedJob]:
         """Return the Jobs that have failed in a `wait-for` or at a latch, unless a failed latch lists the pod."""
@@ -130,19 +148,37 @@ class FailedJobs:
         stay unmet, such as `=Failed`.
         """
         chain = [failed_job]
+        names = {failed_job.name}
         for job in chain:  # it grows while it is read
+            if job.name in self._faults:
+                continue
             if job.origin.result.reason == SUPERSEDED or any(wait.may_stay_unmet for wait in job.expired_waits):
                 return False
             for name in self.awaited_jobs(job):
                 earlier_job = self.get(name)
-                if earlier_job and earlier_job not in chain:
+                if earlier_job and name not in names:
+                    names.add(name)
                     chain.append(earlier_job)
+        self._faults |= names
         return True
 
     def awaited_jobs(self, job: FailedJob) -> list[str]:
         """Return the Jobs for which a Job has waited in vain. A Job of that name from another run is left out."""
-        names = [awaited_job(wait.subject) for wait in job.expired_waits]
+        names = []
+        for wait in job.expired_waits:
+            selector = wait.target.removeprefix("job")
+            names += self._selected(selector, wait.job, job) if is_selector(selector) else [awaited_job(wait.target)]
         return [name for name in names if name and self.is_of_run(name, job.origin.run)]
+
+    def _selected(self, selector: str, last_awaited: str, waiter: FailedJob) -> list[str]:
+        """Return the Jobs of a selector that may explain a timeout: the one that was noted, and all failed ones."""
+        # A deleted Job blocks no selector, so another Job may have done its work.
+        names = {last_awaited} if not self.is_deleted(last_awaited) else set()
+        for name, failure in self.listed.items():
+            is_of_same_run = is_of_run(self._last_pod(name).origin.run, waiter.origin.run, is_selected=True)
+            if is_of_same_run and name != waiter.name and selects(selector, failure.labels):
+                names.add(name)
+        return sorted(names)
 
     def awaited_latches(self, job: FailedJob) -> list[ObjectRef]:
         """Return the latches for which a Job has waited in vain."""
@@ -178,10 +214,12 @@ class FailedJobs:
         waits = [wait for wait in origin.waited if not wait.is_met]
         # A pod that was stopped from outside, as at its Job's deadline, may have been past its wait for an open latch.
         was_cut_short = origin.result.state == STOPPED and origin.result.reason not in _ENDS_OF_WAITS
+        # So may a script that calls `koncli barrier wait`: its other programs can exit with the code of a timeout too.
+        may_have_passed = was_cut_short or origin.has_crashed
         targets = []
         for target in origin.unfinished_waits:
             latch = self._latch(target)
-            if not (was_cut_short and latch and not self._is_closed(latch)):
+            if not (may_have_passed and latch and not self._is_closed(latch)):
                 targets.append(latch.id if latch else target)
         if failed_latch := self._failed_waits.get(pod):
             targets.append(failed_latch.id)

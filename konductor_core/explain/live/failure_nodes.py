@@ -16,7 +16,7 @@ from konductor_core.values.kube_objects import is_own_container
 from konductor_core.values.legacy import observed_state
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Container, Iterator
+    from collections.abc import Collection, Iterator
 
     from konductor_core.explain.live.failed_jobs import FailedJob
     from konductor_core.explain.live.graph import WaitGraph
@@ -52,24 +52,35 @@ def awaiting_retry(graph: WaitGraph, names: Collection[str]) -> Iterator[FailedJ
                 yield job
 
 
-def unreported_victims(graph: WaitGraph, past_runs: Container[str]) -> list[FailedJob]:
+def unreported_victims(graph: WaitGraph, past_runs: Collection[str]) -> list[FailedJob]:
     """Return the Jobs that have failed in a wait and still need a rerun, unless an object reports their failure.
 
     `past_runs` are the failed runs after which a later run has succeeded.
     """
     failed_jobs = graph.failed_jobs
+    all_victims = failed_jobs.victims()
+    # An expired key no longer shows that a later run has succeeded. Nor could its run be repaired by one rerun.
+    expired_runs = {job.origin.run for job in all_victims if _has_outlived_its_key(graph, job)} - {""}
     victims = []
-    for job in failed_jobs.victims():
-        is_past = failed_jobs.is_past(job) or job.origin.run in past_runs
+    for job in all_victims:
+        is_past = failed_jobs.is_past(job) or job.origin.run in past_runs or job.origin.run in expired_runs
         if not is_past and not graph.failures_of(job.name) and failed_jobs.needs_action(job):
             victims.append(job)
     return victims
 
 
+def _has_outlived_its_key(graph: WaitGraph, job: FailedJob) -> bool:
+    """Return whether a Job has failed at a key that is missing, and longer ago than an unused key is kept."""
+    ended_ms = job.origin.ended_ms or job.origin.gone_ms
+    for latch in graph.failed_jobs.awaited_latches(job):
+        if graph.is_unused_key(latch) and ended_ms + (graph.statuses[latch.parent].spec.key_ttl_ms or 0) < graph.now_ms:
+            return True
+    return False
+
+
 def failures_behind(graph: WaitGraph, gate: GateStatus) -> Iterator[Node]:
     """Yield the failed Jobs and objects in the conditions of a gate that has failed."""
-    conditions = unmet(gate) if gate.phase == "Failed" else []
-    for condition in conditions:
+    for condition in unmet(gate):
         if condition.namespace != graph.namespace:
             continue
         if condition.type == "Job" and observed_state(condition.message) == "Failed":

@@ -144,6 +144,15 @@ class WaitGraph:
         live_pods = {pod: origin for pod, origin in self.origins.pods.items() if origin.is_live}
         return live_pods | {job.pod: job.origin for job in self.failed_jobs.between_tries()}
 
+    @cached_property
+    def _work_by_target(self) -> dict[str, list[str]]:
+        """The names of the `unfinished_work` in their order, by the barrier or wait group at which it will arrive."""
+        names_by_target = defaultdict(set)
+        for origin in self.unfinished_work.values():
+            for target in origin.arrives_at:
+                names_by_target[target].add(origin.work)
+        return {target: sorted(names) for target, names in names_by_target.items()}
+
     def _crashed_runners(self) -> dict[ObjectRef, str]:
         runners = {}
         for ref, status in self.statuses.items():
@@ -245,7 +254,7 @@ class WaitGraph:
 
     def work_due_at(self, ref: ObjectRef) -> list[str]:
         """Return the Jobs, indexes and pods that will arrive at an unused key, which cannot list them itself."""
-        return sorted({origin.work for origin in self.unfinished_work.values() if ref.id in origin.arrives_at})
+        return self._work_by_target.get(ref.id, [])
 
     def barrier_of(self, held: Held) -> BarrierStatus | None:
         """Return the barrier that ends a hold, if that barrier is of this namespace and still waiting."""

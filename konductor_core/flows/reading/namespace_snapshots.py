@@ -130,8 +130,8 @@ class NamespaceSnapshot:
     cluster."""
     job_failures: dict[str, JobFailure] = field(default_factory=dict)
     """The failed Jobs of the namespace, by name. koncli lists them in the cluster if a wait may involve one."""
-    active_jobs: frozenset[str] = frozenset()
-    """The Jobs of that list that have not ended."""
+    job_outcomes: dict[str, str] | None = None
+    """The outcome of each Job of the namespace: `Complete`, `Failed`, or "" until it ends. None if none were listed."""
 
 
 def read_namespace_snapshot(

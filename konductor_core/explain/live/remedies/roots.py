@@ -43,7 +43,6 @@ from konductor_core.models import (
 )
 from konductor_core.models.failures import command_line
 from konductor_core.values.guests import holder_in
-from konductor_core.values.kube_objects import is_own_container
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -156,7 +155,7 @@ def _of_webhook(namespace: str, obstacle: Obstacle) -> Iterator[Remedy]:
 def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]) -> Iterator[Remedy]:
     """Yield the remedies for a pod that cannot start."""
     origin = graph.origins.pods.get(holder_in(graph.namespace, namespace, pod))
-    if origin and origin.failed_container and not is_own_container(origin.failed_container):
+    if origin and origin.has_crashed:
         # Deleting the pod would not help: its log would be lost, and its replacement would crash in the same way.
         container = origin.failed_container
         logs = command_line("kubectl", "-n", namespace, "logs", f"pod/{pod}", "-c", container)

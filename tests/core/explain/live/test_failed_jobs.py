@@ -7,10 +7,12 @@ import pytest
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
+from konductor_core.models import BarrierSpec
+from konductor_core.models.objects import Missing
 from konductor_core.values.failed_jobs import JobFailure
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import Result
-from tests.support.snapshots import NOW, barrier, commands, mutex
+from tests.support.snapshots import MINUTE, NOW, barrier, commands, mutex
 
 EXTRACT = Origin("Job", "extract", created_ms=1, started_ms=1, run="monday", result=Result("failed", 4))
 TIMED_OUT_IN_INIT = Result("failed", 3)
@@ -161,14 +163,68 @@ def test_a_job_that_has_failed_after_its_wait_for_says_so(name):
 
 
 @pytest.mark.parametrize(
-    "active, statuses, expected",
+    "outcome, statuses, expected",
     [
-        ({"load"}, (barrier("b", 2),), ("unknown", False)),
-        ({"load"}, (replace(barrier("b", 2), phase="Open"),), ("retry", False)),
-        (set(), (barrier("b", 2),), ("unknown", True)),
+        ("", (barrier("b", 2),), ("unknown", False)),
+        ("", (replace(barrier("b", 2), phase="Open"),), ("retry", False)),
+        ("Failed", (barrier("b", 2),), ("unknown", True)),
     ],
 )
-def test_a_job_that_will_try_its_wait_again_needs_no_rerun(active, statuses, expected):
-    (cause,) = overview(replace(snapshot(gave_up("barrier/b"), statuses=statuses), active_jobs=active)).causes
+def test_a_job_that_will_try_its_wait_again_needs_no_rerun(outcome, statuses, expected):
+    (cause,) = overview(
+        replace(snapshot(gave_up("barrier/b"), statuses=statuses), job_outcomes={"load": outcome})
+    ).causes
     assert (cause.type, cause.needs_action) == expected
     assert ("koncli rerun" in str(cause.remedies)) == cause.needs_action
+
+
+@pytest.mark.parametrize("phase, is_followed", [("Open", False), ("Waiting", True)])
+def test_a_script_that_exits_with_the_code_of_a_timeout_has_waited_only_if_its_barrier_is_closed(phase, is_followed):
+    load = gave_up("barrier/b")._replace(started_ms=2, failed_container="main")
+    night = snapshot(load, timed_out("report", "job/load"), statuses=(replace(barrier("b", 2), phase=phase),))
+    (cause,) = overview(night).causes
+    assert cause.text.startswith("barrier/b" if is_followed else "the last pod of job/load has failed (exit code 3)")
+    assert ("logs pod/p0 -c main" in str(cause.remedies)) != is_followed
+
+
+def test_the_timeout_of_a_retry_does_not_hide_the_crash_before_it():
+    crashed = EXTRACT._replace(name="load", run="")
+    night = snapshot(crashed, gave_up("barrier/b"), timed_out("report", "job/load"), statuses=(barrier("b", 2),))
+    assert commands(explain(night, "job/report")) == ["kubectl -n etl logs pod/p0", "koncli rerun job/load"]
+
+
+@pytest.mark.parametrize("age_ms, is_shown", [(MINUTE, True), (11 * MINUTE, False)])
+def test_a_run_is_no_cause_any_more_once_its_key_has_expired(age_ms, is_shown):
+    keyed = barrier("b", 2, spec=BarrierSpec(2, keyed=True, key_ttl_ms=10 * MINUTE))
+    load = gave_up("barrier/b/monday")._replace(run="monday", ended_ms=NOW - age_ms)
+    assert len(texts(snapshot(load, timed_out("report", "job/load"), statuses=(keyed,)))) == is_shown
+
+
+def test_an_earlier_timeout_does_not_make_work_in_progress_a_fault():
+    status = barrier("b", 1, missing=(Missing(id="extract"),))
+    (cause,) = overview(snapshot(gave_up("barrier/b"), statuses=(status,))).causes
+    assert cause.text == "the last pod of job/load has failed in its wait for barrier/b"
+
+
+@pytest.mark.parametrize(
+    "wait, job, repair",
+    [
+        (["job[a=b]", "extract"], "load", "once the cause is fixed, run job/load again"),
+        (["job/extract"], "extract", "job/extract is deleted: apply its manifest again"),
+    ],
+    ids=["by selector", "by name"],
+)
+def test_a_deleted_job_stays_the_cause_only_if_it_is_awaited_by_name(wait, job, repair):
+    night = snapshot(EXTRACT._replace(gone_ms=NOW), timed_out("load", *wait))
+    (cause,) = overview(replace(night, job_outcomes={"load": "Failed"})).causes
+    assert cause.text.startswith(f"the last pod of job/{job} has failed")
+    assert [remedy.text[: len(repair)] for remedy in cause.remedies] == [repair]
+
+
+@pytest.mark.parametrize(
+    "run, labels, job", [("monday", "b", "extract"), ("sunday", "b", "load"), ("monday", "c", "load")]
+)
+def test_a_selected_job_that_fails_after_the_timeout_is_the_cause(run, labels, job):
+    failure = JobFailure("BackoffLimitExceeded", 1, labels={"a": labels})
+    (text,) = texts(snapshot(EXTRACT._replace(run=run), timed_out("load", "job[a=b]", "slow"), extract=failure))
+    assert f"job/{job} has failed" in text
