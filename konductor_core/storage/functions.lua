@@ -1,5 +1,5 @@
-#!lua name=konductor_8e9f506a2a
-local LIBRARY = 'konductor_8e9f506a2a'
+#!lua name=konductor_867c6d7557
+local LIBRARY = 'konductor_867c6d7557'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -898,7 +898,7 @@ do
     if p[1] and not version and use ~= MENTIONS then
       refuse(object, 'NOTKEYED', object.id)
     elseif not p[1] and is_kept then
-      object.permits, object.is_orphan = 0, true
+      object.permits = 0
       return
     elseif p[3] and not p[1] then
       return -- the parent is being restored
@@ -2015,7 +2015,7 @@ local function note_span(object, moment)
   end
 end
 local function keep_endless(object, key)
-  if object.epoch and not object.is_orphan then
+  if object.epoch then
     call('PERSIST', key)
   else
     call('PEXPIRE', key, MEMORY_TTL)
@@ -2023,9 +2023,6 @@ local function keep_endless(object, key)
 end
 local function set_expiry(object, holder, moment)
   local lease_hash = lease_key(object, holder)
-  if moment == math.huge and object.is_orphan then
-    moment = NOW + MEMORY_TTL -- a key lasts as long as its leases, and so would outlast its deleted parent for ever
-  end
   if moment == math.huge then
     keep_endless(object, lease_hash)
     call('ZADD', object.leases, '+inf', holder)

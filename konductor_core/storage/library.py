@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_8e9f506a2a"
+NAME: Final = "konductor_867c6d7557"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -44,10 +44,11 @@ local function note_span(object, moment)
   end
 end
 
--- Keeps a Redis key of a lease without an end. After the deletion of a custom resource, that key must still expire,
--- unless a resource that replaces the deleted one takes the lease over.
+-- Keeps a Redis key of a lease without an end. After the deletion of a custom resource, that Redis key gets a TTL,
+-- which a resource that replaces the deleted one removes. A key of a deleted object still has its epoch, and gets no
+-- such TTL: the new resource does not visit the leases of its keys, so they would expire while they are held.
 local function keep_endless(object, key)
-  if object.epoch and not object.is_orphan then
+  if object.epoch then
     call('PERSIST', key)
   else
     call('PEXPIRE', key, MEMORY_TTL)
@@ -57,9 +58,6 @@ end
 -- Sets a lease's end in both places. The hash comes first: PEXPIREAT is allowed at maxmemory, and ZADD after it.
 local function set_expiry(object, holder, moment)
   local lease_hash = lease_key(object, holder)
-  if moment == math.huge and object.is_orphan then
-    moment = NOW + MEMORY_TTL -- a key lasts as long as its leases, and so would outlast its deleted parent for ever
-  end
   if moment == math.huge then
     keep_endless(object, lease_hash)
     call('ZADD', object.leases, '+inf', holder)

@@ -327,8 +327,6 @@ local read_hash = plain.reader{
 --   used           True if the call may create the key and keeps it alive. False if the call only acts on an existing
 --                  key. Nil if the call only mentions the key, or the object is no key. `keys.follow` sets it, and
 --                  `key_lists.want` and permit_heartbeat make it true.
---   is_orphan      A flag: the parent's custom resource was deleted, and a successor may still take over the key's
---                  leases. `keys.follow` sets it.
 --   kept           The moment at which Redis forgets the key, or 0. `open` reads it, and `renew_ttls` moves it.
 --                  `keys.follow` and `lifecycle.begin_epoch` set 0, so that the parent lists the key again.
 --   wanted         The moment until which a request for several objects needs the key, or 0. `open` reads it, and

@@ -93,6 +93,19 @@ class Lifecycles:
     def note_end(self, ref):
         """Note that the epoch of an object with its keys, or of one key, has ended."""
 
+    def note_reset(self, ref):
+        """Note that an object or a key was reset."""
+
+    def note_deletion(self, ref):
+        """Note that an object or a key is about to be deleted."""
+
+    def note_loss(self):
+        """Note that Redis has lost all data."""
+
+    def may_last(self, _redis_key):
+        """Return whether a guarantee lets this Redis key of a deleted object stay without a TTL."""
+        return False
+
     def define(self, ref, spec, owner):
         self.tell("define", ref, owner, spec)
         self.handle(ref).define_spec(spec, owner=owner)
@@ -123,6 +136,7 @@ class Lifecycles:
             self.handle(ref).reset()
         except NotFound:
             return
+        self.note_reset(ref)
         self.note_end(ref)
 
     def deletes(self):
@@ -134,6 +148,7 @@ class Lifecycles:
         if parent_of(ref) in self.restores:
             self.restore_all()  # the controller deletes only an object that it finds in Redis
         self.tell("delete", ref)
+        self.note_deletion(ref)
         self.handle(ref).delete(self.defined[parent_of(ref)].owner)
         self.note_end(ref)
         self.defined.pop(ref, None)
@@ -144,6 +159,7 @@ class Lifecycles:
             self.tell("lose data")
             self.restores = {ref: self.plan_restore(ref) for ref in self.defined}
             self.client.flushall()
+            self.note_loss()
 
     def plan_restore(self, ref):
         """Return the flows with which the controller restores an object: its keys first."""
@@ -190,6 +206,7 @@ class Lifecycles:
             meta = keys_of(parent).meta
             if parent not in self.defined:
                 lasting = [key for key in self.client.keys(f"{meta}*") if self.client.pttl(key) == -1]
+                lasting = [key for key in lasting if not self.may_last(key)]
                 assert not lasting, f"{parent} is deleted, and has left {lasting} without a TTL"
             elif parent not in self.restores:
                 assert self.client.pttl(meta) == -1, f"{parent} exists, and would expire"

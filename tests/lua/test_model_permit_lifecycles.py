@@ -2,12 +2,15 @@
 
 After each call:
 - a request is granted at most once, and the counts equal the leases;
+- a lease lasts as long as its holder was told;
 - every held key is listed;
 - a deleted object has left no Redis key without a TTL.
 At the end, when all leases have ended, all permits are free.
 """
 
+import math
 from collections import Counter
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 import pytest
@@ -22,7 +25,9 @@ from tests.lua.bench import Request
 from tests.lua.lifecycles import Lifecycles, keys_of, parent_of, seeds
 
 TTL = 30_000
+STARTED = -2  # in place of the time to the end of a lease, for a start of a rate limit
 WINDOW = 20_000
+RECREATION_LIMIT_MS = 60_000
 
 
 @dataclass
@@ -42,6 +47,57 @@ class Run(Lifecycles):
         super().__init__(bench, seed)
         self.waiting, self.working, self.clients = [], [], {}
         self.seen_grants = set()
+        self.promises = {}
+        """By object and holder, the token of a lease and the end that the holder was told last."""
+        self.deleted = {}
+        """By deleted custom resource, its spec and the moment until which a successor takes over its leases."""
+        self.endless_orphans = set()
+        """The keys at which a lease was renewed without an end while their resource was deleted."""
+
+    def note_promise(self, ref, holder, token, left_ms):
+        if left_ms != STARTED:
+            self.promises[ref, holder] = str(token), math.inf if left_ms == -1 else self.bench.clock.now_ms() + left_ms
+
+    def forget_promises(self, ended):
+        self.promises = {
+            (ref, holder): promise
+            for (ref, holder), promise in self.promises.items()
+            if ended not in {ref, parent_of(ref)}
+        }
+
+    def note_reset(self, ref):
+        # "koncli's `reset` and `delete` take the lock from all holders immediately."
+        self.forget_promises(ref)
+
+    def note_deletion(self, ref):
+        definition = self.defined[parent_of(ref)]
+        if definition.owner == "cli" or ref != parent_of(ref):
+            self.note_reset(ref)
+            return
+        self.deleted[ref] = definition.spec, self.bench.clock.now_ms() + RECREATION_LIMIT_MS
+        # "A lock with `ttl: 0` does not survive the recreation if the resource is keyed."
+        for key in self.refs_of(ref)[1:]:
+            for holder in self.client.zrangebyscore(f"{keys_of(key).meta}:leases", "+inf", "+inf"):
+                self.promises.pop((key, holder), None)
+
+    def note_loss(self):
+        self.promises, self.deleted, self.endless_orphans = {}, {}, set()
+
+    def define(self, ref, spec, owner):
+        former = self.defined[ref].spec if ref in self.defined else self.deleted.pop(ref, [spec])[0]
+        if (former.keyed, bool(former.window_ms)) != (spec.keyed, bool(spec.window_ms)):
+            self.forget_promises(ref)  # the successor is another kind of lock
+        super().define(ref, spec, owner)
+        self.endless_orphans -= {key for key in self.refs_of(ref)[1:] if self.is_current(key)}
+
+    def may_last(self, redis_key):
+        # "If a holder renews a key's lock without an expiry while the resource is missing, that key and the
+        # resource's lists of keys lose their TTLs."
+        for keys in map(keys_of, self.endless_orphans):
+            lists = {f"{keys.parent.meta}:{name}" for name in ("keys", "busy", "ends")}
+            if redis_key.startswith(keys.meta) or redis_key in lists:
+                return True
+        return False
 
     def draw_spec(self, _ref, like):
         """Return any spec, or one to which the spec `like` may be updated."""
@@ -89,6 +145,8 @@ class Run(Lifecycles):
             self.schedule(client)
         elif reply.granted:
             client.tokens = dict(zip((keys.id for keys in client.request.spec.objects), reply.tokens, strict=True))
+            for (ref, token), left_ms in zip(client.tokens.items(), reply.left_ms, strict=True):
+                self.note_promise(ref, client.request.holder, token, left_ms)
             self.waiting.remove(client)
             self.working.append(client)
         elif mode == "try" or reply.code not in {Code.QUEUED, Code.PROBING, Code.ABSENT}:
@@ -103,6 +161,11 @@ class Run(Lifecycles):
         self.waiting.remove(parked)
         self.clients[own.request] = client = Client(Request(self.bench, own), parked.owner)
         self.waiting.append(client)
+
+    def deletes(self):
+        """Holders often renew before the object returns."""
+        super().deletes()
+        self.renews()
 
     def give_up(self, client):
         self.tell("  gives up", client.request.id)
@@ -120,9 +183,27 @@ class Run(Lifecycles):
             self.working.remove(client := self.random.choice(self.working))
             self.tell("leaves", client.request.id)
             for ref, token in client.tokens.items():
+                self.promises.pop((ref, client.request.holder), None)
                 self.use(
                     ref, "permit_release", f"end-{client.request.id}", client.request.holder, token, "released", ""
                 )
+
+    def renews(self):
+        if self.working:
+            client = self.random.choice(self.working)
+            for ref in client.tokens:
+                self.renew(client, ref, self.random.choice([-1, 0, 0, 3 * TTL]))
+
+    def renew(self, client, ref, ttl_ms):
+        holder, token = client.request.holder, client.tokens[ref]
+        self.tell("renews", client.request.id, ref, ttl_ms)
+        with suppress(InvalidInput):  # the object has been replaced by a keyed one, or by a plain one
+            code, _, _, left_ms, *_ = self.bench.fcall("permit_renew", keys_of(ref).meta, holder, token, ttl_ms)
+            if code == Code.RENEWED:
+                self.note_promise(ref, holder, token, left_ms)
+                if left_ms == -1 and keys_of(ref).key and parent_of(ref) in self.deleted:
+                    self.endless_orphans.add(ref)
+        self.check_keys()
 
     def use(self, ref, function, *args):
         try:
@@ -135,9 +216,9 @@ class Run(Lifecycles):
         self.tell("time passes", ms := self.random.choice([1_000, 6_000, 24_000]))
         self.bench.clock.advance(ms)
         for client in self.working:
-            for ref, token in client.tokens.items():
+            for ref in client.tokens:
                 if self.random.random() < 0.7:
-                    self.use(ref, "permit_renew", client.request.holder, token, self.random.choice([-1, -1, -1, 0]))
+                    self.renew(client, ref, self.random.choice([-1, -1, -1, 0]))
         for client in list(self.waiting):
             if client.is_parked:
                 self.bench.fcall("permit_heartbeat", client.request.spec.key, client.request.id)
@@ -163,6 +244,7 @@ class Run(Lifecycles):
 
     def check_keys(self):
         self.check_ttls()
+        self.check_promises()
         for parent in self.defined:
             for ref in self.refs_of(parent):
                 if ref == parent or self.is_current(ref):
@@ -171,6 +253,22 @@ class Run(Lifecycles):
                     self.check_grants(ref, leases)
                     if ref != parent and leases:
                         self.check_listed(ref, until_ms=self.bench.clock.now_ms(), is_busy=True)
+
+    def check_promises(self):
+        now = self.bench.clock.now_ms()
+        for ref, (_, recreation_limit) in self.deleted.items():
+            # "If you delete a lock's custom resource and recreate it within a minute, […] the holders keep the lock."
+            if now >= recreation_limit:
+                self.forget_promises(ref)
+        for (ref, holder), (token, end) in self.promises.items():
+            if end > now:
+                meta = keys_of(ref).meta
+                assert self.client.hget(f"{meta}:lease:{holder}", "token") == token, f"{holder} has lost {ref}"
+                assert (self.client.zscore(f"{meta}:leases", holder) or 0) >= end, f"{holder} would lose {ref} early"
+                if parent_of(ref) in self.defined:
+                    for part in (meta, f"{meta}:leases", f"{meta}:lease:{holder}"):
+                        left_ms = self.client.pttl(part)
+                        assert left_ms == -1 or now + left_ms >= end - 1, f"{part} would expire before its lease"
 
     def check_counts(self, ref, leases):
         meta = keys_of(ref).meta
@@ -214,10 +312,11 @@ class Run(Lifecycles):
                 self.check_all_free(ref, definition.spec.permits)
         for parent in self.objects:
             self.delete(parent)
-        assert keys_without_ttl(self.client) == []
+        assert [key for key in keys_without_ttl(self.client) if not self.may_last(key)] == []
 
     def check_all_free(self, ref, permits):
         for holder in self.leases(ref):  # without an expiry, and of a pod that has not started or was restored
+            self.promises.pop((ref, holder), None)
             self.use(ref, "permit_release", f"end-{holder}", holder, "", "reclaimed", "")
         self.tell("takes all of", ref)
         owner = Owner("", "", "")
@@ -230,4 +329,5 @@ class Run(Lifecycles):
 @pytest.mark.extended
 def test_permits_stay_right_through_all_lifecycles(fake, seed):
     run = Run(fake, seed)
-    run.play({run.comes: 10, run.tries: 2, run.leaves: 4, run.gives_up: 2, run.time_passes: 2}, length=50)
+    steps = {run.comes: 10, run.tries: 2, run.renews: 4, run.leaves: 4, run.gives_up: 2, run.time_passes: 2}
+    run.play(steps, length=50)

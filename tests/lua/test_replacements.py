@@ -75,10 +75,9 @@ def test_the_queue_of_a_deleted_object_expires_after_a_waiter_has_passed_its_pla
     assert lasting_keys(bench) == []
 
 
-@pytest.mark.parametrize("name", ["x", "x/acme"])
-def test_a_renewal_without_an_end_does_not_outlast_a_deleted_resource(bench, name):
-    semaphore = bench.semaphore(1, keyed=name != "x", owner="cr/1")
-    request = bench.ask("a", name=name)
+def test_a_renewal_without_an_end_does_not_outlast_a_deleted_resource_without_keys(bench):
+    semaphore = bench.semaphore(1, owner="cr/1")
+    request = bench.ask("a")
     token = request.attempt().token
     semaphore.delete("cr/1")
     assert request.renew(token, ttl_ms=0) == Code.RENEWED
@@ -94,6 +93,25 @@ def test_a_successor_takes_over_a_lease_without_an_end_that_was_renewed_meanwhil
     bench.semaphore(1, owner="cr/2")
     bench.clock.advance(600 * SECOND)
     assert request.renew(token) == Code.RENEWED
+
+
+@pytest.mark.parametrize("members", ["p", "pq"])
+@pytest.mark.parametrize("function", ["permit_renew", "permit_bind"])
+def test_a_successor_takes_over_the_lease_of_a_key_that_has_lost_its_end_meanwhile(bench, function, members):
+    semaphore = bench.semaphore(1, keyed=True, ttl="10m", owner="cr/1")
+    requests = [bench.pod(name, "job", "semaphore/x/acme") for name in members]
+    (token,) = {request.attempt().token for request in requests}
+    semaphore.delete("cr/1")
+    first = requests[0].spec
+    arguments = {
+        "permit_renew": (token, 0, first.member),
+        "permit_bind": (first.member, first.request, 30 * SECOND, "installation", "semaphore/x/acme"),
+    }
+    assert bench.fcall(function, first.key, "job", *arguments[function])[0] == Code.RENEWED
+    bench.semaphore(1, keyed=True, ttl="10m", owner="cr/2")
+    bench.clock.advance(300 * SECOND)
+    assert not bench.ask("stranger", name="x/acme").attempt().granted
+    assert requests[-1].renew(token) == Code.RENEWED
 
 
 def test_a_refused_call_frees_all_permits_of_the_leases_that_it_finds_expired(bench):
