@@ -73,6 +73,19 @@ def test_every_lock_takes_a_priority(k, kind, method):
     assert priorities == [5]
 
 
+def test_the_run_of_a_once_takes_a_priority(k):
+    once, priorities = k.once("x"), []
+    once.define()
+    first = once.begin(holder="first")
+
+    def note_and_fail(_progress):
+        priorities.extend(waiter.priority for waiter in once.status().waiters)
+        first.fail()
+
+    assert once.run(lambda: "done", priority=5, holder="second", on_progress=note_and_fail) == "done"
+    assert priorities == [5]
+
+
 @pytest.mark.parametrize("kind,method", LOCKING)
 def test_a_lock_takes_no_number_of_permits(k, kind, method):
     with pytest.raises(TypeError, match=r"^got an unexpected keyword argument 'permits'$"):

@@ -120,6 +120,7 @@ class AsyncOnce(AsyncLockHandle):
         ttl: Duration | None = None,
         timeout: Duration | None = None,
         *,
+        priority: int = 0,
         holder: str | None = None,
         on_progress: Notify | None = None,
     ) -> T | None:
@@ -131,7 +132,7 @@ class AsyncOnce(AsyncLockHandle):
         check_callback(function, "function")
         run = None
         try:
-            run = await self.begin(ttl, timeout, holder=holder, renew=True, on_progress=on_progress)
+            run = await self.begin(ttl, timeout, priority, holder=holder, renew=True, on_progress=on_progress)
             async with run:
                 value = await function()
                 await run.complete(value[:TEXT_MAX] if isinstance(value, str) else "")

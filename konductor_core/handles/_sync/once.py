@@ -119,6 +119,7 @@ class Once(LockHandle):
         ttl: Duration | None = None,
         timeout: Duration | None = None,
         *,
+        priority: int = 0,
         holder: str | None = None,
         on_progress: Notify | None = None,
     ) -> T | None:
@@ -130,7 +131,7 @@ class Once(LockHandle):
         check_callback(function, "function")
         run = None
         try:
-            run = self.begin(ttl, timeout, holder=holder, renew=True, on_progress=on_progress)
+            run = self.begin(ttl, timeout, priority, holder=holder, renew=True, on_progress=on_progress)
             with run:
                 value = function()
                 run.complete(value[:TEXT_MAX] if isinstance(value, str) else "")
