@@ -128,7 +128,7 @@ class Replicas:
     # ---- calls
 
     def _meets_fault(self, process, action):
-        if self._fault is None or process is not self._first:
+        if self._fault is None or process is None or process is not self._first:
             return False
         site = _site(action)
         self._call_counts[site] += 1
