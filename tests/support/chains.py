@@ -49,6 +49,8 @@ class Chain(NamedTuple):
     """The `onFailure` of the barriers and wait groups."""
     latch_timeout: int = 0
     """The `timeout` of the barriers and gates in seconds, or 0. It passes after the failure, and before `timeouts`."""
+    adds_late: bool = False
+    """True if a wait group gets its member from the stage before that member, and so is idle until then."""
 
     @classmethod
     def random(cls, seed):
@@ -64,6 +66,7 @@ class Chain(NamedTuple):
             tries=choose.choice([1, 2]),
             on_failure=choose.choice(["Wait", "Wait", "Fail"]),
             latch_timeout=choose.choice([0, 0, 280]),
+            adds_late=choose.random() < 0.5,
         )
 
     @property
@@ -95,9 +98,13 @@ class Chain(NamedTuple):
         ]
 
     def waitgroups(self):
-        """Return the wait groups or their keys. Each needs one member before the Jobs start."""
-        names = [stage for stage, link in zip(self.stages, self.links, strict=False) if link is Link.WAITGROUP]
-        return [f"{name}/{RUN}" if self.has_run else name for name in names]
+        """Return each wait group or key with the Job that adds its one member; "" if the user does so at the start."""
+        adders = {}
+        for number, link in enumerate(self.links):
+            if link is Link.WAITGROUP:
+                name = self.stages[number] + (f"/{RUN}" if self.has_run else "")
+                adders[name] = self.job_name(self.stages[number - 1]) if self.adds_late and number else ""
+        return adders
 
     def job(self, stage, pod_spec, cron_job_uid=""):
         """Return the manifest of a stage's Job, as the user or the stage's CronJob creates it."""

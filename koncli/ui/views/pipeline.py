@@ -106,7 +106,7 @@ def view(
     else:
         present_uses = set(_present_uses(state, job_of))
         uses = present_uses | past_uses | {*_gate_uses(state), *planned, *recorded_uses(state, job_of)}
-        uses.update(present_selections(state), _arrivals_at_unused_keys(state, job_of))
+        uses.update(present_selections(state), _unlisted_arrivals(state, job_of))
         latch_uses = set(_expired_latch_uses(state, state.snapshot.origins, job_of))
         # The controller has no record of a Job without Konductor's annotations, but the cluster may list it as failed.
         results = {boxes.name_of(f"job/{job}"): FAILED for job in state.graph.failed_jobs.listed}
@@ -221,12 +221,13 @@ def _present_uses(state: State, job_of: JobOf) -> Iterator[Use]:
             yield from (Use(job_of(failure.shown), name, "waits") for name in awaited)
 
 
-def _arrivals_at_unused_keys(state: State, job_of: JobOf) -> Iterator[Use]:
-    """Yield the arrivals that unfinished work will make at keys that do not exist yet, and so cannot list them."""
+def _unlisted_arrivals(state: State, job_of: JobOf) -> Iterator[Use]:
+    """Yield the arrivals that unfinished work will make at unused keys and idle wait groups, which list none."""
     for pod, origin in state.graph.unfinished_work.items():
         for object_id in origin.arrives_at:
-            ref = named_object(object_id, state.namespace)
-            if ref and state.graph.is_unused_key(ref):
+            named_ref = named_object(object_id, state.namespace)
+            ref = state.graph.defined(named_ref) if named_ref else None
+            if ref and (state.graph.is_unused_key(ref) or state.graph.statuses[ref].phase == "Idle"):
                 yield Use(job_of(pod), ref.id, "arrives")
 
 

@@ -501,6 +501,8 @@ class Blockers:
                 yield from self._of_leases(graph, closed)
             case BarrierStatus() | WaitGroupStatus():
                 blockers = [*self._of_participants(closed, status), *suspended]
+                if status.phase == "Idle":  # it lists no workers yet. They usually wait for the Job that adds members.
+                    blockers += self._of_work(graph.namespace, *graph.work_due_at(closed.ref))
                 yield from blockers or [self._root_at(_root_type_without_work(status), closed)]
             case GateStatus():
                 yield from self._of_conditions(closed, status)

@@ -150,7 +150,10 @@ class WaitGraph:
         names_by_target = defaultdict(set)
         for origin in self.unfinished_work.values():
             for target in origin.arrives_at:
+                # The key in a target may only be the pod's run, which an object without keys ignores.
+                kind_and_name = "/".join(target.split("/")[:2])
                 names_by_target[target].add(origin.work)
+                names_by_target[kind_and_name].add(origin.work)
         return {target: sorted(names) for target, names in names_by_target.items()}
 
     def _crashed_runners(self) -> dict[ObjectRef, str]:
@@ -253,7 +256,7 @@ class WaitGraph:
         return status.phase not in {"Open", "Done"}
 
     def work_due_at(self, ref: ObjectRef) -> list[str]:
-        """Return the Jobs, indexes and pods that will arrive at an unused key, which cannot list them itself."""
+        """Return the Jobs, indexes and pods that will arrive at an object, even if it cannot list them yet."""
         return self._work_by_target.get(ref.id, [])
 
     def barrier_of(self, held: Held) -> BarrierStatus | None:

@@ -61,13 +61,17 @@ class Night:
             name = f"{resource['kind'].lower()}/{resource['metadata']['name']}"
             world.add_resource(name, resource["spec"], uid=f"uid-{name}")
         await world.wait(5)
-        for name in chain.waitgroups():
-            world.handle(f"waitgroup/{name}").add()
+        for name, adder in chain.waitgroups().items():
+            self.kubernetes.tasks.append(asyncio.create_task(self._add_member(name, adder)))
         for stage in chain.stages:
             if chain.has_cron_jobs:
                 create(world, ObjectRef("CronJob", "etl", stage), {"spec": {"schedule": "30 23 * * *"}})
             job = chain.job(stage, POD_SPEC, cron_job_uid=f"uid-{stage}")
             self.kubernetes.add_job(job, seconds=WORK_SECONDS, exit_code=EXIT_CODE * (stage == chain.broken))
+
+    async def _add_member(self, waitgroup, adder):
+        await self.kubernetes.until(lambda: not adder or self.kubernetes.outcomes.get(adder) == "Complete")
+        self._world.handle(f"waitgroup/{waitgroup}").add()
 
     async def until(self, condition, seconds=SETTLING_SECONDS):
         """Wait for a condition, and then for some seconds more."""
