@@ -14,6 +14,7 @@
 
 --@import finish: finish, next_moment
 --@import journal: record
+--@import key_lists: key_lists
 --@import keys: keys
 --@import lost_leases: lost_leases
 --@import names: index_key
@@ -65,6 +66,9 @@ local function create(object, owner, spec, event)
   if not former and not lifecycle.drop_leases(object) then
     -- There are more leases than one call may end. The client calls again.
     return UNFINISHED, owner
+  end
+  if former and spec.keyttl and not object.epoch then
+    key_lists.keep_paused(object)
   end
   lifecycle.begin_epoch(object, former)
   lifecycle.end_ttls(object)

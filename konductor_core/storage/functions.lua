@@ -1,5 +1,5 @@
-#!lua name=konductor_867c6d7557
-local LIBRARY = 'konductor_867c6d7557'
+#!lua name=konductor_1dd77bb39b
+local LIBRARY = 'konductor_1dd77bb39b'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -771,6 +771,19 @@ end
 local function endless(zset)
   return members_between(zset, '+inf', '+inf', ENDLESS_BATCH)
 end
+function key_lists.keep_paused(object)
+  for _, key in ipairs(members_between(ends_key(object.meta), '+inf', '+inf', KEYS_LIMIT)) do
+    local meta = meta_of(object.id .. '/' .. key)
+    local pause_end = score_of(string.match(call('HGET', meta, 'paused') or '', '^%S*'))
+    if pause_end == math.huge then
+      for _, part in ipairs({'', ':leases', ':weights', ':events'}) do
+        call('PERSIST', meta .. part)
+      end
+      call('HSET', meta, 'kept', '+inf')
+      call('ZADD', keys_key(object.meta), '+inf', key)
+    end
+  end
+end
 local function end_leases(meta, holders)
   for _, holder in ipairs(holders) do
     local is_bound = call('HGET', meta .. ':lease:' .. holder, 'grace')
@@ -898,7 +911,7 @@ do
     if p[1] and not version and use ~= MENTIONS then
       refuse(object, 'NOTKEYED', object.id)
     elseif not p[1] and is_kept then
-      object.permits = 0
+      object.permits, object.is_orphan = 0, true
       return
     elseif p[3] and not p[1] then
       return -- the parent is being restored
@@ -1865,8 +1878,12 @@ local function look(object)
 end
 local function used_until(object)
   local last = object.count ~= 0 and call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES')[2]
-  return math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted,
-    object.own_pause and object.own_pause.ends or 0)
+  local busy_until = math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted)
+  local ends = math.max(busy_until, object.own_pause and object.own_pause.ends or 0)
+  if ends == math.huge and object.is_orphan then
+    return ends, math.max(busy_until, NOW + MEMORY_TTL)
+  end
+  return ends, ends
 end
 local function renew_ttls(object, ends, margin)
   object.kept = math.max(NOW + object.keyttl, ends) + margin
@@ -1879,16 +1896,17 @@ local function renew_ttls(object, ends, margin)
 end
 local function keep(object)
   local holders = in_use(object) - object.extra
-  local ttl, ends = object.keyttl, used_until(object)
+  local ends, needed_until = used_until(object)
+  local ttl = object.keyttl
   local margin = ttl / 4
-  local is_kept = object.kept >= math.max(NOW + ttl, ends) and object.kept <= NOW + ttl + margin
+  local is_kept = object.kept >= math.max(NOW + ttl, needed_until) and object.kept <= NOW + ttl + margin
   if not is_kept or object.has_new_parts or object.waiters > 0 or (object.span or 0) > object.ttl then
-    renew_ttls(object, ends, margin)
+    renew_ttls(object, needed_until, margin)
   elseif holders == 1 then
     call('PEXPIREAT', object.leases, text(object.kept)) -- this may be the first lease since a while
   end
   local count = holders + object.waiters + (object.own_pause and 1 or 0)
-    + (object.kept == math.huge and WEIGHT_OF_ENDLESS or 0)
+    + (ends == math.huge and WEIGHT_OF_ENDLESS or 0)
   key_lists.note_use(object, count, not object.done and ends)
 end
 local function has_parent(object)
@@ -6130,6 +6148,7 @@ end
 do
 local finish, next_moment = lib[165], lib[167]
 local record = lib[36]
+local key_lists = lib[45]
 local keys = lib[49]
 local lost_leases = lib[175]
 local index_key = lib[13]
@@ -6168,6 +6187,9 @@ local function create(object, owner, spec, event)
   end
   if not former and not lifecycle.drop_leases(object) then
     return 'unfinished', owner
+  end
+  if former and spec.keyttl and not object.epoch then
+    key_lists.keep_paused(object)
   end
   lifecycle.begin_epoch(object, former)
   lifecycle.end_ttls(object)

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_867c6d7557"
+NAME: Final = "konductor_1dd77bb39b"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

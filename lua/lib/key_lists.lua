@@ -247,6 +247,24 @@ local function endless(zset)
   return members_between(zset, '+inf', '+inf', ENDLESS_BATCH)
 end
 
+-- Removes the TTLs that the deletion of an object has given to the keys that are paused without an end. A successor
+-- needs that: such a key may not be used for a long time, and would expire with its pause.
+function key_lists.keep_paused(object)
+  for _, key in ipairs(members_between(ends_key(object.meta), '+inf', '+inf', KEYS_LIMIT)) do
+    local meta = meta_of(object.id .. '/' .. key)
+    -- The field `paused` begins with the end of the pause.
+    local pause_end = score_of(string.match(call('HGET', meta, 'paused') or '', '^%S*'))
+    if pause_end == math.huge then
+      -- The hash has the sum of the weights, so the leases and their weights must last as long as the hash.
+      for _, part in ipairs({'', ':leases', ':weights', ':events'}) do
+        call('PERSIST', meta .. part)
+      end
+      call('HSET', meta, 'kept', '+inf')
+      call('ZADD', keys_key(object.meta), '+inf', key)
+    end
+  end
+end
+
 -- Ends some leases of the key at `meta` that have no end.
 local function end_leases(meta, holders)
   for _, holder in ipairs(holders) do

@@ -137,7 +137,7 @@ do
       refuse(object, 'NOTKEYED', object.id)
     elseif not p[1] and is_kept then
       -- The parent was deleted, and may be created again: its leases live on, and no new ones begin.
-      object.permits = 0
+      object.permits, object.is_orphan = 0, true
       return
     elseif p[3] and not p[1] then
       return -- the parent is being restored

@@ -194,11 +194,18 @@ local function look(object)
   end
 end
 
--- Returns until when a key is in use if no call comes: the end of its last lease, of a wait, or of its pause.
+-- Returns until when a key is in use if no call comes: the end of its last lease, of a wait, or of its pause. The
+-- second result is until when Redis must keep the key.
 local function used_until(object)
   local last = object.count ~= 0 and call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES')[2]
-  return math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted,
-    object.own_pause and object.own_pause.ends or 0)
+  local busy_until = math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted)
+  local ends = math.max(busy_until, object.own_pause and object.own_pause.ends or 0)
+  if ends == math.huge and object.is_orphan then
+    -- A pause without an end would keep the key of a deleted object for ever. The key only has to last until a
+    -- successor calls `key_lists.keep_paused`.
+    return ends, math.max(busy_until, NOW + MEMORY_TTL)
+  end
+  return ends, ends
 end
 
 -- Lets the parts of a key end by themselves when it is unused, but not before `ends`. They are kept longer than that by
@@ -216,16 +223,17 @@ end
 -- Ends a call of a key: renews its TTLs where needed, and counts its holders and waiters. A pause counts as one.
 local function keep(object)
   local holders = in_use(object) - object.extra
-  local ttl, ends = object.keyttl, used_until(object)
+  local ends, needed_until = used_until(object)
+  local ttl = object.keyttl
   local margin = ttl / 4
-  local is_kept = object.kept >= math.max(NOW + ttl, ends) and object.kept <= NOW + ttl + margin
+  local is_kept = object.kept >= math.max(NOW + ttl, needed_until) and object.kept <= NOW + ttl + margin
   if not is_kept or object.has_new_parts or object.waiters > 0 or (object.span or 0) > object.ttl then
-    renew_ttls(object, ends, margin)
+    renew_ttls(object, needed_until, margin)
   elseif holders == 1 then
     call('PEXPIREAT', object.leases, text(object.kept)) -- this may be the first lease since a while
   end
   local count = holders + object.waiters + (object.own_pause and 1 or 0)
-    + (object.kept == math.huge and WEIGHT_OF_ENDLESS or 0)
+    + (ends == math.huge and WEIGHT_OF_ENDLESS or 0)
   key_lists.note_use(object, count, not object.done and ends)
 end
 
@@ -327,8 +335,11 @@ local read_hash = plain.reader{
 --   used           True if the call may create the key and keeps it alive. False if the call only acts on an existing
 --                  key. Nil if the call only mentions the key, or the object is no key. `keys.follow` sets it, and
 --                  `key_lists.want` and permit_heartbeat make it true.
+--   is_orphan      A flag: the parent's custom resource was deleted, and a successor may still take over the key's
+--                  leases and its pause. `keys.follow` sets it.
 --   kept           The moment at which Redis forgets the key, or 0. `open` reads it, and `renew_ttls` moves it.
 --                  `keys.follow` and `lifecycle.begin_epoch` set 0, so that the parent lists the key again.
+--                  `key_lists.keep_paused` stores math.huge.
 --   wanted         The moment until which a request for several objects needs the key, or 0. `open` reads it, and
 --                  lib/key_lists changes it.
 --   resumes        The moment until which the key grants nothing, because Redis has lost leases. `keys.follow` sets it.

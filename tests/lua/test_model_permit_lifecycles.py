@@ -1,4 +1,4 @@
-"""Keys, windows, weights, slots and early waiters meet resets, deletions, replacements and restores, in random order.
+"""Keys, windows, weights, slots, pauses and early waiters meet resets, deletions, replacements and restores at random.
 
 After each call:
 - a request is granted at most once, and the counts equal the leases;
@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from konductor_core import InvalidInput
+from konductor_core import InvalidInput, NotFound
 from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.models import SemaphoreSpec
 from konductor_core.storage.reply_codes import Code
@@ -161,6 +161,21 @@ class Run(Lifecycles):
         self.waiting.remove(parked)
         self.clients[own.request] = client = Client(Request(self.bench, own), parked.owner)
         self.waiting.append(client)
+
+    def pauses(self):
+        held = [ref for client in self.working for ref in client.tokens]
+        ref = self.random.choice([self.draw_target(), *held])
+        self.tell("pause", ref, duration := self.random.choice(["15s", None, None]))
+        with suppress(NotFound, InvalidInput):
+            self.handle(ref).pause(duration)
+
+    def resumes(self):
+        self.resume(self.draw_target())
+
+    def resume(self, ref):
+        self.tell("resume", ref)
+        with suppress(NotFound):
+            self.handle(ref).resume()
 
     def deletes(self):
         """Holders often renew before the object returns."""
@@ -308,6 +323,7 @@ class Run(Lifecycles):
         self.bench.clock.advance(2 * TTL)
         for parent, definition in self.defined.items():
             refs = self.refs_of(parent)
+            self.resume(parent)
             for ref in refs[1:] if definition.spec.keyed else refs[:1]:
                 self.check_all_free(ref, definition.spec.permits)
         for parent in self.objects:
@@ -318,6 +334,7 @@ class Run(Lifecycles):
         for holder in self.leases(ref):  # without an expiry, and of a pod that has not started or was restored
             self.promises.pop((ref, holder), None)
             self.use(ref, "permit_release", f"end-{holder}", holder, "", "reclaimed", "")
+        self.resume(ref)
         self.tell("takes all of", ref)
         owner = Owner("", "", "")
         request = Request(self.bench, AcquireRequest((keys_of(ref),), (permits,), "last", owner, ttl_ms=TTL))
@@ -330,4 +347,4 @@ class Run(Lifecycles):
 def test_permits_stay_right_through_all_lifecycles(fake, seed):
     run = Run(fake, seed)
     steps = {run.comes: 10, run.tries: 2, run.renews: 4, run.leaves: 4, run.gives_up: 2, run.time_passes: 2}
-    run.play(steps, length=50)
+    run.play(steps | {run.pauses: 2, run.resumes: 1}, length=50)

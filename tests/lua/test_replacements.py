@@ -114,6 +114,41 @@ def test_a_successor_takes_over_the_lease_of_a_key_that_has_lost_its_end_meanwhi
     assert requests[-1].renew(token) == Code.RENEWED
 
 
+def use_paused_key_of_deleted_resource(bench, use):
+    semaphore = bench.semaphore(2, keyed=True, ttl="10m", key_ttl="10s", owner="cr/1")
+    key = bench.k.semaphore("x", key="acme")
+    lease = key.acquire(2, timeout=0)
+    key.pause()
+    semaphore.delete("cr/1")
+    {"renew": lease.renew, "release": lease.release, "acquire": bench.ask("b", name="x/acme").attempt}[use]()
+
+
+@pytest.mark.parametrize("use", ["renew", "release", "acquire"])
+def test_a_key_that_is_paused_without_an_end_expires_with_its_deleted_resource(bench, use):
+    use_paused_key_of_deleted_resource(bench, use)
+    assert lasting_keys(bench) == []
+
+
+@pytest.mark.parametrize("use", ["renew", "release", "acquire"])
+def test_a_successor_takes_over_the_pause_of_a_key_that_was_used_meanwhile(bench, use):
+    use_paused_key_of_deleted_resource(bench, use)
+    bench.clock.advance(55 * SECOND)
+    semaphore = bench.semaphore(2, keyed=True, owner="cr/2")
+    bench.clock.advance(86_400 * SECOND)
+    assert bench.client.zrange(bench.keys().meta + ":busy", 0, -1) == ["acme"]
+    assert not bench.ask("c", name="x/acme").attempt().granted
+    bench.k.semaphore("x", key="acme").resume()
+    assert bench.ask("c", 2, name="x/acme").attempt().granted
+    semaphore.delete("cr/2")
+    assert lasting_keys(bench) == []
+
+
+def test_a_successor_without_keys_keeps_no_paused_key(bench):
+    use_paused_key_of_deleted_resource(bench, "renew")
+    bench.semaphore(2, owner="cr/2").delete("cr/2")
+    assert lasting_keys(bench) == []
+
+
 def test_a_refused_call_frees_all_permits_of_the_leases_that_it_finds_expired(bench):
     bench.semaphore(3, owner="cr/1").acquire(3, ttl="10s", timeout=0)
     recreate(bench, permits=3)
