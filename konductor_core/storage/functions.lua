@@ -1,5 +1,5 @@
-#!lua name=konductor_1dd77bb39b
-local LIBRARY = 'konductor_1dd77bb39b'
+#!lua name=konductor_7338259c1e
+local LIBRARY = 'konductor_7338259c1e'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1909,9 +1909,6 @@ local function keep(object)
     + (ends == math.huge and WEIGHT_OF_ENDLESS or 0)
   key_lists.note_use(object, count, not object.done and ends)
 end
-local function has_parent(object)
-  return object.used ~= nil or call('HGET', object.parent, 'epoch')
-end
 local function expire_queue(object)
   for _, part in ipairs({object.queue, object.ageing, object.waiting}) do
     call('PEXPIRE', part, WAITER_TTL, 'NX')
@@ -1921,7 +1918,7 @@ local function conclude(object)
   if (object.limit or object.paused or object.pause or object.slots) and object.epoch then
     limits.save(object)
   end
-  if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
+  if object.parent and object.epoch and (object.changed or object.used) then
     keep(object)
   elseif object.waiters > 0 and object.changed and (object.parent or not object.epoch) then
     expire_queue(object)

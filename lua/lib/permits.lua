@@ -237,11 +237,6 @@ local function keep(object)
   key_lists.note_use(object, count, not object.done and ends)
 end
 
--- True if a key's object exists. A call that follows the key's object knows it.
-local function has_parent(object)
-  return object.used ~= nil or call('HGET', object.parent, 'epoch')
-end
-
 -- Lets the queue of a missing object, or of a key of one, expire. Redis removes a queue with its last waiter, so the
 -- queue loses its TTL when a waiter takes the place of the only other one.
 local function expire_queue(object)
@@ -256,7 +251,9 @@ local function conclude(object)
   if (object.limit or object.paused or object.pause or object.slots) and object.epoch then
     limits.save(object)
   end
-  if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
+  -- The parent may be missing. `keys.follow` leaves the key its epoch then only if the parent is being restored or may
+  -- get a successor, and in both cases the key's leases count.
+  if object.parent and object.epoch and (object.changed or object.used) then
     keep(object)
   elseif object.waiters > 0 and object.changed and (object.parent or not object.epoch) then
     expire_queue(object)

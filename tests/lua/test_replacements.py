@@ -2,7 +2,9 @@
 
 import pytest
 
+from konductor_core.controller.objects.restore import recover
 from konductor_core.errors import KeyNeeded
+from konductor_core.flows.maintenance.restore import restore
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
 from tests.lua.audit import keys_without_ttl
@@ -112,6 +114,34 @@ def test_a_successor_takes_over_the_lease_of_a_key_that_has_lost_its_end_meanwhi
     bench.clock.advance(300 * SECOND)
     assert not bench.ask("stranger", name="x/acme").attempt().granted
     assert requests[-1].renew(token) == Code.RENEWED
+
+
+def test_a_lease_that_is_bound_while_its_resource_is_deleted_outlasts_the_ttl_of_its_key(bench):
+    semaphore = bench.semaphore(1, keyed=True, ttl="10m", key_ttl="10s", owner="cr/1")
+    request = bench.pod("p", "job", "semaphore/x/acme")
+    request.attempt()
+    semaphore.delete("cr/1")
+    arguments = (request.spec.member, request.id, 30 * SECOND, "installation", "semaphore/x/acme")
+    assert bench.fcall("permit_bind", request.spec.key, "job", *arguments)[0] == Code.RENEWED
+    bench.semaphore(1, keyed=True, owner="cr/2")
+    bench.clock.advance(3_600 * SECOND)
+    assert not bench.ask("stranger", name="x/acme").attempt().granted
+
+
+def test_a_key_that_is_granted_before_its_parent_is_restored_is_listed_and_expires(bench):
+    semaphore, key = bench.semaphore(1, keyed=True, ttl="10m"), bench.k.semaphore("x", key="acme")
+    key.acquire(timeout=0).release()
+    status = semaphore.status()
+    state, _ = recover(key.status().to_dict(), status.spec)
+    bench.client.flushall()
+    bench.k.driver.run(restore(bench.keys("x/acme"), status.spec, {}, "cli", state, within=status.epoch))
+    other = bench.semaphore(1, name="y").acquire(timeout=0)
+    assert bench.ask("both", several={"y": 1, "x/acme": 1}).wait().code == Code.QUEUED
+    other.release()
+    meta = bench.keys().meta
+    assert bench.client.zrange(f"{meta}/acme:leases", 0, -1) == ["both"]
+    assert bench.client.zrange(f"{meta}:busy", 0, -1) == ["acme"]
+    assert bench.client.pttl(f"{meta}/acme:leases") > 0
 
 
 def use_paused_key_of_deleted_resource(bench, use):
