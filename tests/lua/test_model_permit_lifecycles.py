@@ -66,7 +66,7 @@ class Run(Lifecycles):
         }
 
     def note_reset(self, ref):
-        # "koncli's `reset` and `delete` take the lock from all holders immediately."
+        # The guarantees say "koncli's `reset` and `delete` take the lock from all holders immediately."
         self.forget_promises(ref)
 
     def note_deletion(self, ref):
@@ -75,7 +75,7 @@ class Run(Lifecycles):
             self.note_reset(ref)
             return
         self.deleted[ref] = definition.spec, self.bench.clock.now_ms() + RECREATION_LIMIT_MS
-        # "A lock with `ttl: 0` does not survive the recreation if the resource is keyed."
+        # The guarantees say "A lock with `ttl: 0` does not survive the recreation if the resource is keyed."
         for key in self.refs_of(ref)[1:]:
             for holder in self.client.zrangebyscore(f"{keys_of(key).meta}:leases", "+inf", "+inf"):
                 self.promises.pop((key, holder), None)
@@ -272,7 +272,7 @@ class Run(Lifecycles):
     def check_promises(self):
         now = self.bench.clock.now_ms()
         for ref, (_, recreation_limit) in self.deleted.items():
-            # "If you delete a lock's custom resource and recreate it within a minute, […] the holders keep the lock."
+            # The guarantee holds "if you delete a lock's custom resource and recreate it within a minute".
             if now >= recreation_limit:
                 self.forget_promises(ref)
         for (ref, holder), (token, end) in self.promises.items():
