@@ -178,9 +178,12 @@ class Run(Lifecycles):
             self.handle(ref).resume()
 
     def deletes(self):
-        """Holders often renew before the object returns."""
+        """Delete an object or a key. The holders of missing objects then renew, half of them without an end."""
         super().deletes()
-        self.renews()
+        for client in self.working:
+            for ref in client.tokens:
+                if parent_of(ref) not in self.defined:
+                    self.renew(client, ref, self.random.choice([-1, 0]))
 
     def give_up(self, client):
         self.tell("  gives up", client.request.id)
