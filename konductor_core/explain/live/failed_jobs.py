@@ -13,6 +13,7 @@ mutex's `onConflict` has skipped or cancelled it.
 from __future__ import annotations
 
 from collections import defaultdict
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.conditions.selections import is_of_run
@@ -174,10 +175,11 @@ class FailedJobs:
         """Return the Jobs of a selector that may explain a timeout: the one that was noted, and all failed ones."""
         # A deleted Job blocks no selector, so another Job may have done its work.
         names = {last_awaited} if not self.is_deleted(last_awaited) else set()
-        for name, failure in self.listed.items():
-            is_of_same_run = is_of_run(self._last_pod(name).origin.run, waiter.origin.run, is_selected=True)
-            if is_of_same_run and name != waiter.name and selects(selector, failure.labels):
-                names.add(name)
+        with suppress(ValueError):  # the selector is malformed: any pod may write an origin
+            for name, failure in self.listed.items():
+                is_of_same_run = is_of_run(self._last_pod(name).origin.run, waiter.origin.run, is_selected=True)
+                if is_of_same_run and name != waiter.name and selects(selector, failure.labels):
+                    names.add(name)
         return sorted(names)
 
     def awaited_latches(self, job: FailedJob) -> list[ObjectRef]:

@@ -228,3 +228,9 @@ def test_a_selected_job_that_fails_after_the_timeout_is_the_cause(run, labels, j
     failure = JobFailure("BackoffLimitExceeded", 1, labels={"a": labels})
     (text,) = texts(snapshot(EXTRACT._replace(run=run), timed_out("load", "job[a=b]", "slow"), extract=failure))
     assert f"job/{job} has failed" in text
+
+
+@pytest.mark.parametrize("target", ["job[a]", "job[a=b=c]", "job[" + "a" * 300])
+def test_a_malformed_selector_in_an_origin_selects_nothing(target):
+    (text,) = texts(snapshot(timed_out("load", target)._replace(run=""), extract=JobFailure("Any", 1)))
+    assert text.startswith("the last pod of job/load has failed in its wait")
