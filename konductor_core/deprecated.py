@@ -181,6 +181,7 @@ FORMER_NAMES: Final = {
     "daemon_set_state": "daemon_set_fact",
     "deployment_state": "deployment_fact",
     "endpoints_state": "endpoints_fact",
+    "failed_job": "last_pod",
     "job_state": "job_fact",
     "pod_state": "pod_fact",
     "read_namespace_snapshot": "read_scene",
