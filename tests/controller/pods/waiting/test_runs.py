@@ -88,7 +88,7 @@ async def test_a_keyed_gate_waits_for_the_barrier_of_the_same_run(any_server: Se
 
         async def says() -> bool:
             with suppress(NotFound):  # until the controller has made the key
-                return (await monday.status()).reason == "barrier/b/monday: does not exist"
+                return (await monday.status()).reason == "barrier/b/monday: nothing has used this key yet"
             return False
 
         await eventually(says, "monday's gate waits for monday's barrier")
