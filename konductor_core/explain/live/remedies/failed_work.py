@@ -102,12 +102,13 @@ def of_failed_work(graph: WaitGraph, work: FailedWork | FailedJob) -> Iterator[R
 
 def _of_failed_job(graph: WaitGraph, job: FailedJob) -> Iterator[Remedy]:
     """Yield the steps for a Job that no object reports."""
-    has_run_program = not job.expired_waits or job.origin.has_crashed  # else it has no log, and nothing to correct
     if graph.failed_jobs.is_deleted(job.name):
         cron_job = graph.failed_jobs.cron_job_of(job.name)
         repeat = f"repeat it with koncli rerun cronjob/{cron_job} --scheduled TIME"
-        yield Remedy(f"{job.ref.id} is deleted: {repeat if cron_job else 'apply its manifest again'}")
+        risk = _AFTER_LATER_SUCCESS if graph.failed_jobs.is_past(job) else ""
+        yield Remedy(f"{job.ref.id} is deleted: {repeat if cron_job else 'apply its manifest again'}", risk=risk)
         return
+    has_run_program = not job.expired_waits or job.origin.has_crashed  # else it has no log, and nothing to correct
     if has_run_program:
         yield logs_of_job(graph, job.ref, f"see why {job.ref.id} has failed")
     if not job.has_retries_left:

@@ -234,3 +234,12 @@ def test_a_selected_job_that_fails_after_the_timeout_is_the_cause(run, labels, j
 def test_a_malformed_selector_in_an_origin_selects_nothing(target):
     (text,) = texts(snapshot(timed_out("load", target)._replace(run=""), extract=JobFailure("Any", 1)))
     assert text.startswith("the last pod of job/load has failed in its wait")
+
+
+@pytest.mark.parametrize("has_later_success", [False, True])
+def test_the_repeat_of_a_deleted_night_says_that_it_may_overwrite_a_later_one(has_later_success):
+    night = EXTRACT._replace(name="extract-29971863", gone_ms=NOW), timed_out("load", "job/extract-29971863")
+    later = [Origin("Job", "extract-29973303", created_ms=3, result=Result("succeeded"))] * has_later_success
+    (remedy,) = explain(replace(snapshot(*night, *later), job_outcomes={"load": "Failed"}), "job/load").remedies
+    assert "koncli rerun cronjob/extract --scheduled" in remedy.text
+    assert ("may overwrite" in remedy.risk) == has_later_success
