@@ -288,8 +288,15 @@ class GuestAccessManager:
     async def _guests_with_leases(self, host: str, among: frozenset[str]) -> frozenset[str]:
         """Return those of the guests `among` that hold a lease in a host.
 
-        After a loss of data, return all of them until the host is restored: their leases may yet come back.
+        After a loss of data, return all of them until a whole search has followed the host's restore: their leases may
+        yet come back.
         """
+        # The namespace's marker in Redis is missing from a loss of data until the restore. Look before the search: a
+        # restore that ends during it sets the marker, although the search has missed the restored leases.
+        was_complete = await self._store.run(namespace_markers.is_marked(host))
+        if not was_complete:
+            return among
+
         namespace_by_pod_uid = {
             pod.uid: pod_ref.namespace for pod_ref, pod in self._cache.pods.items.items() if pod_ref.namespace in among
         }
@@ -298,9 +305,12 @@ class GuestAccessManager:
             if isinstance(status, PermitStatus) and status.holders_total:
                 holding |= {use.namespace for use in status.namespaces if use.in_use}
                 holding |= {lease.namespace or namespace_by_pod_uid.get(lease.uid, "") for lease in status.holders}
-        # The namespace's marker in Redis is missing from a loss of data until the restore.
-        has_its_data = await self._store.run(namespace_markers.is_marked(host))
-        return among & holding if has_its_data else among
+
+        # Redis may have lost its data during the search. If the restore has already set the marker again, the loss
+        # still shows: the list of invited guests, which this check began by writing, is not restored.
+        is_complete = await self._store.run(namespace_markers.is_marked(host))
+        has_kept_its_data = is_complete and await self._store.run(guests.is_shared(host))
+        return among & holding if has_kept_its_data else among
 
     async def _statuses(self, host: str) -> AsyncIterator[Status]:
         """Yield the state in Redis of each object of a namespace. Of a keyed object, yield each copy in use."""

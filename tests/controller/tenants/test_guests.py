@@ -7,6 +7,8 @@ from konductor_core import Konductor, NotShared, WouldBlock
 from konductor_core.controller.datastore.redis_users import RedisUserManager
 from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.datastore.usage import UsageReader
+from konductor_core.controller.objects.restore import NamespaceRestorer
+from konductor_core.controller.tenants.guests import GuestAccessManager
 from konductor_core.flows.maintenance import guests
 from konductor_core.storage import acl
 from konductor_core.storage.keys import ObjectKeys
@@ -14,7 +16,7 @@ from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import NAMESPACES, SECRETS
 from tests.controller.emulation.sharing import guest, share, until_shown, warehouse
-from tests.controller.stage import Stage, eventually
+from tests.controller.stage import Stage, eventually, wipe
 from tests.controller.tenants.namespaces import NAME, connected, guarded, label, secret
 from tests.support.tiers import SERVERS
 
@@ -151,6 +153,48 @@ async def test_holders_without_an_invitation_outlast_the_controller_and_the_data
                 assert k.semaphore("s").renew("@etl/p").holder == "@etl/p"
             await pods.delete(stage, "p")
             await eventually(lambda: not reaches(url), "the access has ended with the pod")
+
+
+@pytest.mark.parametrize("loss", ["before the search", "during the search"])
+async def test_a_restore_that_overtakes_the_search_for_leases_ends_no_access(guarded, monkeypatch, loss):
+    async def search_then_restore(manager, host):
+        is_first = not searches
+        searches.append(host)
+        if is_first and loss == "during the search":
+            wipe(guarded)
+        async for status in search(manager, host):
+            yield status
+        await restore(controller.restore, host)
+
+    async def restore_after_a_check(restorer, namespace):
+        await eventually(lambda: checks, "the guests were checked")
+        await restore(restorer, namespace)
+
+    async def count_check(manager):
+        is_settled = await check(manager)
+        checks.append(len(searches))
+        return is_settled
+
+    search, check, restore = GuestAccessManager._statuses, GuestAccessManager._check, NamespaceRestorer.restore
+    searches, checks = [], []
+    async with Stage(guarded.url) as stage:
+        async with stage.controller():
+            await warehouse(stage)
+            url, _ = await invited(stage)
+            await guest(stage, "etl")
+            await until_shown(stage, "@etl/p")
+            await share(stage, None)
+            await eventually(lambda: listed(stage) == "etl", "only the holder is left")
+        if loss == "before the search":
+            wipe(guarded)
+        monkeypatch.setattr(GuestAccessManager, "_statuses", search_then_restore)
+        monkeypatch.setattr(GuestAccessManager, "_check", count_check)
+        monkeypatch.setattr(NamespaceRestorer, "restore", restore_after_a_check)
+        async with stage.controller() as controller:
+            await eventually(lambda: any(checks), "a check with a search has ended")
+            assert listed(stage) == "etl"
+            with Konductor(url, namespace="warehouse") as k:
+                assert k.semaphore("s").renew("@etl/p").holder == "@etl/p"
 
 
 async def test_an_invitation_that_is_withdrawn_while_no_controller_runs_ends(guarded):
