@@ -191,9 +191,13 @@ class HoldManager:
         # A barrier ends the hold. While Redis is being restored, a missing barrier is not a deleted one.
         is_ended_by_barrier = not end.uid  # only a Job is named with its UID
         if is_ended_by_barrier:
-            has_data = await self._store.run(namespace_markers.is_marked(end.ref.namespace))
-            is_restoring = not has_data and self._cache.is_in_use(end.ref.namespace, ENABLED_LABEL)
-            return "keep" if is_restoring else await self._store.run(judge_hold(hold, end.ref))
+            if await self._awaits_restore(end.ref.namespace):
+                return "keep"
+            verdict = await self._store.run(judge_hold(hold, end.ref))
+            # Redis may have lost the barrier just after the first look at the marker.
+            if verdict == "Deleted" and await self._awaits_restore(end.ref.namespace):
+                return "keep"
+            return verdict
 
         # A Job ends the hold. The watch may be behind, so the API must confirm that the Job is over.
         self._attempt_cache.watch(end.ref.namespace)
@@ -205,6 +209,11 @@ class HoldManager:
             body = await self._api.get(end.ref)
         job = None if body is None else Job.of(body)
         return "keep" if keeps_hold(job, end) else "JobEnded"
+
+    async def _awaits_restore(self, namespace: str) -> bool:
+        """Return whether Redis has lost the data of a namespace, and the controller is going to restore it."""
+        has_data = await self._store.run(namespace_markers.is_marked(namespace))
+        return not has_data and self._cache.is_in_use(namespace, ENABLED_LABEL)
 
     def _forget(self, hold: TendedHold) -> None:
         del self._holds[hold.namespace][hold.holder]

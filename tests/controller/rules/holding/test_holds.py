@@ -247,6 +247,19 @@ async def test_a_barrier_that_is_about_to_be_restored_ends_no_hold(world, attemp
     assert state(world, "@etl/barrier/b", SHARED) == verdict
 
 
+async def test_a_barrier_that_redis_loses_after_the_look_at_its_marker_ends_no_hold(world, attempt_cache):
+    def lose_the_barrier(flow):
+        if "judge" in getattr(flow, "__name__", ""):
+            world.redis.delete(*world.redis.keys("konductor:{etl}:*"))
+
+    world.handle("barrier/b").define(2, timeout="1h")
+    pod_runs(world, "@etl/barrier/b", SHARED)
+    world.store.before_flow = lose_the_barrier
+    await started(world, attempt_cache)
+    assert not world.redis.keys("konductor:{etl}:*")
+    assert state(world, "@etl/barrier/b", SHARED) == "held"
+
+
 async def test_nothing_is_judged_in_a_namespace_until_it_is_restored(world, attempt_cache):
     world.k.driver.run(namespace_markers.unmark(world.store.system, "etl"))
     pod_runs(world, OF_JOB)
