@@ -32,6 +32,7 @@ from konductor_core.controller.leader import Leader
 from konductor_core.controller.objects.gates import GateController
 from konductor_core.controller.objects.limits import ObjectLimit
 from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
+from konductor_core.controller.objects.obsolete_mirrors import ObsoleteMirrors
 from konductor_core.controller.objects.projection import EVICTS
 from konductor_core.controller.objects.reconcile import Reconciler
 from konductor_core.controller.objects.restore import NamespaceRestorer
@@ -156,6 +157,7 @@ class Controller:
         self.error_reporter = ErrorReporter(recorder, self.metrics)
         self.lost_leases = LostLeaseHandler(cache, api, recorder, self._nodes)
         self.bound_leases = BoundLeaseRestorer(cache, self.lost_leases.has_lost)
+        obsolete_mirrors = ObsoleteMirrors()
         self.restore = NamespaceRestorer(
             cache,
             store,
@@ -164,6 +166,7 @@ class Controller:
             add=add,
             restored=self._namespace_restored,
             bound=self.bound_leases.records,
+            obsolete_mirrors=obsolete_mirrors,
         )
         self.history = HistoryReader(store)
         self.events = EventWriter(api, store, settings.instance)
@@ -189,6 +192,7 @@ class Controller:
             limit=self.object_limit,
             watched=lambda kind: kind in self.watch.heard,
             bound=self.bound_leases.records,
+            obsolete_mirrors=obsolete_mirrors,
         )
         self._create_pod_parts()
         self.redis_tls = RedisTls(cache, api, store, self.redis_users.redis_servers, settings)

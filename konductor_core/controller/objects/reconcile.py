@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.datastore.history import HistoryReader
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.objects.limits import ObjectLimit
+    from konductor_core.controller.objects.obsolete_mirrors import ObsoleteMirrors
     from konductor_core.controller.observability.events import EventRecorder, EventWriter
     from konductor_core.controller.observability.hold_times import HoldTimeRecorder
     from konductor_core.controller.watches.cluster_cache import ClusterCache
@@ -82,6 +83,7 @@ class Reconciler:
         limit: ObjectLimit,
         watched: Callable[[str], bool],
         bound: Callable[[ObjectRef], list[Record]],
+        obsolete_mirrors: ObsoleteMirrors,
     ) -> None:
         self._cache = cache
         self._api = api
@@ -105,6 +107,7 @@ class Reconciler:
         """Returns whether the watch of a kind is running."""
         self._bound_leases = bound
         """Returns an object's *bound* leases: those of running pods without a sidecar."""
+        self._obsolete_mirrors = obsolete_mirrors
         self._unwatched: set[ObjectRef] = set()
         """The resources that were in the cache before their kind was watched."""
         self._sizes = StatusSizes()
@@ -341,14 +344,35 @@ class Reconciler:
             return None
         if status.owner != CLI:  # the object belongs to a resource that the cache does not have
             return await self._remove_orphan(key, status.owner)
-        recorded_uid = await self._store.run(object_metadata.mirror_of(keys_of(key)))
-        if mirror is None:
-            mirror = await self._handle_missing_mirror(key, status, recorded_uid)
-        elif recorded_uid != mirror.uid:
-            await self._record_mirror(key, mirror.uid)
+        mirror = await self._ensure_mirror(key, status, mirror)
         if mirror is not None and not _mirror_matches(mirror, status):
             mirror = await self._update_mirror(mirror, status)
         return None if mirror is None else await self._update_status(mirror, status)
+
+    async def _ensure_mirror(self, key: ObjectRef, status: Status, cached: Resource | None) -> Resource | None:
+        """Return the mirror of an object, after creating it or recording its UID if need be. None if there is none."""
+        recorded_uid = await self._recorded_mirror(key)
+        if cached is None:
+            return await self._handle_missing_mirror(key, status, recorded_uid)
+        if recorded_uid != cached.uid:
+            # The cache may still have the deleted mirror of an earlier object of this name. If that were recorded, its
+            # deletion would count as a user's, and end the new object.
+            current = await self._fetch(key)
+            if current is None or current.uid != cached.uid:
+                return None  # the cache has changed, so the key is due again
+            await self._record_mirror(key, cached.uid)
+        self._obsolete_mirrors.discard(cached)
+        return cached
+
+    async def _recorded_mirror(self, key: ObjectRef) -> str:
+        """Return the UID that Redis has recorded for an object's mirror, or empty text."""
+        recorded_uid = await self._store.run(object_metadata.mirror_of(keys_of(key)))
+        if recorded_uid or self._cache.is_terminating(key.namespace):
+            return recorded_uid
+        # A restore records the UID just after it has brought the object back, so wait for its end. In a new namespace,
+        # this sets the marker by which a loss of data is noticed, before there is a mirror to restore from.
+        await self._restore(key.namespace)
+        return await self._store.run(object_metadata.mirror_of(keys_of(key)))
 
     async def _define_restored(self, mirror: Resource) -> Status | None:
         """Create the object of a mirror that comes from a backup, and return its state."""
@@ -363,9 +387,13 @@ class Reconciler:
 
     async def _remove_mirror(self, key: ObjectRef, mirror: Resource | None) -> None:
         """Delete the mirror of an object that was deleted."""
+        if mirror is not None:
+            self._obsolete_mirrors.add(mirror)
+        # Clear the record first. If the API's reply were lost, the recorded mirror would count as deleted by a user,
+        # and a new object of this name would be deleted.
+        await self._record_mirror(key, "")
         if mirror is not None and await self._api.delete(key, mirror.uid):
             log.info("%s: the object was deleted, and now its mirror too", key)
-        await self._record_mirror(key, "")
 
     async def _remove_orphan(self, key: ObjectRef, owner: str) -> float | None:
         """Delete the object of a deleted resource, unless the API still has that resource."""

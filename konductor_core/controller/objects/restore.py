@@ -24,7 +24,7 @@ from konductor_core.controller.objects.gate_verdicts import restorable_status
 from konductor_core.controller.watches.cluster_cache import moment_ms
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.flows.acquisition.conflicts import Newest
-from konductor_core.flows.maintenance import namespace_markers, pod_arrivals
+from konductor_core.flows.maintenance import namespace_markers, object_metadata, pod_arrivals
 from konductor_core.flows.maintenance import restore as recovery
 from konductor_core.flows.maintenance.restore import RecoveredState
 from konductor_core.models import STATUSES, BarrierSpec, Failure, GateSpec, Hold, LockSpec, Pause, SemaphoreSpec, Status
@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.objects.obsolete_mirrors import ObsoleteMirrors
     from konductor_core.controller.observability.faults import ErrorReporter
     from konductor_core.controller.watches.cluster_cache import ClusterCache, Resource
     from konductor_core.models import Spec
@@ -72,6 +73,7 @@ class NamespaceRestorer:
         add: Callable[[ObjectRef], None],
         restored: Callable[[str], None],
         bound: Callable[[ObjectRef], list[Record]],
+        obsolete_mirrors: ObsoleteMirrors,
     ) -> None:
         self._cache = cache
         self._store = store
@@ -84,6 +86,8 @@ class NamespaceRestorer:
         """Called with a namespace after its objects are back."""
         self._bound_leases = bound
         """Returns an object's *bound* leases: those of running pods without a sidecar."""
+        self._obsolete_mirrors = obsolete_mirrors
+        """The resources that the cache may still have, although their objects were deleted with koncli or Python."""
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._restored: defaultdict[str, set[ObjectRef]] = defaultdict(set)
         """By namespace, the objects that an unfinished restore has written, or may have. Its next attempt finds them in
@@ -126,7 +130,9 @@ class NamespaceRestorer:
                 resource for ref, resource in self._cache.resources.items.items() if ref.namespace == namespace
             ]
             for resource in resources:
-                await self._restore_object(resource)
+                was_deleted = resource in self._obsolete_mirrors
+                if not was_deleted:
+                    await self._restore_object(resource)
             if restored := self._restored.pop(namespace, None):
                 log.warning("%s: Redis had lost this namespace; restored %d of its objects", namespace, len(restored))
                 self._on_restored(namespace)
@@ -165,6 +171,10 @@ class NamespaceRestorer:
         if not was_missing and not was_attempted:
             restored.discard(resource.key)
             return
+        if resource.is_mirror:
+            # A user may have deleted the mirror, and the watch not have reported that yet. Only with this record is the
+            # object then deleted too, instead of getting a new mirror.
+            await self._store.run(object_metadata.note_mirror(keys_of(resource.key), resource.uid))
         await self._restore_superseded(resource, spec)
         if losses:
             log.warning("%s: restored, but %s", resource.key, losses)
