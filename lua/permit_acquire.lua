@@ -7,18 +7,18 @@
 -- REPLY: only a grant has tokens; expires_in_ms is -1 without an end, and -2 for a start, which ends by itself
 -- GUARANTEE: never more than `permits` live; never ahead of a waiter whose turn it is; once per request id.
 --
--- A *lease* is the permits that one holder has of one object.
--- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
--- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
--- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
--- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
--- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
--- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
--- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
--- A *guest* is a namespace that uses the objects of another one, or a holder from such a namespace.
--- A *slot* is a permit with a name, such as that of a test database.
--- A lease is *overdue* once it has lasted longer than the object's `maxHold`.
--- With MAKES, naming a missing key creates it.
+-- A *lease* is the permits that one holder has of one object. Its *members* are the pods, or the acquires of clients,
+-- that share it under one holder name. A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier
+-- has opened. A *parked* request is one that the controller makes for a pod that is not scheduled yet.
+--
+-- An object exists while it has an `epoch`. One with a `window` is a rate limit: each grant is a *start*, which counts
+-- until it has left the window. Its `cap` is `maxPerNamespace`, and its `slots` are permits with names. A *key* is one
+-- independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
+--
+-- Three imported functions are used throughout:
+-- - `entry_of(object, request)` returns the name under which the object lists the request, which is usually its holder.
+-- - `first_item(request, test)` returns the object of the first item that passes the test, or nil.
+-- - `serve()` grants to the waiters whose turn it is, and sets CALLER_TOKENS if the caller's request is among them.
 
 --@import ages: ages
 --@import claims: stand_guard
@@ -48,32 +48,51 @@
 --@import slot_pauses: slot_pauses
 --@import turns: serve
 
-local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
-local HOLDERS_NAMED = 3
+local AT_ONCE_FEATURES = {cap = true, keyttl = true, window = true} -- the special fields that `grant_at_once` handles
+local FIRST_PAIR = 10 -- the position in ARGV of the first further object or option
+local HOLDERS_NAMED = 3 -- a reply names the holders of an object that has at most so many
+local NO_NEXT_CHANGE = -1
+local NO_TOKENS = {}
 local NUMBER_OPTIONS = {final = true, parallelism = true, time = true}
 local TEXT_OPTIONS = {
   block = true, client = true, ended = true, index = true, installation = true, job = true, run = true, step = true,
   work = true,
 }
 
--- Opens the objects of a request, and creates the keys among them.
+-- Opens the objects of a request. With MAKES, a key that does not exist yet is created.
 local function open_items(request)
   for _, item in ipairs(request.items) do
     item.object = object_named(item.id, MAKES)
   end
 end
 
--- Adds the further objects and the options in the arguments to a request.
+-- Opens the objects of a request for several. If one of them refuses the call, this saves those that have changed
+-- before it fails, so that a key which was just created gets its TTL.
+local function open_several_items(request)
+  local is_open, refusal = pcall(open_items, request)
+  if is_open then
+    return
+  end
+  for _, object in ipairs(OBJECTS) do
+    if object.changed then
+      conclude(object)
+    end
+  end
+  error(refusal, 0)
+end
+
+-- Adds the further objects and the options in the arguments to a request. Fails for too many or repeated objects.
 local function read_pairs(request)
-  for i = 11, #ARGV, 2 do
-    local name = ARGV[i - 1]
+  for i = FIRST_PAIR + 1, #ARGV, 2 do
+    local name, value = ARGV[i - 1], ARGV[i]
     request.is_plain = request.is_plain and plain.OPTIONS[name]
     if NUMBER_OPTIONS[name] then
-      request[name] = whole(i, name, 0)
+      request[name] = whole(i, name, 0) -- the value as a whole number from 0 on
     elseif TEXT_OPTIONS[name] then
-      request[name] = ARGV[i]
+      request[name] = value
     elseif name == 'hold' then
-      request.is_hold, request.rerun_at = true, whole(i, name, 0)
+      request.is_hold = true
+      request.rerun_at = whole(i, name, 0)
     else
       request.items[#request.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
     end
@@ -169,41 +188,34 @@ end
 --   id             The id of the object, as in 'semaphore/x'.
 --   permits        The number of permits that the request asks of the object.
 --   object         The opened object. `open_items` sets it.
---   lease          The holder's live lease as `membership.read` returns it, or nil. `continue` sets it.
---   is_overdue     A flag: the holder's lease has exceeded `maxHold`. `continue` sets it.
+--   lease          The holder's live lease as `membership.read` returns it, or nil. `read_leases` sets it.
+--   is_overdue     A flag: the holder's lease has exceeded `maxHold`. `read_leases` sets it.
 --   hold_record    The table that `hold_records.load` returns. `holds.objection` sets it. Nil without `is_hold`, and
 --                  for an object with a window.
---   is_new         A flag: the holder had no request waiting at the object. `wait_in_line` sets it.
+--   is_new         A flag: the holder had no request waiting at the object. `displace_rivals` sets it.
 --   token          The token of the lease, as text. Nil until `grant_now` or `keep_all` sets it. A grant from the queue
 --                  has its tokens in CALLER_TOKENS instead.
 
 -- Returns the request as its arguments describe it, with the objects opened.
 local function read_arguments()
+  local id, holder, mode, _, _, pod, uid, node = unpack(ARGV, 1, 8)
   local request = {
-    id = ARGV[1], holder = ARGV[2], mode = ARGV[3],
-    priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
-    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], client = '', work = '', is_plain = true,
+    id = id, holder = holder, mode = mode, priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
+    pod = pod, uid = uid, node = node, client = '', work = '', is_plain = true,
     items = {{id = id_of(KEY), permits = whole(9, 'permits', 1)}},
   }
   read_pairs(request)
-  request.member = member_name(request.pod, request.uid, request.node, request.client)
+  request.member = member_name(pod, uid, node, request.client)
   -- A request that was cancelled must not be granted by an acquire that arrives late.
-  local stored = call('HMGET', request_key(request.id), 'cancelled', 'holder')
-  request.is_cancelled, request.is_known = stored[1] and true, stored[2] and true
+  local cancel_reason, stored_holder = unpack(call('HMGET', request_key(id), 'cancelled', 'holder'))
+  request.is_cancelled = cancel_reason and true
+  request.is_known = stored_holder and true
   if #request.items == 1 then
     open_items(request)
   else
-    local is_open, refusal = pcall(open_items, request)
-    if not is_open then
-      for i = 1, #OBJECTS do
-        if OBJECTS[i].changed then
-          conclude(OBJECTS[i]) -- a key that was created before the refusal gets its TTL
-        end
-      end
-      error(refusal, 0)
-    end
+    open_several_items(request)
   end
-  use_reservation(request)
+  use_reservation(request) -- at a rate limit, a pod takes over what its parked request has got
   return request
 end
 
@@ -213,35 +225,45 @@ local function would_never_end(request, object)
   return request.ttl == -1 and object.ttl == 0 and object.epoch and not object.window
 end
 
--- The common case: one object, no waiters, it fits, the holder is new. Returns the reply, or nil.
+-- Grants in the common case: one object, no waiters, it fits, and the holder is new. Returns the reply, or nil.
 local function grant_at_once(request)
-  local permits, object = request.items[1].permits, request.items[1].object
-  if object.waiters > 0 or not plain.is_plain(object.features, AT_ONCE_HANDLES)
-    or not fits(object, request.holder, permits) or would_never_end(request, object)
-    or is_parked(request.id) or request.is_cancelled or request.is_known or is_uninvited(request.holder) then
+  local item = request.items[1]
+  local object, permits = item.object, item.permits
+  if object.waiters > 0 or not plain.is_plain(object.features, AT_ONCE_FEATURES) then
     return nil
   end
-  local moment = moment_for(request, object)
-  if not add_lease(object, entry_of(object, request), moment) then
+  if not fits(object, request.holder, permits) or would_never_end(request, object) then
     return nil
   end
-  local token = describe_lease(object, request, permits, moment, false)
-  conclude(object)
+  if is_parked(request.id) or request.is_cancelled or request.is_known or is_uninvited(request.holder) then
+    return nil
+  end
+  local ends = moment_for(request, object)
+  if not add_lease(object, entry_of(object, request), ends) then
+    return nil -- the holder has a lease already
+  end
+  local token = describe_lease(object, request, permits, ends, false) -- false: no confirmation is needed
+  conclude(object) -- saves it
   announce(object)
-  return {GRANTED, -1, token, object.window and STARTED or until_moment(moment)}
+  return {GRANTED, NO_NEXT_CHANGE, token, object.window and STARTED or until_moment(ends)}
 end
 
 -- Grants all items without queueing. The caller has checked that they fit, and that no waiter goes first.
 local function grant_now(request)
   for _, item in ipairs(request.items) do
-    key_lists.unwant(item.object, request.id)
+    key_lists.unwant(item.object, request.id) -- a key need no longer be kept for this request
     item.token = grant(item.object, request, item.permits, moment_for(request, item.object), false)
     conflicts.note_grant(item.object, request)
   end
   return GRANTED
 end
 
--- Returns the object that a queued request for several waits for. At others it may only keep its turn.
+local function is_missing(item)
+  return not item.object.epoch
+end
+
+-- Returns the object that a queued request for several waits for: the first in whose queue it stands, and at which it
+-- lacks room or is not the head. Otherwise the last in whose queue it stands. At the others it only keeps its turn.
 local function awaited_by(request)
   local last_place
   for _, item in ipairs(request.items) do
@@ -256,39 +278,56 @@ local function awaited_by(request)
   return last_place
 end
 
--- Queues a request, or lets it follow or probe another request of its holder. Returns what `decide` does.
-local function wait_in_line(request)
-  local leader, at = leader_of(request)
-  local following = leader and follow(request, leader, at)
-  if following then
-    return following, at, following == PROBING and PROBE_WINDOW or nil
-  end
+-- Makes way for a request in the queues, where a holder has only one place. A *rival* is another request of the holder
+-- that has that place, and is replaced if it is dead. Returns what `decide` does if a rival stays, or else nil.
+local function displace_rivals(request)
   for _, item in ipairs(request.missing or request.items) do
-    local holder = entry_of(item.object, request)
-    local rival = call('HGET', item.object.waiting, holder)
-    item.is_new = not rival
-    if rival and not read_request(rival) then
-      leave_queue(item.object, holder) -- forgotten: even this request does not get its old place back
-    elseif rival and rival ~= request.id then
-      local code, next_change = challenge(request, item.object, rival)
+    local object = item.object
+    local holder = entry_of(object, request)
+    local waiting_id = call('HGET', object.waiting, holder)
+    item.is_new = not waiting_id
+    if waiting_id and not read_request(waiting_id) then
+      leave_queue(object, holder) -- its hash has expired: even this request does not get its old place back
+    elseif waiting_id and waiting_id ~= request.id then
+      local code, next_change = challenge(request, object, waiting_id) -- nil once the rival is replaced
       if code == DUPLICATE and request.is_hold then
-        return PROBING, item.object, PROBE_WINDOW -- until the hold has what the other pod asks for
+        return PROBING, object, PROBE_WINDOW -- ask again until the hold has what the other pod asks for
       elseif code then
-        return code, item.object, next_change
+        return code, object, next_change
       end
     end
   end
-  -- `serve` then grants to the waiters whose turn it is, and sets CALLER_TOKENS if this request is among them.
+  return nil
+end
+
+-- Queues a request, unless another request of its holder is queued. Returns what `decide` does.
+local function wait_in_line(request)
+  -- If a request of the holder waits for the same permits, this one waits behind that *leader*.
+  local leader, leaders_object = leader_of(request)
+  local follower_code = leader and follow(request, leader, leaders_object)
+  if follower_code == PROBING then
+    return PROBING, leaders_object, PROBE_WINDOW
+  elseif follower_code then
+    return follower_code, leaders_object
+  end
+
+  local code, object, next_change = displace_rivals(request)
+  if code then
+    return code, object, next_change
+  end
   join_queues(request, keep_request(request))
   serve()
   if CALLER_TOKENS then
     return GRANTED
   end
-  return QUEUED, first_item(request, function(item) return not item.object.epoch end)
-    or #request.items > 1 and awaited_by(request) or nil
+  local awaited = first_item(request, is_missing)
+  if not awaited and #request.items > 1 then
+    awaited = awaited_by(request)
+  end
+  return QUEUED, awaited
 end
 
--- Returns the rest of a grant of which a part has ended, by a reset, a deletion or a shorter ttl.
+-- Releases the rest of a grant of which a part has ended, by a reset, a deletion or a shorter ttl.
 local function give_back_rest(request)
   for _, item in ipairs(request.items) do
     if item.lease then
@@ -306,7 +345,7 @@ local function step_aside(request)
   request.missing = {}
   for _, item in ipairs(request.items) do
     local holder = entry_of(item.object, request)
-    if not item.object.epoch and request.mode == 'wait' then
+    if is_missing(item) and request.mode == 'wait' then
       request.missing[#request.missing + 1] = item
     elseif call('HGET', item.object.waiting, holder) == request.id then
       leave_queue(item.object, holder)
@@ -314,7 +353,7 @@ local function step_aside(request)
   end
 end
 
--- Refuses a guest that is not invited. It leaves the queues in which it stands.
+-- Refuses a holder from a namespace with which the objects are not shared. Its request leaves all queues.
 local function turn_away(request)
   for _, item in ipairs(request.items) do
     if stands_in(item.object, request) then
@@ -326,44 +365,103 @@ local function turn_away(request)
   return UNINVITED
 end
 
--- Continues what the holder has already. Returns what `decide` does, or nil if it has nothing.
-local function continue(request)
-  local held = 0
+-- Sets `is_overdue` and `lease` of each item. Returns of how many of the objects the holder has a lease.
+local function read_leases(request)
+  local held_count = 0
   for _, item in ipairs(request.items) do
-    item.is_overdue = max_hold.check(item.object, request.holder) <= NOW
+    item.is_overdue = max_hold.check(item.object, request.holder) <= NOW -- the moment at which it exceeds `maxHold`
     item.lease = lease_of(request, item)
-    held = held + (item.lease and 1 or 0)
-  end
-  -- A retry does not join an overdue lease. It queues anew when that has ended.
-  local overdue = first_item(request, function(item) return item.lease and item.is_overdue end)
-  local taken = overdue or first_item(request, function(item) return is_of_predecessor(request, item.lease) end)
-  if taken then
-    request.remarks = overdue and {overdue = 1}
-    return request.mode == 'try' and REFUSED or PROBING, taken, PROBE_WINDOW
-  elseif held == #request.items then
-    return keep_all(request)
-  elseif held > 0 then
-    local other = first_item(request, function(item)
-      return item.lease and item.lease.request ~= request.id and item.lease.request ~= 'pod/' .. request.uid
-    end)
-    if other then
-      return request.is_hold and PROBING or FIXED, other, request.is_hold and PROBE_WINDOW
+    if item.lease then
+      held_count = held_count + 1
     end
+  end
+  return held_count
+end
+
+-- Decides for a holder that has some of the objects, but not all. If those leases were granted to this request, or to
+-- its pod's parked one, they are released, and the result is nil. Otherwise returns what `decide` does.
+local function decide_for_partial_holder(request)
+  local held_by_other_request = first_item(request, function(item)
+    return item.lease and item.lease.request ~= request.id and item.lease.request ~= 'pod/' .. request.uid
+  end)
+  if not held_by_other_request then
     give_back_rest(request)
+    return nil
+  elseif request.is_hold then
+    return PROBING, held_by_other_request, PROBE_WINDOW
+  end
+  return FIXED, held_by_other_request
+end
+
+-- Continues the leases that the holder has already. Returns what `decide` does, or nil if it has none any more.
+local function continue(request)
+  local held_count = read_leases(request)
+  -- A request joins neither an overdue lease, nor that of an earlier pod of its name which still works. It asks again,
+  -- and queues anew when that lease has ended.
+  local overdue = first_item(request, function(item) return item.lease and item.is_overdue end)
+  local unjoinable = overdue or first_item(request, function(item) return is_of_predecessor(request, item.lease) end)
+  if unjoinable then
+    request.remarks = overdue and {overdue = 1}
+    local code = request.mode == 'try' and REFUSED or PROBING
+    return code, unjoinable, PROBE_WINDOW
+  elseif held_count == #request.items then
+    return keep_all(request) -- confirms, renews or joins all leases, or none
+  elseif held_count > 0 then
+    return decide_for_partial_holder(request)
   end
   return nil
 end
 
+-- Returns an object that cannot be granted now, or nil: it is paused, it has no room, or a waiter goes first.
+local function first_busy(request)
+  return first_item(request, function(item) return item.object.pause end)
+    or first_item(request, function(item) return not fits(item.object, request.holder, item.permits) end)
+    or first_item(request, function(item) return has_contender(item.object, request.holder) end)
+end
+
+-- Decides for a holder that has none of the objects. Returns what `decide` does.
+local function decide_for_new_holder(request)
+  -- First the cases in which waiting for a release would not help.
+  local absent = first_item(request, is_missing)
+  if absent then
+    step_aside(request)
+    if request.mode ~= 'wait' then
+      return ABSENT, absent
+    end
+  end
+  local too_small = first_item(request, function(item) return is_too_large(item.object, item.permits) end)
+  if too_small then
+    return IMPOSSIBLE, too_small
+  end
+  local lost_at = conflicts.judge(request) -- a mutex whose `onConflict` prefers other work
+  if lost_at then
+    return SUPERSEDED, lost_at
+  end
+
+  -- Grant only if every object has room, and no waiter goes first at any of them.
+  local busy = absent or first_busy(request)
+  if busy and request.mode == 'try' then
+    call('HINCRBY', busy.meta, 'refusals', 1)
+    return REFUSED, busy
+  end
+  conflicts.enter(request) -- under `onConflict`, the request may now supersede older work
+  if not busy and not is_parked(request.id) then
+    return grant_now(request)
+  end
+  return wait_in_line(request)
+end
+
 -- Returns the code of the reply, the object that decided it, and the ms after which to ask again. The last two may be
--- nil.
+-- nil. With the code PROBING, the request stands in no queue, and its client asks again after that time.
 local function decide(request)
   if request.is_cancelled then
     return CANCELLED
   end
-  local done = first_item(request, function(item) return item.object.done end)
-  if done then
-    lifecycle.dismiss_queue(done, 'look') -- the waiters that its completion had no steps left for
-    return DONE, done
+  local completed_once = first_item(request, function(item) return item.object.done end)
+  if completed_once then
+    -- Wakes the waiters that are left if there were more than the call that completed the Once could wake.
+    lifecycle.dismiss_queue(completed_once, 'look')
+    return DONE, completed_once
   end
   local endless = first_item(request, function(item) return would_never_end(request, item.object) end)
   if endless then
@@ -375,115 +473,125 @@ local function decide(request)
     return GRANTED
   end
   -- A holder that has a lease goes on with it, and never gets a second one.
-  local code, decisive, next_change = continue(request)
+  local code, object, next_change = continue(request)
   if code then
-    return code, decisive, next_change
+    return code, object, next_change
   elseif is_uninvited(request.holder) then
     return turn_away(request)
   end
-  -- The holder has nothing. First the cases in which waiting for a release would not help.
-  local absent = first_item(request, function(item) return not item.object.epoch end)
-  if absent then
-    step_aside(request)
-    if request.mode ~= 'wait' then
-      return ABSENT, absent
-    end
-  end
-  local small = first_item(request, function(item) return is_too_large(item.object, item.permits) end)
-  if small then
-    return IMPOSSIBLE, small
-  end
-  local contested = conflicts.judge(request)
-  if contested then
-    return SUPERSEDED, contested
-  end
-  -- Grant only if every object has room, and no waiter goes first at any of them.
-  local busy = absent or first_item(request, function(item) return item.object.pause end)
-    or first_item(request, function(item) return not fits(item.object, request.holder, item.permits) end)
-    or first_item(request, function(item) return has_contender(item.object, request.holder) end)
-  if busy and request.mode == 'try' then
-    call('HINCRBY', busy.meta, 'refusals', 1)
-    return REFUSED, busy
-  end
-  conflicts.enter(request)
-  if not busy and not is_parked(request.id) then
-    return grant_now(request)
-  end
-  return wait_in_line(request)
+  return decide_for_new_holder(request)
 end
 
--- Decides for a pod of a hold. It queues only for what the hold lacks, and then joins all leases.
+-- Calls `change(hold_record, request)` for each of some items that has the record of a hold.
+local function change_holds(items, change, request)
+  for _, item in ipairs(items) do
+    if item.hold_record then
+      change(item.hold_record, request)
+    end
+  end
+end
+
+-- Decides for a pod of a hold. It queues only for what the hold lacks, and then joins all leases. Returns what `decide`
+-- does.
 local function decide_for_hold(request)
   request.step, request.job, request.index = request.step or '', request.job or '', request.index or ''
   request.parallelism = request.parallelism or 1
-  local code, object, next_change = holds.objection(request)
+  local code, object, next_change = holds.objection(request) -- as when the hold has lost its lock
   if code then
     return code, object, next_change
   end
-  ages.identify(request)
+  ages.identify(request) -- dates the request for `onConflict`
+
   -- `decide` sees only the objects that the hold lacks. After their grant, `continue` joins the leases of all objects.
-  local all = request.items
+  local all_items = request.items
   request.items = holds.lacking(request)
-  drop_outdated(request)
+  drop_outdated(request) -- an earlier call may have stored the request with other items
   code, object, next_change = decide(request)
-  if code == GRANTED and #request.items < #all then
-    request.items, CALLER_TOKENS = all, false
+  if code == GRANTED and #request.items < #all_items then
+    request.items = all_items
+    CALLER_TOKENS = false -- they are of only some of the items
     code, object, next_change = continue(request)
   end
-  local joins = code == GRANTED and not is_parked(request.id)
-  if joins then
+
+  if code == QUEUED then
+    change_holds(all_items, holds.queue, request)
+  elseif code == GRANTED and not is_parked(request.id) then
     -- This call may have given the hold's slot to a waiter ahead of it. The client then returns its grant.
-    local refusal, at, again = holds.objection(request)
+    local refusal, refusing_object, retry_in = holds.objection(request)
     if refusal then
-      return refusal, at, again
+      return refusal, refusing_object, retry_in
     end
     ages.note_member(request)
-  end
-  for _, item in ipairs(all) do
-    if item.hold_record and joins then
-      holds.join(item.hold_record, request)
-    elseif item.hold_record and code == QUEUED then
-      holds.queue(item.hold_record, request)
-    end
+    change_holds(all_items, holds.join, request)
   end
   return code, object, next_change
 end
 
 -- Returns the holders of an object that has only a few, as text in an order that renewals do not change; or false.
 local function few_holders(object)
-  local holders = object.window and {} or members(object.leases, 0, HOLDERS_NAMED + 1)
+  if object.window then
+    return false
+  end
+  local holders = members(object.leases, 0, HOLDERS_NAMED + 1)
+  if #holders == 0 or #holders > HOLDERS_NAMED then
+    return false
+  end
   table.sort(holders)
-  return #holders > 0 and #holders <= HOLDERS_NAMED and table.concat(holders, ', ')
+  return table.concat(holders, ', ')
+end
+
+-- Returns the permits of a start. `weights` lists only those with more than one, and is empty if `extra` is 0.
+local function permits_of_start(object, start)
+  local weight = object.extra > 0 and call('HGET', object.weights, start)
+  return tonumber(weight or 1)
+end
+
+-- Returns the rank in `leases` of the last start that must leave the window to free `lacking` permits, for an object
+-- whose starts differ in size. If more must leave than one call may read, the result is a lower bound.
+local function rank_that_frees(object, lacking)
+  local rank = math.max(0, lacking - 1 - object.extra) -- right if the earliest starts have all the extra permits
+  for i, start in ipairs(members(object.leases, 0, math.min(lacking, LONGEST_ARGS))) do
+    lacking = lacking - permits_of_start(object, start)
+    rank = math.max(rank, i - 1)
+    if lacking <= 0 then
+      break
+    end
+  end
+  return rank
 end
 
 -- Returns when enough starts have left an object's window for `permits` more.
 local function room_at(object, permits)
   local lacking = in_use(object) + math.min(permits, object.permits) - object.permits
-  local rank = lacking - 1
+  local rank = lacking - 1 -- of the last start that must leave, if each has one permit
   if object.extra > 0 then
-    rank = math.max(0, rank - object.extra) -- the earliest that it can be, if the first starts tell no more
-    for i, holder in ipairs(members(object.leases, 0, math.min(lacking, LONGEST_ARGS))) do
-      lacking = lacking - tonumber(call('HGET', object.weights, holder) or 1)
-      rank = math.max(rank, i - 1)
-      if lacking <= 0 then
-        break
-      end
+    rank = rank_that_frees(object, lacking)
+  end
+  if rank >= 0 then
+    local start, ends = unpack(call('ZRANGE', object.leases, text(rank), text(rank), 'WITHSCORES'))
+    if start then
+      return score_of(ends)
     end
   end
-  local last = rank >= 0 and call('ZRANGE', object.leases, text(rank), text(rank), 'WITHSCORES')[2]
-  return last and score_of(last) or NOW
+  return NOW
 end
 
--- Returns when enough starts of a namespace have left an object's window for `permits` more within its cap. If the
--- first starts tell no more, that is the earliest that it can be.
-local function share_at(object, namespace, permits)
-  local lacking, moment = shares.of(object, namespace) + math.min(permits, object.cap) - object.cap, NOW
+-- Returns when enough starts of a namespace have left an object's window for `permits` more within its cap. If that
+-- takes more starts than one call may read, the result is a lower bound.
+local function room_within_cap_at(object, namespace, permits)
+  local lacking = shares.of(object, namespace) + math.min(permits, object.cap) - object.cap
+  local moment = NOW
   for rank = 0, LONGEST_ARGS - 1, PAGE do
-    local rows = lacking > 0 and may_go_on() and members(object.leases, rank, PAGE, 'WITHSCORES') or {}
-    for i = 1, #rows, 2 do
-      moment = lacking > 0 and score_of(rows[i + 1]) or moment
-      if lacking > 0 and namespace_of(rows[i]) == namespace then
-        lacking = lacking - tonumber(object.extra > 0 and call('HGET', object.weights, rows[i]) or 1)
+    if lacking > 0 and may_go_on() then -- false once the call has used up its budget of loop iterations
+      local rows = members(object.leases, rank, PAGE, 'WITHSCORES')
+      for i = 1, #rows, 2 do
+        local start, ends = rows[i], rows[i + 1]
+        if lacking > 0 then
+          moment = score_of(ends)
+          if namespace_of(start) == namespace then
+            lacking = lacking - permits_of_start(object, start)
+          end
+        end
       end
     end
   end
@@ -495,15 +603,20 @@ local function turn_at(object, holder, permits)
   if not object.cap then
     return room_at(object, permits + call('ZCARD', object.queue))
   end
-  local own, waiting, ahead = namespace_of(holder), shares.count(object.queue, nil, BACKFILL_SCAN), 0
-  for namespace, count in pairs(waiting) do
-    ahead = ahead + math.min(count, math.max(0, object.cap - shares.of(object, namespace)))
+  local own_namespace = namespace_of(holder)
+  local waiters_by_namespace = shares.count(object.queue, nil, BACKFILL_SCAN) -- among the first BACKFILL_SCAN
+  -- Of each namespace, only as many waiters go first as its cap still allows.
+  local ahead = 0
+  for namespace, waiters in pairs(waiters_by_namespace) do
+    local allowed = math.max(0, object.cap - shares.of(object, namespace))
+    ahead = ahead + math.min(waiters, allowed)
   end
-  return math.max(room_at(object, permits + ahead), share_at(object, own, permits + (waiting[own] or 0)))
+  local own_waiters = waiters_by_namespace[own_namespace] or 0
+  return math.max(room_at(object, permits + ahead), room_within_cap_at(object, own_namespace, permits + own_waiters))
 end
 
 -- Returns the time until the windows of a refused request have room for it and its pauses have ended. Returns nil if
--- it lacks neither, or a pause has no end.
+-- it waits for neither, or a pause has no end.
 local function retry_after(request)
   local moment = NOW
   for _, item in ipairs(request.items) do
@@ -511,32 +624,89 @@ local function retry_after(request)
     if object.window and object.permits > 0 then
       moment = math.max(moment, turn_at(object, request.holder, item.permits))
     end
-    moment = math.max(moment, object.pause and object.pause.ends or 0)
-    moment = math.max(moment, slot_pauses.lacking_until(object, item.permits) or 0)
+    if object.pause then
+      moment = math.max(moment, object.pause.ends)
+    end
+    moment = math.max(moment, slot_pauses.lacking_until(object, item.permits) or 0) -- until enough slots have no pause
   end
-  return moment > NOW and moment < math.huge and until_moment(moment) or nil
+  if moment > NOW and moment < math.huge then
+    return until_moment(moment)
+  end
+  return nil
 end
 
--- Returns the reply to a grant. `slots` has those of each object. `replaceable` and `limited` holders may be stopped.
-local function granted(request)
-  local reply, more = {GRANTED, -1}, {}
+local function has_slots(item)
+  return item.object.slots or (item.lease and item.lease.slots)
+end
+
+-- Returns the reply to a grant. Its field `slots` has the granted slots of each object. `replaceable` and `limited` say
+-- that the holder may be asked to stop: by `onConflict: Replace`, and by `maxHold`.
+local function reply_to_grant(request)
+  local reply, fields = {GRANTED, NO_NEXT_CHANGE}, {}
+  local tokens_from_queue = CALLER_TOKENS or NO_TOKENS
   for i, item in ipairs(request.items) do
-    reply[#reply + 1] = CALLER_TOKENS and CALLER_TOKENS[i] or item.token
-    reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(request, item.object))
-    if item.object.conflict == 'Replace' then
-      more.replaceable = 1
+    local object = item.object
+    reply[#reply + 1] = tokens_from_queue[i] or item.token
+    reply[#reply + 1] = object.window and STARTED or until_moment(moment_for(request, object))
+    if object.conflict == 'Replace' then
+      fields.replaceable = 1
     end
-    if item.object.features.maxhold then
-      more.limited = 1
+    if object.features.maxhold then
+      fields.limited = 1
     end
   end
-  if first_item(request, function(item) return item.object.slots or item.lease and item.lease.slots end) then
-    more.slots = {}
+  if first_item(request, has_slots) then
+    fields.slots = {}
     for i, item in ipairs(request.items) do
-      more.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, request)), 'slots') or ''
+      fields.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, request)), 'slots') or ''
     end
   end
-  return records.append(reply, more)
+  return records.append(reply, fields)
+end
+
+-- Returns the fields of a reply that is no grant. Those that are false are left out of it. `rank` is the request's
+-- place in the object's queue, from 0. `AcquireReply` in flows/acquisition/requests.py describes the fields.
+local function describe_obstacle(request, code, object, rank, winner)
+  local is_in_pod = request.uid ~= ''
+  local is_blocked_in_pod = is_in_pod and not request.is_hold and (code == QUEUED or code == REFUSED)
+  return {
+    own_hold = is_blocked_in_pod and holds.of_pod(object, request), -- a hold of the same pod that has the object
+    held_by = is_in_pod and code == QUEUED and few_holders(object),
+    object = object.id,
+    position = rank + 1,
+    waiting = call('ZCARD', object.queue),
+    in_use = in_use(object),
+    permits = object.permits,
+    now_ms = text(NOW),
+    retry_after_ms = code == REFUSED and retry_after(request),
+    cap = object.cap,
+    share = object.cap and shares.of(object, namespace_of(request.holder)), -- the permits that the namespace uses
+    paused_slots = object.slots and object.slots.lines,
+    inherits_pause = object.pause ~= object.own_pause and 1, -- a key has the pause of its keyed object
+    winner = winner,
+    pause = object.pause and object.pause.stored,
+    must_ask = not request.is_plain and 1, -- the waiter must confirm a grant with this call, not with a renewal
+  }
+end
+
+-- Returns the reply to a request that has not got its permits, and notes when a waiter will ask again. `code`, `object`
+-- and `next_change` are what `decide` has returned. `winner` is the holder to which a SUPERSEDED request has lost.
+local function reply_without_grant(request, code, object, next_change, winner)
+  local rank = 0
+  if code == QUEUED then
+    rank = call('ZRANK', object.queue, entry_of(object, request)) or 0
+  end
+  next_change = next_change or look_again(object, rank) -- the ms after which a waiter of this rank should ask again
+  if code == QUEUED and CALLER then
+    -- The caller may have to ask sooner, so that its call finds out whether the waiters that got a grant are alive.
+    next_change = stand_guard(object, next_change)
+    note_look(request.id, next_change)
+  end
+  if code == QUEUED and not object.epoch then
+    code = ABSENT
+  end
+  local reply = records.append({code, next_change}, request.remarks or {})
+  return records.append(reply, describe_obstacle(request, code, object, rank, winner))
 end
 
 operation('permit_acquire', GROWS, function()
@@ -546,41 +716,23 @@ operation('permit_acquire', GROWS, function()
   if reply then
     return reply
   end
-  -- The caller learns of a grant from this reply, so it needs no message. No client waits for a parked request.
+  -- The CALLER learns of a grant from this reply, so it needs no message. No client waits for a parked request.
   CALLER = not is_parked(request.id) and request.id
-  local code, object, next_change = (request.is_hold and decide_for_hold or decide)(request)
+  local decide_request = request.is_hold and decide_for_hold or decide
+  local code, object, next_change = decide_request(request)
   object = object or request.items[1].object
-  local winner = code == SUPERSEDED and conflicts.lose(request, object)
+  local winner = code == SUPERSEDED and conflicts.lose(request, object) -- ends the request for good
   if code == GRANTED and request.is_known then
-    wake_followers(request.id)
+    wake_followers(request.id) -- the holder's requests that have waited behind this one can join the lease now
   end
-  CALLER_AT = CALLER and code == QUEUED and object
+  CALLER_AT = CALLER and code == QUEUED and object -- the object in whose queue the caller stays
   -- Grants to further waiters, tells them when to ask again, and saves all opened objects.
   finish()
   if code == GRANTED then
-    return granted(request)
+    return reply_to_grant(request)
   elseif code == HELD then
-    return {code, -1, 'clients', request.predecessors} -- the caller asks again with those that have `ended`
+    -- Other clients have the leases. The caller asks again, with those that it knows to be gone in the option `ended`.
+    return {HELD, NO_NEXT_CHANGE, 'clients', request.predecessors}
   end
-  local rank = code == QUEUED and call('ZRANK', object.queue, entry_of(object, request)) or 0
-  next_change = next_change or look_again(object, rank)
-  if code == QUEUED and CALLER then
-    -- The caller may have to ask sooner, so that its call finds out whether the waiters that got a grant are alive.
-    next_change = stand_guard(object, next_change)
-    note_look(request.id, next_change)
-  end
-  if code == QUEUED and not object.epoch then
-    code = ABSENT
-  end
-  local is_blocked_in_pod = request.uid ~= '' and not request.is_hold and (code == QUEUED or code == REFUSED)
-  -- The class Reply in flows/acquisition/requests.py describes these fields.
-  return records.append(records.append({code, next_change}, request.remarks or {}), {
-    own_hold = is_blocked_in_pod and holds.of_pod(object, request),
-    held_by = request.uid ~= '' and code == QUEUED and few_holders(object),
-    object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
-    permits = object.permits, now_ms = text(NOW), retry_after_ms = code == REFUSED and retry_after(request),
-    cap = object.cap, share = object.cap and shares.of(object, namespace_of(request.holder)),
-    paused_slots = object.slots and object.slots.lines, inherits_pause = object.pause ~= object.own_pause and 1,
-    winner = winner, pause = object.pause and object.pause.stored, must_ask = not request.is_plain and 1,
-  })
+  return reply_without_grant(request, code, object, next_change, winner)
 end, acquire_shortcut)

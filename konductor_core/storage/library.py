@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_7338259c1e"
+NAME: Final = "konductor_8dbcf36b23"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
