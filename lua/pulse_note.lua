@@ -10,9 +10,11 @@
 
 operation('pulse_note', FREES, function()
   local moving_ms = whole(1, 'moving_ms', 0)
-  -- Two moments: the end of the grace period, and until when pods may still use the address of another server.
-  local grace, moving = read_pulse()
-  moving = math.max(moving, moving_ms > 0 and NOW + moving_ms or 0)
-  write_pulse(grace, moving)
-  return {RENEWED, -1, until_moment(math.max(grace, moving))}
+  -- Two moments: the end of the grace period, and until when pods may still use the former address of Redis.
+  local grace_until, moving_until = read_pulse()
+  if moving_ms > 0 then -- the address has changed
+    moving_until = math.max(moving_until, NOW + moving_ms)
+  end
+  write_pulse(grace_until, moving_until)
+  return {RENEWED, -1, until_moment(math.max(grace_until, moving_until))}
 end)

@@ -1,5 +1,5 @@
-#!lua name=konductor_8dbcf36b23
-local LIBRARY = 'konductor_8dbcf36b23'
+#!lua name=konductor_e60ca2e031
+local LIBRARY = 'konductor_e60ca2e031'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1336,15 +1336,21 @@ end
 do
 local MEMBER = 'member ' -- the beginning of such a field
 local MEMBERS_LIMIT = 1000
-local OTHER_FIELDS = 50
+local OTHER_FIELDS = 50 -- the most fields of a lease or request that are no members
 local FIELDS_PER_STEP = 20
+local SLASH = 47 -- the byte of '/'
 local function member_name(pod, uid, node, client)
-  pod = pod and string.byte(pod) ~= 47 and pod or ''
+  if not pod or string.byte(pod) == SLASH then
+    pod = ''
+  end
   return (uid or '') .. ' ' .. (node or '') .. ' ' .. (client or '') .. ' ' .. pod
 end
 local function client_of(member)
-  local before, after = string.match(member, '^(%S* %S* [^ /]*)/%S*( .*)')
-  return before and before .. after or member
+  local before_id, after_id = string.match(member, '^(%S* %S* [^ /]*)/%S*( .*)')
+  if not before_id then
+    return member
+  end
+  return before_id .. after_id
 end
 local function read_whole(key)
   local count = call('HLEN', key)
@@ -1357,8 +1363,9 @@ end
 local function read_members(key)
   local fields, list = read_whole(key), {}
   for i = 1, #fields, 2 do
-    if string.sub(fields[i], 1, #MEMBER) == MEMBER then
-      list[#list + 1] = {field = fields[i], name = string.sub(fields[i], #MEMBER + 1), value = fields[i + 1]}
+    local field, value = fields[i], fields[i + 1]
+    if string.sub(field, 1, #MEMBER) == MEMBER then
+      list[#list + 1] = {field = field, name = string.sub(field, #MEMBER + 1), value = value}
     end
   end
   return list
@@ -1367,11 +1374,13 @@ local function is_crowded(key, name, remove_if_ended)
   if call('HLEN', key) < MEMBERS_LIMIT or call('HGET', key, MEMBER .. name) then
     return false
   end
-  local count = 0
+  local living = 0
   for _, member in ipairs(read_members(key)) do
-    count = count + (remove_if_ended(member) and 0 or 1)
+    if not remove_if_ended(member) then
+      living = living + 1
+    end
   end
-  return count >= MEMBERS_LIMIT
+  return living >= MEMBERS_LIMIT
 end
 lib[68] = MEMBER
 lib[69] = MEMBERS_LIMIT
@@ -1385,18 +1394,26 @@ do
 local read_whole = lib[74]
 local lease_key, pulse_key, spare_key = lib[15], lib[19], lib[22]
 local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
-local GRACE_PERIOD = 30000
-local LONGEST_OUTAGE = 86400000
+local GRACE_PERIOD = 30000 -- ms
+local LONGEST_OUTAGE = 86400000 -- ms for which the pulse and the spare copies are kept
 local function read_pulse()
   local pulse = try('GET', pulse_key())
-  local at, grace, moving = string.match(type(pulse) == 'string' and pulse or '', '^(%d+) (%d+) (%d+)$')
-  if not at then
+  if type(pulse) ~= 'string' then -- it is missing, or the result is an error
     return 0, 0
   end
-  return NOW - tonumber(at) > LONGEST_SILENCE and NOW + GRACE_PERIOD or tonumber(grace), tonumber(moving)
+  local noted_at, grace_until, moving_until = string.match(pulse, '^(%d+) (%d+) (%d+)$')
+  if not noted_at then
+    return 0, 0
+  end
+  local was_out_of_reach = NOW - tonumber(noted_at) > LONGEST_SILENCE
+  if was_out_of_reach then
+    return NOW + GRACE_PERIOD, tonumber(moving_until)
+  end
+  return tonumber(grace_until), tonumber(moving_until)
 end
-local function write_pulse(grace, moving)
-  call('SET', pulse_key(), text(NOW) .. ' ' .. text(grace) .. ' ' .. text(moving), 'PX', LONGEST_OUTAGE)
+local function write_pulse(grace_until, moving_until)
+  local pulse = text(NOW) .. ' ' .. text(grace_until) .. ' ' .. text(moving_until)
+  call('SET', pulse_key(), pulse, 'PX', LONGEST_OUTAGE)
 end
 local function copy_lease(from, to)
   local fields = read_whole(from)
@@ -1417,22 +1434,26 @@ local function keep_spare(object, holder, moment)
 end
 local function prolong_for_grace(object, holder, expiry)
   local spare = spare_key(object, holder)
-  local t = try('HMGET', spare, 'ends', 'prolonged', 'token')
-  if tonumber(t[1] or '') ~= score_of(expiry) or not t[3] then
+  local spare_ends, prolonged, token = unpack(try('HMGET', spare, 'ends', 'prolonged', 'token'), 1, 3)
+  if tonumber(spare_ends or '') ~= score_of(expiry) or not token then
     return false -- there is no copy, or it is of an earlier lease
   end
-  local grace, moving = read_pulse()
-  local moment = math.max(t[2] == '0' and grace or 0, moving)
+  local grace_until, moving_until = read_pulse()
+  if prolonged ~= '0' then
+    grace_until = 0 -- it has had its grace period
+  end
+  local moment = math.max(grace_until, moving_until)
   if moment <= NOW then
     return false
   end
   local lease_hash, ends = lease_key(object, holder), text(moment)
-  copy_lease(spare, lease_hash)
+  copy_lease(spare, lease_hash) -- the lease's own hash has expired
   call('HDEL', lease_hash, 'ends', 'prolonged')
   call('PEXPIREAT', lease_hash, ends)
   call('ZADD', object.leases, ends, holder)
   call('HSET', spare, 'ends', ends, 'prolonged', '1')
-  object.ends, object.changed = false, true
+  object.ends = false -- the object's next expiry must be read again
+  object.changed = true
   return true
 end
 lib[75] = LONGEST_OUTAGE
@@ -1446,10 +1467,12 @@ do
 local read_pulse, write_pulse = lib[79], lib[80]
 operation('pulse_note', FREES, function()
   local moving_ms = whole(1, 'moving_ms', 0)
-  local grace, moving = read_pulse()
-  moving = math.max(moving, moving_ms > 0 and NOW + moving_ms or 0)
-  write_pulse(grace, moving)
-  return {'renewed', -1, until_moment(math.max(grace, moving))}
+  local grace_until, moving_until = read_pulse()
+  if moving_ms > 0 then -- the address has changed
+    moving_until = math.max(moving_until, NOW + moving_ms)
+  end
+  write_pulse(grace_until, moving_until)
+  return {'renewed', -1, until_moment(math.max(grace_until, moving_until))}
 end)
 end
 do
@@ -2160,10 +2183,11 @@ local LONGEST_OUTAGE = lib[75]
 local keep_endless = lib[106]
 local client_of = lib[70]
 local acquire_keys = lib[4]
+local AFTER_ALL_TEXT = '\127' -- sorts after every printable ASCII character
 local acquires = {}
 local function entry(member, moment)
-  return client_of(member) .. '\n' .. (moment == math.huge and 'inf' or string.format('%017.0f', moment)) .. '\n'
-    .. member
+  local sortable_end = moment == math.huge and 'inf' or string.format('%017.0f', moment)
+  return client_of(member) .. '\n' .. sortable_end .. '\n' .. member
 end
 function acquires.clear(lease)
   call('UNLINK', acquire_keys(lease.object.meta, lease.holder))
@@ -2174,8 +2198,8 @@ function acquires.end_of(lease, member)
 end
 function acquires.at(lease, rank)
   local by_end = acquire_keys(lease.object.meta, lease.holder)
-  local row = weigh(call('ZRANGE', by_end, text(rank), text(rank), 'WITHSCORES'))
-  return row[1] and {name = row[1], ends = score_of(row[2])}
+  local name, ends = unpack(weigh(call('ZRANGE', by_end, text(rank), text(rank), 'WITHSCORES')))
+  return name and {name = name, ends = score_of(ends)}
 end
 function acquires.before(lease, moment)
   local by_end = acquire_keys(lease.object.meta, lease.holder)
@@ -2183,13 +2207,17 @@ function acquires.before(lease, moment)
 end
 function acquires.beginning_with(lease, prefix, limit)
   local _, by_client = acquire_keys(lease.object.meta, lease.holder)
+  local highest, lowest = '(' .. prefix .. AFTER_ALL_TEXT, '[' .. prefix
   local entries = read_pages(limit, function(from, count)
-    return call('ZRANGE', by_client, '(' .. prefix .. '\127', '[' .. prefix, 'BYLEX', 'REV', 'LIMIT', from, count)
+    return call('ZRANGE', by_client, highest, lowest, 'BYLEX', 'REV', 'LIMIT', from, count)
   end)
   local list = {}
   for _, stored in ipairs(entries) do
-    local ends, name = string.match(stored, '^[^\n]*\n([^\n]*)\n(.*)')
-    list[#list + 1] = score_of(ends or '') and {name = name, ends = score_of(ends)} or nil
+    local end_text, name = string.match(stored, '^[^\n]*\n([^\n]*)\n(.*)')
+    local ends = score_of(end_text or '')
+    if ends then
+      list[#list + 1] = {name = name, ends = ends}
+    end
   end
   return list
 end
@@ -2198,31 +2226,34 @@ function acquires.of_client(lease, client, limit)
 end
 function acquires.put(lease, member, moment)
   local by_end, by_client = acquire_keys(lease.object.meta, lease.holder)
-  local before = acquires.end_of(lease, member)
-  if before then
-    call('ZREM', by_client, entry(member, before))
+  local former_end = acquires.end_of(lease, member)
+  if former_end then
+    call('ZREM', by_client, entry(member, former_end))
   end
   if moment then
     call('ZADD', by_end, end_of(moment), member)
     call('ZADD', by_client, '0', entry(member, moment))
-  elseif before then
+  elseif former_end then
     call('ZREM', by_end, member)
   end
-  return before ~= nil
+  return former_end ~= nil
 end
 function acquires.put_all(lease, client, moment)
   for _, acquire in ipairs(acquires.of_client(lease, client, LONGEST_ARGS)) do
-    if may_go_on() then
+    if may_go_on() then -- false once the call has used up its budget of loop iterations
       acquires.put(lease, acquire.name, moment)
     end
   end
 end
 function acquires.keep(lease)
   local last = acquires.at(lease, -1)
+  if not last then
+    return
+  end
   for _, key in ipairs({acquire_keys(lease.object.meta, lease.holder)}) do
-    if last and last.ends == math.huge then
-      keep_endless(lease.object, key)
-    elseif last then
+    if last.ends == math.huge then
+      keep_endless(lease.object, key) -- removes the TTL, unless the object was deleted
+    else
       call('PEXPIREAT', key, text(last.ends + LONGEST_OUTAGE))
     end
   end
@@ -2240,66 +2271,115 @@ local return_lease = lib[101]
 local recall, remember = lib[43], lib[44]
 local FEW_FIELDS = 50 -- a hash up to this size is read whole whenever a member leaves
 local SLACK = 1000 -- ms by which a lease with a larger hash may outlast its last member
-local SHOWN_OF_A_CLIENT = 20
+local SHOWN_OF_A_CLIENT = 20 -- the most acquires of one client that a status lists
+local SPACE = 32 -- the byte of ' '
 local membership = {}
 function membership.read(object, holder)
   local key = lease_key(object, holder)
-  local t = weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
-    'uid', 'node', 'client', 'shared', 'hold', 'slots', 'listed', 'adopted'))
-  local pod, uid = t[6] or t[8], t[7] or t[9]
-  local member = not t[12] and member_name(pod, uid, t[10], t[11])
-  return t[1] and {
-    object = object, holder = holder, key = key, token = t[1], ttl = tonumber(t[2]), permits = tonumber(t[3]),
-    claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], is_hold = t[13] and true, slots = t[14],
-    listed = t[15], adopted = t[16], only_client = member and client_of(member), only_member = not t[15] and member,
-  } or nil
+  local token, ttl, permits, claimed, request_id, guest_pod, guest_uid, pod,
+    uid, node, client, is_shared, is_hold, slots, listed, adopted =
+    unpack(weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
+      'uid', 'node', 'client', 'shared', 'hold', 'slots', 'listed', 'adopted')))
+  if not token then
+    return nil
+  end
+  pod, uid = guest_pod or pod, guest_uid or uid -- a pod of another namespace has fields of its own
+  local member = not is_shared and member_name(pod, uid, node, client)
+  return {
+    object = object, holder = holder, key = key, token = token, ttl = tonumber(ttl), permits = tonumber(permits),
+    claimed = claimed, request = request_id, pod = pod, uid = uid, client = client, is_hold = is_hold and true,
+    slots = slots, listed = listed, adopted = adopted,
+    only_client = member and client_of(member), only_member = not listed and member,
+  }
+end
+local function set_or_remove(key, field, value)
+  if value then
+    call('HSET', key, field, value)
+  else
+    call('HDEL', key, field)
+  end
 end
 function membership.set(lease, field, value)
   local spare = spare_key(lease.object, lease.holder)
-  for _, key in ipairs({lease.key, try('HGET', spare, 'token') == lease.token and spare or nil}) do
-    if value then
-      call('HSET', key, field, value)
-    else
-      call('HDEL', key, field)
-    end
+  local has_spare = try('HGET', spare, 'token') == lease.token
+  set_or_remove(lease.key, field, value)
+  if has_spare then
+    set_or_remove(spare, field, value)
   end
 end
 local function end_of_lease(lease)
   return score_of(call('ZSCORE', lease.object.leases, lease.holder) or '0')
 end
 local function end_of_client(lease, client)
-  if lease.only_client then
-    return lease.only_client == client and end_of_lease(lease) or nil
+  if not lease.only_client then
+    return score_of(call('HGET', lease.key, MEMBER .. client) or '')
+  elseif lease.only_client == client then
+    return end_of_lease(lease)
   end
-  return score_of(call('HGET', lease.key, MEMBER .. client) or '')
+  return nil
 end
 local function with_grace(name, ends)
-  local is_in_pod = string.byte(name) ~= 32
-  return ends and (ends <= NOW and is_in_pod and math.max(read_pulse()) or ends) or 0
+  if not ends then
+    return 0
+  end
+  local is_in_pod = string.byte(name) ~= SPACE -- outside pods, the uid at the beginning of the name is empty
+  if ends <= NOW and is_in_pod then
+    local grace_until, moving_until = read_pulse() -- after an outage, and after a change of Redis' address
+    return math.max(grace_until, moving_until)
+  end
+  return ends
 end
 local function living_clients(lease)
   local clients = {}
-  for _, field in ipairs(read_members(lease.key)) do
-    local ends = with_grace(field.name, score_of(field.value) or 0)
-    clients[#clients + 1] = ends > NOW and {name = field.name, ends = ends} or nil
+  for _, stored in ipairs(read_members(lease.key)) do
+    local ends = with_grace(stored.name, score_of(stored.value) or 0)
+    if ends > NOW then
+      clients[#clients + 1] = {name = stored.name, ends = ends}
+    end
   end
   return clients
+end
+local function holding_clients(lease)
+  if lease.only_client then
+    return {{name = lease.only_client}}
+  end
+  return living_clients(lease)
 end
 local function last_acquire_end(lease, client)
   local last = acquires.of_client(lease, client, 1)[1]
   return last and last.ends
 end
 local function reconcile(lease, client)
-  local ends, last = end_of_client(lease, client), last_acquire_end(lease, client)
-  if ends == last then
+  local ends = end_of_client(lease, client)
+  local listed_end = last_acquire_end(lease, client)
+  if ends == listed_end then
     return ends
-  elseif last then
+  end
+  if listed_end then
     acquires.put_all(lease, client, ends)
   else
-    acquires.put(lease, client, ends)
+    acquires.put(lease, client, ends) -- a client without listed acquires is a member under its own name
   end
-  acquires.keep(lease)
+  acquires.keep(lease) -- renews the TTL of the lists
   return ends
+end
+local function list_only_acquire(lease)
+  acquires.put(lease, lease.only_member, end_of_lease(lease))
+  local client_part = string.match(lease.only_client, '^%S* %S* (%S*)') -- of '<uid> <node> <client> <pod>'
+  call('HSET', lease.key, 'client', client_part or '')
+end
+local function list_shared_acquires(lease)
+  for _, stored in ipairs(read_members(lease.key)) do
+    local client = client_of(stored.name)
+    local is_acquire = client ~= stored.name
+    if is_acquire then
+      local ends = score_of(stored.value) or 0
+      acquires.put(lease, stored.name, ends)
+      call('HDEL', lease.key, stored.field)
+      local client_ends = math.max(ends, end_of_client(lease, client) or 0)
+      call('HSET', lease.key, MEMBER .. client, end_of(client_ends))
+    end
+  end
 end
 local function list_acquires(lease)
   if lease.listed then
@@ -2307,21 +2387,15 @@ local function list_acquires(lease)
   end
   acquires.clear(lease) -- an earlier release leaves the lists behind when it ends a lease
   if lease.only_member then
-    acquires.put(lease, lease.only_member, end_of_lease(lease))
-    call('HSET', lease.key, 'client', string.match(lease.only_client, '^%S* %S* (%S*)') or '')
-  end
-  for _, field in ipairs(lease.only_member and {} or read_members(lease.key)) do
-    local client, ends = client_of(field.name), score_of(field.value) or 0
-    if client ~= field.name then
-      acquires.put(lease, field.name, ends)
-      call('HDEL', lease.key, field.field)
-      call('HSET', lease.key, MEMBER .. client, end_of(math.max(ends, end_of_client(lease, client) or 0)))
-    end
+    list_only_acquire(lease)
+  else
+    list_shared_acquires(lease)
   end
   call('HSET', lease.key, 'listed', '1', 'request', '')
   lease.listed, lease.only_member = true, false
   acquires.keep(lease)
-  if lease.uid or not lease.only_client then
+  local may_have_pod = lease.uid or not lease.only_client -- only pods get the grace period
+  if may_have_pod then
     keep_spare(lease.object, lease.holder, end_of_lease(lease))
   end
 end
@@ -2335,18 +2409,29 @@ function membership.share(lease)
     keep_spare(lease.object, lease.holder, ends)
   end
 end
-local function last_client(lease, floor)
-  local last = call('HLEN', lease.key) > FEW_FIELDS and acquires.at(lease, -1)
-  if last then
-    local name = client_of(last.name)
-    local ends = with_grace(name, reconcile(lease, name))
-    if ends > NOW and math.max(ends, floor) + SLACK >= end_of_lease(lease) then
-      return {name = name, ends = ends}, true
-    end
+local function listed_client_near_end(lease, earliest_end)
+  local last_acquire = acquires.at(lease, -1)
+  if not last_acquire then
+    return nil
   end
-  last = nil
+  local client = client_of(last_acquire.name)
+  local ends = with_grace(client, reconcile(lease, client))
+  if ends > NOW and math.max(ends, earliest_end) + SLACK >= end_of_lease(lease) then
+    return {name = client, ends = ends}
+  end
+  return nil
+end
+local function last_client(lease, earliest_end)
+  local is_large = call('HLEN', lease.key) > FEW_FIELDS
+  local estimate = is_large and listed_client_near_end(lease, earliest_end)
+  if estimate then
+    return estimate, true
+  end
+  local last
   for _, client in ipairs(living_clients(lease)) do
-    last = last and last.ends >= client.ends and last or client
+    if not last or client.ends > last.ends then
+      last = client
+    end
   end
   return last, false
 end
@@ -2357,34 +2442,25 @@ function membership.prolong(lease, moment)
   end
 end
 function membership.settle(lease)
-  local floor = lease.is_hold and moment_after(lease.ttl) or 0
-  local last, is_close = last_client(lease, floor)
-  local moment = math.max(floor, last and last.ends or 0)
+  local earliest_end = lease.is_hold and moment_after(lease.ttl) or 0
+  local last, is_estimate = last_client(lease, earliest_end)
+  local moment = math.max(earliest_end, last and last.ends or 0)
   if moment <= NOW then
     return_lease(lease.object, lease.holder)
     return false
-  elseif is_close then
-    membership.prolong(lease, moment)
+  elseif is_estimate then
+    membership.prolong(lease, moment) -- never shortens it, because an unlisted client may end later
   else
     set_expiry(lease.object, lease.holder, moment)
     keep_spare(lease.object, lease.holder, moment)
   end
   return true
 end
-local function update_client(lease, client, before)
-  local ends = last_acquire_end(lease, client)
-  acquires.keep(lease)
-  if not lease.only_client then
-    membership.set(lease, MEMBER .. client, ends and end_of(ends))
-    if ends and ends >= (before or 0) then
-      membership.prolong(lease, ends)
-      return true
-    end
-    return membership.settle(lease)
-  end
-  ends = with_grace(client, ends)
+local function update_only_client(lease, client, last_end)
+  local ends = with_grace(client, last_end)
   if ends <= NOW then
-    return not return_lease(lease.object, lease.holder)
+    local has_ended = return_lease(lease.object, lease.holder)
+    return not has_ended
   end
   set_expiry(lease.object, lease.holder, ends)
   if lease.uid then
@@ -2392,17 +2468,33 @@ local function update_client(lease, client, before)
   end
   return true
 end
+local function update_client(lease, client, former_end)
+  local ends = last_acquire_end(lease, client)
+  acquires.keep(lease)
+  if lease.only_client then
+    return update_only_client(lease, client, ends)
+  end
+  membership.set(lease, MEMBER .. client, ends and end_of(ends))
+  local ends_no_sooner = ends and ends >= (former_end or 0)
+  if ends_no_sooner then
+    membership.prolong(lease, ends)
+    return true
+  end
+  return membership.settle(lease)
+end
 local function forget_ended(lease)
   local first = acquires.at(lease, 0)
-  if first and with_grace(first.name, first.ends) <= NOW then
-    local client = client_of(first.name)
-    reconcile(lease, client)
-    if with_grace(client, acquires.end_of(lease, first.name)) <= NOW then
-      acquires.put(lease, first.name, nil)
-    end
-    if not last_acquire_end(lease, client) then
-      membership.set(lease, MEMBER .. client, nil)
-    end
+  local seems_ended = first and with_grace(first.name, first.ends) <= NOW
+  if not seems_ended then
+    return
+  end
+  local client = client_of(first.name)
+  reconcile(lease, client) -- the hash may have a later end
+  if with_grace(client, acquires.end_of(lease, first.name)) <= NOW then
+    acquires.put(lease, first.name, nil)
+  end
+  if not last_acquire_end(lease, client) then
+    membership.set(lease, MEMBER .. client, nil)
   end
 end
 function membership.renew(lease, member, moment)
@@ -2411,22 +2503,24 @@ function membership.renew(lease, member, moment)
   if client ~= lease.only_client then
     membership.share(lease)
   end
-  local before = reconcile(lease, client)
+  local former_end = reconcile(lease, client)
   local was_listed = acquires.put(lease, member, moment)
-  update_client(lease, client, before)
+  update_client(lease, client, former_end)
   if not lease.only_client then
-    prolong_spare(lease.object, lease.holder, end_of_lease(lease)) -- it is due another grace period, whatever its end
+    prolong_spare(lease.object, lease.holder, end_of_lease(lease))
   end
   if not was_listed then
     lease.object.changed = true
     forget_ended(lease)
   end
-  return not before
+  return not former_end
 end
 function membership.renew_all(lease, moment)
-  for _, name in ipairs(lease.listed and acquires.before(lease, moment) or {}) do
-    if may_go_on() then
-      acquires.put(lease, name, moment)
+  if lease.listed then
+    for _, member in ipairs(acquires.before(lease, moment)) do
+      if may_go_on() then
+        acquires.put(lease, member, moment)
+      end
     end
   end
   acquires.keep(lease)
@@ -2438,35 +2532,58 @@ end
 function membership.leave(lease, member, whole_client)
   local client = client_of(member)
   whole_client = whole_client or client == member
-  if member == lease.only_member or whole_client and client == lease.only_client then
-    return not return_lease(lease.object, lease.holder), true
-  elseif lease.only_member or lease.only_client and client ~= lease.only_client then
+  local is_last = member == lease.only_member or (whole_client and client == lease.only_client)
+  if is_last then
+    local has_ended = return_lease(lease.object, lease.holder)
+    return not has_ended, true
+  end
+  local is_held_by_another = lease.only_member or (lease.only_client and client ~= lease.only_client)
+  if is_held_by_another then
     return true, false
   end
   list_acquires(lease)
-  local before = reconcile(lease, client)
-  if not before or not whole_client and not acquires.put(lease, member, nil) then
+  local former_end = reconcile(lease, client)
+  if not former_end then
     return true, false
-  elseif whole_client then
+  end
+  if whole_client then
     acquires.put_all(lease, client, nil)
+  else
+    local was_listed = acquires.put(lease, member, nil)
+    if not was_listed then
+      return true, false
+    end
   end
   lease.object.changed = true
-  return update_client(lease, client, before), true
+  return update_client(lease, client, former_end), true
+end
+local function candidates_of_pod(lease, uid)
+  local listed = acquires.beginning_with(lease, uid .. ' ', LONGEST_ARGS)
+  if #listed > 0 and call('HLEN', lease.key) > FEW_FIELDS then
+    return listed
+  end
+  return read_members(lease.key)
+end
+local function uid_of(client)
+  return string.match(client, '^%S*')
 end
 function membership.leave_pod(lease, uid)
   list_acquires(lease)
-  local found = acquires.beginning_with(lease, uid .. ' ', LONGEST_ARGS)
-  local has_left, is_done = false, {}
-  for _, member in ipairs(#found > 0 and call('HLEN', lease.key) > FEW_FIELDS and found or read_members(lease.key)) do
+  local has_left, is_removed = false, {}
+  for _, member in ipairs(candidates_of_pod(lease, uid)) do
     local client = client_of(member.name)
-    if string.match(client, '^%S*') == uid and not is_done[client] then
-      is_done[client], has_left = true, true
+    if uid_of(client) == uid and not is_removed[client] then
+      has_left = true
+      is_removed[client] = true
       acquires.put_all(lease, client, nil)
       membership.set(lease, MEMBER .. client, nil)
     end
   end
   acquires.keep(lease)
-  return not has_left or membership.settle(lease), has_left
+  if not has_left then
+    return true, false
+  end
+  return membership.settle(lease), true
 end
 function membership.note_left(object, holder, member)
   remember(object, 'released/' .. holder .. '\n' .. member, text(NOW))
@@ -2480,40 +2597,55 @@ function membership.has_client(lease, member)
 end
 function membership.pods(lease)
   local uids = {}
-  for _, client in ipairs(lease.only_client and {{name = lease.only_client}} or living_clients(lease)) do
-    uids[string.match(client.name, '^%S*')] = true
+  for _, client in ipairs(holding_clients(lease)) do
+    uids[uid_of(client.name)] = true
   end
   return uids
 end
 function membership.any_client(lease)
-  local last = not lease.only_client and last_client(lease, math.huge)
-  return lease.only_client or last and last.name or nil
+  if lease.only_client then
+    return lease.only_client
+  end
+  local client = last_client(lease, math.huge) -- with math.huge, any estimate will do
+  return client and client.name
 end
 function membership.is_crowded(lease, member)
-  return not lease.only_client and is_crowded(lease.key, client_of(member), function(field)
-    if with_grace(field.name, score_of(field.value) or 0) <= NOW then
-      membership.set(lease, field.field, nil)
-      return true
-    end
+  if lease.only_client then
     return false
-  end)
+  end
+  local function remove_if_ended(stored)
+    local has_ended = with_grace(stored.name, score_of(stored.value) or 0) <= NOW
+    if has_ended then
+      membership.set(lease, stored.field, nil)
+    end
+    return has_ended
+  end
+  return is_crowded(lease.key, client_of(member), remove_if_ended)
 end
-function membership.list(lease)
-  local clients = lease.only_client and {{name = lease.only_client}} or living_clients(lease)
-  local names, room = {}, MEMBERS_LIMIT - #clients
-  for _, client in ipairs(clients) do
-    local listed = lease.listed and may_go_on() and acquires.of_client(lease, client.name, SHOWN_OF_A_CLIENT + 1) or {}
-    local living = {}
-    for _, acquire in ipairs(listed) do
-      living[#living + 1] = with_grace(acquire.name, acquire.ends) > NOW and acquire.name or nil
+local function living_acquires(lease, client)
+  local names = {}
+  if lease.listed and may_go_on() then
+    for _, acquire in ipairs(acquires.of_client(lease, client, SHOWN_OF_A_CLIENT + 1)) do
+      if with_grace(acquire.name, acquire.ends) > NOW then
+        names[#names + 1] = acquire.name
+      end
     end
-    if #living == 0 or #living > math.min(SHOWN_OF_A_CLIENT, room + 1) then
-      living = {client.name}
-    end
-    room = room - (#living - 1)
-    names[#names + 1] = table.concat(living, '\n')
   end
   return names
+end
+function membership.list(lease)
+  local clients = holding_clients(lease)
+  local texts, further_names_left = {}, MEMBERS_LIMIT - #clients
+  for _, client in ipairs(clients) do
+    local names = living_acquires(lease, client.name)
+    local most_shown = math.min(SHOWN_OF_A_CLIENT, 1 + further_names_left)
+    if #names == 0 or #names > most_shown then
+      names = {client.name}
+    end
+    further_names_left = further_names_left - (#names - 1)
+    texts[#texts + 1] = table.concat(names, '\n')
+  end
+  return texts
 end
 lib[113] = membership
 end

@@ -13,31 +13,41 @@
 --@export LONGEST_OUTAGE, keep_spare, prolong_for_grace, prolong_spare, read_pulse, write_pulse
 
 local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
-local GRACE_PERIOD = 30000
-local LONGEST_OUTAGE = 86400000
+local GRACE_PERIOD = 30000 -- ms
+local LONGEST_OUTAGE = 86400000 -- ms for which the pulse and the spare copies are kept
 
--- Returns the end of the grace period, and until when pods may still use the address of another server; 0 for none.
+-- Returns two moments, each 0 for none: the end of the grace period, and, after a change of Redis' address, until when
+-- pods may still use the old one. Leases of pods do not expire before either.
 local function read_pulse()
   local pulse = try('GET', pulse_key())
-  local at, grace, moving = string.match(type(pulse) == 'string' and pulse or '', '^(%d+) (%d+) (%d+)$')
-  if not at then
+  if type(pulse) ~= 'string' then -- it is missing, or the result is an error
     return 0, 0
   end
-  return NOW - tonumber(at) > LONGEST_SILENCE and NOW + GRACE_PERIOD or tonumber(grace), tonumber(moving)
+  local noted_at, grace_until, moving_until = string.match(pulse, '^(%d+) (%d+) (%d+)$')
+  if not noted_at then
+    return 0, 0
+  end
+  local was_out_of_reach = NOW - tonumber(noted_at) > LONGEST_SILENCE
+  if was_out_of_reach then
+    return NOW + GRACE_PERIOD, tonumber(moving_until)
+  end
+  return tonumber(grace_until), tonumber(moving_until)
 end
 
-local function write_pulse(grace, moving)
-  call('SET', pulse_key(), text(NOW) .. ' ' .. text(grace) .. ' ' .. text(moving), 'PX', LONGEST_OUTAGE)
+-- Notes that a controller reaches Redis now, with the two moments that `read_pulse` returns.
+local function write_pulse(grace_until, moving_until)
+  local pulse = text(NOW) .. ' ' .. text(grace_until) .. ' ' .. text(moving_until)
+  call('SET', pulse_key(), pulse, 'PX', LONGEST_OUTAGE)
 end
 
--- Replaces a hash by a copy of another. UNLINK is allowed at maxmemory, and so is what follows.
+-- Replaces a hash by a copy of another. At maxmemory, HSET is allowed only after a command such as UNLINK.
 local function copy_lease(from, to)
   local fields = read_whole(from)
   call('UNLINK', to)
   call('HSET', to, unpack(fields))
 end
 
--- Notes in the spare copy that a lease now ends at `moment`, and may have another grace period.
+-- Notes in the spare copy that a lease was renewed until `moment`. With `prolonged` 0, it may get a grace period again.
 local function prolong_spare(object, holder, moment)
   if moment ~= math.huge then
     call('HSET', spare_key(object, holder), 'ends', text(moment), 'prolonged', '0')
@@ -57,21 +67,25 @@ end
 -- it gets one such period, so the lease of a dead pod also ends while no controller runs.
 local function prolong_for_grace(object, holder, expiry)
   local spare = spare_key(object, holder)
-  local t = try('HMGET', spare, 'ends', 'prolonged', 'token')
-  if tonumber(t[1] or '') ~= score_of(expiry) or not t[3] then
+  local spare_ends, prolonged, token = unpack(try('HMGET', spare, 'ends', 'prolonged', 'token'), 1, 3)
+  if tonumber(spare_ends or '') ~= score_of(expiry) or not token then
     return false -- there is no copy, or it is of an earlier lease
   end
-  local grace, moving = read_pulse()
-  local moment = math.max(t[2] == '0' and grace or 0, moving)
+  local grace_until, moving_until = read_pulse()
+  if prolonged ~= '0' then
+    grace_until = 0 -- it has had its grace period
+  end
+  local moment = math.max(grace_until, moving_until)
   if moment <= NOW then
     return false
   end
   local lease_hash, ends = lease_key(object, holder), text(moment)
-  copy_lease(spare, lease_hash)
+  copy_lease(spare, lease_hash) -- the lease's own hash has expired
   call('HDEL', lease_hash, 'ends', 'prolonged')
   call('PEXPIREAT', lease_hash, ends)
   call('ZADD', object.leases, ends, holder)
   call('HSET', spare, 'ends', ends, 'prolonged', '1')
-  object.ends, object.changed = false, true
+  object.ends = false -- the object's next expiry must be read again
+  object.changed = true
   return true
 end

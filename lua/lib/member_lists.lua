@@ -1,29 +1,32 @@
 -- Lists of members: the pods and clients that share a lease, and the requests that wait behind one request of their
 -- holder. This file keeps no Redis key of its own. Each member is a field `member <name>` of that lease's or request's
 -- hash, so that it ends with the hash, whichever release of Konductor ends that.
---
--- STEPS is the call's budget of loop iterations, its *steps*, which keeps it from blocking Redis.
--- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@export MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members, read_whole
 
 local MEMBER = 'member ' -- the beginning of such a field
 local MEMBERS_LIMIT = 1000
-local OTHER_FIELDS = 50
+local OTHER_FIELDS = 50 -- the most fields of a lease or request that are no members
 local FIELDS_PER_STEP = 20
+local SLASH = 47 -- the byte of '/'
 
 -- Returns the name of a member: '<uid> <node> <client> <pod>', where any part may be empty. Outside pods, `pod` may be
--- a slash (byte 47) and an outer holder, which is no part of the name.
+-- '/<holder>', which names the holder of the `koncli exec` that runs the process. That is no part of the name.
 local function member_name(pod, uid, node, client)
-  pod = pod and string.byte(pod) ~= 47 and pod or ''
+  if not pod or string.byte(pod) == SLASH then
+    pod = ''
+  end
   return (uid or '') .. ' ' .. (node or '') .. ' ' .. (client or '') .. ' ' .. pod
 end
 
--- Returns the name of a member's client: the member's own, without the slash and the ID of its acquire.
+-- Returns the name of a member's client. Each acquire of one client is a member, with an ID after a slash in its name:
+-- 'uid node client/7 pod' -> 'uid node client pod'. A name without such an ID is returned as it is.
 local function client_of(member)
-  -- 'uid node client/7 pod' -> 'uid node client pod'
-  local before, after = string.match(member, '^(%S* %S* [^ /]*)/%S*( .*)')
-  return before and before .. after or member
+  local before_id, after_id = string.match(member, '^(%S* %S* [^ /]*)/%S*( .*)')
+  if not before_id then
+    return member
+  end
+  return before_id .. after_id
 end
 
 -- Returns all fields and values of a lease or request. Fails if it is something much larger.
@@ -32,6 +35,7 @@ local function read_whole(key)
   if count > MEMBERS_LIMIT + OTHER_FIELDS then
     error('WRONGTYPE ' .. key .. ' has more fields than a lease', 0)
   end
+  -- So that no call blocks Redis, each has a budget of work, STEPS, and one of text, which `weigh` charges.
   STEPS = STEPS - math.floor(count / FIELDS_PER_STEP)
   return weigh(call('HGETALL', key))
 end
@@ -40,8 +44,9 @@ end
 local function read_members(key)
   local fields, list = read_whole(key), {}
   for i = 1, #fields, 2 do
-    if string.sub(fields[i], 1, #MEMBER) == MEMBER then
-      list[#list + 1] = {field = fields[i], name = string.sub(fields[i], #MEMBER + 1), value = fields[i + 1]}
+    local field, value = fields[i], fields[i + 1]
+    if string.sub(field, 1, #MEMBER) == MEMBER then
+      list[#list + 1] = {field = field, name = string.sub(field, #MEMBER + 1), value = value}
     end
   end
   return list
@@ -53,9 +58,11 @@ local function is_crowded(key, name, remove_if_ended)
   if call('HLEN', key) < MEMBERS_LIMIT or call('HGET', key, MEMBER .. name) then
     return false
   end
-  local count = 0
+  local living = 0
   for _, member in ipairs(read_members(key)) do
-    count = count + (remove_if_ended(member) and 0 or 1)
+    if not remove_if_ended(member) then
+      living = living + 1
+    end
   end
-  return count >= MEMBERS_LIMIT
+  return living >= MEMBERS_LIMIT
 end

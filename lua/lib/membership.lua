@@ -1,6 +1,9 @@
 -- The members of a lease: the pods, and the acquires of clients, that hold it under one name. Each has an end of its
 -- own, and the lease lasts until the last of them.
 --
+-- A member's name is '<uid> <node> <client>/<ID of the acquire> <pod>', where any part may be empty. Without the slash
+-- and the ID, that is the name of its *client*: see `client_of`.
+--
 -- Earlier releases know only the lease's hash, and take all acquires of a client for one member. So the hash has the
 -- last end of each client, where a pod counts as a client, and lib/acquires has the members once they are `listed`.
 -- The hash of a lease with one client only names that client and its pod. Once it is `shared`, it names no pod, because
@@ -13,8 +16,7 @@
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- The *grace period* is the time after an outage in which pods may still renew leases that have expired.
 -- A lease's *spare copy* is a copy of its hash that outlasts its expiry, for the grace period.
--- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
--- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
+-- `may_go_on` is false once the call has used up its budget of loop iterations, which keeps it from blocking Redis.
 
 --@import acquires: acquires
 --@import grace: keep_spare, prolong_spare, read_pulse
@@ -27,38 +29,61 @@
 
 local FEW_FIELDS = 50 -- a hash up to this size is read whole whenever a member leaves
 local SLACK = 1000 -- ms by which a lease with a larger hash may outlast its last member
-local SHOWN_OF_A_CLIENT = 20
+local SHOWN_OF_A_CLIENT = 20 -- the most acquires of one client that a status lists
+local SPACE = 32 -- the byte of ' '
 
 local membership = {}
 
--- Returns a holder's lease as a table, or nil if it has no hash. Most entries are the hash's fields of the same names.
---   key           the Redis key of the hash
---   claimed       set while the grant is not confirmed
---   is_hold       true if the lease outlasts its members: see lib/holds
---   only_client   the name of its one client, or false if the lease is shared
---   only_member   the name of its one member, or false if the lease is shared or its members are listed
+-- Returns a holder's lease as a table, or nil if it has no hash. What the hash lacks is false or nil.
+--   object, holder   the arguments
+--   key              the Redis key of the hash
+--   token            the fencing token, as text
+--   ttl, permits     the length of the lease in ms, or 0 for no end, and its number of permits
+--   slots            the names of its permits, if the object has named ones
+--   request          the id of the request that it was granted to; '' once another has joined, and after a restore
+--   pod, uid         the name and the uid of its pod, unless the lease is shared
+--   client           the part <client> of its member's name, unless the lease is shared
+--   claimed          set while the waiter that it was granted to has not confirmed the grant
+--   is_hold          true if the lease outlasts its members: see lib/holds
+--   listed           set once lib/acquires has its members
+--   adopted          set once a caller that is no member has renewed it with its token
+--   only_client      the name of its one client, or false if the lease is shared
+--   only_member      the name of its one member, or false if the lease is shared or its members are listed
 function membership.read(object, holder)
   local key = lease_key(object, holder)
-  local t = weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
-    'uid', 'node', 'client', 'shared', 'hold', 'slots', 'listed', 'adopted'))
-  local pod, uid = t[6] or t[8], t[7] or t[9]
-  local member = not t[12] and member_name(pod, uid, t[10], t[11])
-  return t[1] and {
-    object = object, holder = holder, key = key, token = t[1], ttl = tonumber(t[2]), permits = tonumber(t[3]),
-    claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], is_hold = t[13] and true, slots = t[14],
-    listed = t[15], adopted = t[16], only_client = member and client_of(member), only_member = not t[15] and member,
-  } or nil
+  -- `weigh` returns the values as they are. It fails a call that has read too much text in all.
+  local token, ttl, permits, claimed, request_id, guest_pod, guest_uid, pod,
+    uid, node, client, is_shared, is_hold, slots, listed, adopted =
+    unpack(weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
+      'uid', 'node', 'client', 'shared', 'hold', 'slots', 'listed', 'adopted')))
+  if not token then
+    return nil
+  end
+  pod, uid = guest_pod or pod, guest_uid or uid -- a pod of another namespace has fields of its own
+  local member = not is_shared and member_name(pod, uid, node, client)
+  return {
+    object = object, holder = holder, key = key, token = token, ttl = tonumber(ttl), permits = tonumber(permits),
+    claimed = claimed, request = request_id, pod = pod, uid = uid, client = client, is_hold = is_hold and true,
+    slots = slots, listed = listed, adopted = adopted,
+    only_client = member and client_of(member), only_member = not listed and member,
+  }
 end
 
--- Sets a field of a lease's hash, or without a value removes it. The spare copy follows.
+local function set_or_remove(key, field, value)
+  if value then
+    call('HSET', key, field, value)
+  else
+    call('HDEL', key, field)
+  end
+end
+
+-- Sets a field of a lease's hash and of its spare copy, or without a value removes it.
 function membership.set(lease, field, value)
   local spare = spare_key(lease.object, lease.holder)
-  for _, key in ipairs({lease.key, try('HGET', spare, 'token') == lease.token and spare or nil}) do
-    if value then
-      call('HSET', key, field, value)
-    else
-      call('HDEL', key, field)
-    end
+  local has_spare = try('HGET', spare, 'token') == lease.token
+  set_or_remove(lease.key, field, value)
+  if has_spare then
+    set_or_remove(spare, field, value)
   end
 end
 
@@ -66,75 +91,112 @@ local function end_of_lease(lease)
   return score_of(call('ZSCORE', lease.object.leases, lease.holder) or '0')
 end
 
--- Returns the end that the hash has for a client, or nil.
+-- Returns the end that the hash has for a client, or nil. A lease's only client ends with the lease.
 local function end_of_client(lease, client)
-  if lease.only_client then
-    return lease.only_client == client and end_of_lease(lease) or nil
+  if not lease.only_client then
+    return score_of(call('HGET', lease.key, MEMBER .. client) or '')
+  elseif lease.only_client == client then
+    return end_of_lease(lease)
   end
-  return score_of(call('HGET', lease.key, MEMBER .. client) or '')
+  return nil
 end
 
--- Returns until when a member or client counts, or 0 without `ends`. A pod that could not renew in an outage has the
--- grace period. Outside pods the uid is empty, so the name begins with a space (byte 32).
+-- Returns until when a member or client with the end `ends` counts, or 0 without `ends`. A pod whose end has passed may
+-- have been unable to renew in an outage, so it counts until the end of the grace period.
 local function with_grace(name, ends)
-  local is_in_pod = string.byte(name) ~= 32
-  return ends and (ends <= NOW and is_in_pod and math.max(read_pulse()) or ends) or 0
+  if not ends then
+    return 0
+  end
+  local is_in_pod = string.byte(name) ~= SPACE -- outside pods, the uid at the beginning of the name is empty
+  if ends <= NOW and is_in_pod then
+    local grace_until, moving_until = read_pulse() -- after an outage, and after a change of Redis' address
+    return math.max(grace_until, moving_until)
+  end
+  return ends
 end
 
--- Returns the clients that count, each with its `name` and `ends`. This reads the whole hash.
+-- Returns the clients of a shared lease that still count, each with its `name` and `ends`. This reads the whole hash.
 local function living_clients(lease)
   local clients = {}
-  for _, field in ipairs(read_members(lease.key)) do
-    local ends = with_grace(field.name, score_of(field.value) or 0)
-    clients[#clients + 1] = ends > NOW and {name = field.name, ends = ends} or nil
+  for _, stored in ipairs(read_members(lease.key)) do
+    local ends = with_grace(stored.name, score_of(stored.value) or 0)
+    if ends > NOW then
+      clients[#clients + 1] = {name = stored.name, ends = ends}
+    end
   end
   return clients
 end
 
+-- Returns the clients that hold any lease, shared or not, each with its `name`.
+local function holding_clients(lease)
+  if lease.only_client then
+    return {{name = lease.only_client}}
+  end
+  return living_clients(lease)
+end
+
+-- Returns when the last listed acquire of a client ends, or nil if none is listed.
 local function last_acquire_end(lease, client)
   local last = acquires.of_client(lease, client, 1)[1]
   return last and last.ends
 end
 
--- Returns the end of a client, or nil. If an earlier release or the grace period has changed that in the hash, all
--- acquires of the client get it. A client without listed acquires is a member under its own name.
+-- Makes the listed acquires of a client agree with the client's end in the hash, and returns that end, or nil. The two
+-- differ if an earlier release or the grace period has changed the hash.
 local function reconcile(lease, client)
-  local ends, last = end_of_client(lease, client), last_acquire_end(lease, client)
-  if ends == last then
+  local ends = end_of_client(lease, client)
+  local listed_end = last_acquire_end(lease, client)
+  if ends == listed_end then
     return ends
-  elseif last then
+  end
+  if listed_end then
     acquires.put_all(lease, client, ends)
   else
-    acquires.put(lease, client, ends)
+    acquires.put(lease, client, ends) -- a client without listed acquires is a member under its own name
   end
-  acquires.keep(lease)
+  acquires.keep(lease) -- renews the TTL of the lists
   return ends
 end
 
--- Moves the acquires that the hash names, as after a grant or a restore, to the lists.
+-- Lists the one acquire of a lease that is not shared. The hash then names only the client of that acquire.
+local function list_only_acquire(lease)
+  acquires.put(lease, lease.only_member, end_of_lease(lease))
+  local client_part = string.match(lease.only_client, '^%S* %S* (%S*)') -- of '<uid> <node> <client> <pod>'
+  call('HSET', lease.key, 'client', client_part or '')
+end
+
+-- Lists the acquires that are `member` fields of a shared lease. The hash gets a field for their client instead.
+local function list_shared_acquires(lease)
+  for _, stored in ipairs(read_members(lease.key)) do
+    local client = client_of(stored.name)
+    local is_acquire = client ~= stored.name
+    if is_acquire then
+      local ends = score_of(stored.value) or 0
+      acquires.put(lease, stored.name, ends)
+      call('HDEL', lease.key, stored.field)
+      local client_ends = math.max(ends, end_of_client(lease, client) or 0)
+      call('HSET', lease.key, MEMBER .. client, end_of(client_ends))
+    end
+  end
+end
+
+-- Makes a lease `listed`: moves the acquires that its hash names, as after a grant or a restore, to lib/acquires.
 local function list_acquires(lease)
   if lease.listed then
     return
   end
   acquires.clear(lease) -- an earlier release leaves the lists behind when it ends a lease
   if lease.only_member then
-    acquires.put(lease, lease.only_member, end_of_lease(lease))
-    -- A client's name is '<uid> <node> <client> <pod>'.
-    call('HSET', lease.key, 'client', string.match(lease.only_client, '^%S* %S* (%S*)') or '')
-  end
-  for _, field in ipairs(lease.only_member and {} or read_members(lease.key)) do
-    local client, ends = client_of(field.name), score_of(field.value) or 0
-    if client ~= field.name then
-      acquires.put(lease, field.name, ends)
-      call('HDEL', lease.key, field.field)
-      call('HSET', lease.key, MEMBER .. client, end_of(math.max(ends, end_of_client(lease, client) or 0)))
-    end
+    list_only_acquire(lease)
+  else
+    list_shared_acquires(lease)
   end
   -- From now on, cancelling its request does not end the lease.
   call('HSET', lease.key, 'listed', '1', 'request', '')
   lease.listed, lease.only_member = true, false
   acquires.keep(lease)
-  if lease.uid or not lease.only_client then
+  local may_have_pod = lease.uid or not lease.only_client -- only pods get the grace period
+  if may_have_pod then
     keep_spare(lease.object, lease.holder, end_of_lease(lease))
   end
 end
@@ -151,22 +213,35 @@ function membership.share(lease)
   end
 end
 
--- Returns the client of a shared lease that ends last, or nil if none counts. Only the hash is certain, because the
--- lists lack the clients of earlier releases. But a large hash is not read if the last listed client, or the moment
--- `floor`, is within SLACK of the lease's end. That client is returned then, and true: the lease need not become
--- shorter.
-local function last_client(lease, floor)
-  local last = call('HLEN', lease.key) > FEW_FIELDS and acquires.at(lease, -1)
-  if last then
-    local name = client_of(last.name)
-    local ends = with_grace(name, reconcile(lease, name))
-    if ends > NOW and math.max(ends, floor) + SLACK >= end_of_lease(lease) then
-      return {name = name, ends = ends}, true
-    end
+-- Returns the client of the last listed acquire, if it lives and the lease need not become shorter: its end, or
+-- `earliest_end`, is within SLACK of the lease's end. Otherwise returns nil.
+local function listed_client_near_end(lease, earliest_end)
+  local last_acquire = acquires.at(lease, -1)
+  if not last_acquire then
+    return nil
   end
-  last = nil
+  local client = client_of(last_acquire.name)
+  local ends = with_grace(client, reconcile(lease, client))
+  if ends > NOW and math.max(ends, earliest_end) + SLACK >= end_of_lease(lease) then
+    return {name = client, ends = ends}
+  end
+  return nil
+end
+
+-- Returns the living client of a shared lease that ends last, or nil, and whether that is only an estimate. Only the
+-- hash is certain, because the lists lack the clients of earlier releases. But a large hash is not read if the lists
+-- show that the lease can keep its end. `earliest_end` is a moment until which the lease lasts even without members.
+local function last_client(lease, earliest_end)
+  local is_large = call('HLEN', lease.key) > FEW_FIELDS
+  local estimate = is_large and listed_client_near_end(lease, earliest_end)
+  if estimate then
+    return estimate, true
+  end
+  local last
   for _, client in ipairs(living_clients(lease)) do
-    last = last and last.ends >= client.ends and last or client
+    if not last or client.ends > last.ends then
+      last = client
+    end
   end
   return last, false
 end
@@ -179,17 +254,17 @@ function membership.prolong(lease, moment)
   end
 end
 
--- Lets a shared lease end with its last member, or one TTL from now if it belongs to a hold. Ends it and returns false
--- if it has neither.
+-- Lets a shared lease end with its last member, and that of a hold no sooner than one TTL from now. Returns whether the
+-- lease lives on: one without members and without a hold ends at once.
 function membership.settle(lease)
-  local floor = lease.is_hold and moment_after(lease.ttl) or 0
-  local last, is_close = last_client(lease, floor)
-  local moment = math.max(floor, last and last.ends or 0)
+  local earliest_end = lease.is_hold and moment_after(lease.ttl) or 0
+  local last, is_estimate = last_client(lease, earliest_end)
+  local moment = math.max(earliest_end, last and last.ends or 0)
   if moment <= NOW then
     return_lease(lease.object, lease.holder)
     return false
-  elseif is_close then
-    membership.prolong(lease, moment)
+  elseif is_estimate then
+    membership.prolong(lease, moment) -- never shortens it, because an unlisted client may end later
   else
     set_expiry(lease.object, lease.holder, moment)
     keep_spare(lease.object, lease.holder, moment)
@@ -197,22 +272,13 @@ function membership.settle(lease)
   return true
 end
 
--- Gives a client the end of its last acquire, and adjusts the lease's end. `before` is the client's former end, or nil.
--- Returns false if that ends the lease.
-local function update_client(lease, client, before)
-  local ends = last_acquire_end(lease, client)
-  acquires.keep(lease)
-  if not lease.only_client then
-    membership.set(lease, MEMBER .. client, ends and end_of(ends))
-    if ends and ends >= (before or 0) then
-      membership.prolong(lease, ends)
-      return true
-    end
-    return membership.settle(lease)
-  end
-  ends = with_grace(client, ends)
+-- Lets a lease that is not shared end with its client's last acquire, at `last_end`, which is nil if none is left.
+-- Returns whether the lease lives on.
+local function update_only_client(lease, client, last_end)
+  local ends = with_grace(client, last_end)
   if ends <= NOW then
-    return not return_lease(lease.object, lease.holder)
+    local has_ended = return_lease(lease.object, lease.holder)
+    return not has_ended
   end
   set_expiry(lease.object, lease.holder, ends)
   if lease.uid then
@@ -221,46 +287,68 @@ local function update_client(lease, client, before)
   return true
 end
 
--- Removes the first member if it has ended. Each new member does that, so that ended members do not pile up.
+-- Gives a client the end of its last acquire, and adjusts the lease's end. `former_end` is nil for a new client.
+-- Returns whether the lease lives on.
+local function update_client(lease, client, former_end)
+  local ends = last_acquire_end(lease, client)
+  acquires.keep(lease)
+  if lease.only_client then
+    return update_only_client(lease, client, ends)
+  end
+  membership.set(lease, MEMBER .. client, ends and end_of(ends))
+  local ends_no_sooner = ends and ends >= (former_end or 0)
+  if ends_no_sooner then
+    membership.prolong(lease, ends)
+    return true
+  end
+  return membership.settle(lease)
+end
+
+-- Removes the member that ends first, if it has ended. Each new member does that, so that ended ones do not pile up.
 local function forget_ended(lease)
   local first = acquires.at(lease, 0)
-  if first and with_grace(first.name, first.ends) <= NOW then
-    local client = client_of(first.name)
-    reconcile(lease, client)
-    if with_grace(client, acquires.end_of(lease, first.name)) <= NOW then
-      acquires.put(lease, first.name, nil)
-    end
-    if not last_acquire_end(lease, client) then
-      membership.set(lease, MEMBER .. client, nil)
-    end
+  local seems_ended = first and with_grace(first.name, first.ends) <= NOW
+  if not seems_ended then
+    return
+  end
+  local client = client_of(first.name)
+  reconcile(lease, client) -- the hash may have a later end
+  if with_grace(client, acquires.end_of(lease, first.name)) <= NOW then
+    acquires.put(lease, first.name, nil)
+  end
+  if not last_acquire_end(lease, client) then
+    membership.set(lease, MEMBER .. client, nil)
   end
 end
 
--- Gives a member its end. Returns true if its client is new.
+-- Lets a member end at a moment, and adds it if it is new. Returns true if its client is new too.
 function membership.renew(lease, member, moment)
   local client = client_of(member)
   list_acquires(lease)
   if client ~= lease.only_client then
     membership.share(lease)
   end
-  local before = reconcile(lease, client)
+  local former_end = reconcile(lease, client)
   local was_listed = acquires.put(lease, member, moment)
-  update_client(lease, client, before)
+  update_client(lease, client, former_end)
   if not lease.only_client then
-    prolong_spare(lease.object, lease.holder, end_of_lease(lease)) -- it is due another grace period, whatever its end
+    -- Each renewal allows another grace period, even if the lease's end has not moved.
+    prolong_spare(lease.object, lease.holder, end_of_lease(lease))
   end
   if not was_listed then
     lease.object.changed = true
     forget_ended(lease)
   end
-  return not before
+  return not former_end
 end
 
 -- Lets no living member of a lease end before a moment.
 function membership.renew_all(lease, moment)
-  for _, name in ipairs(lease.listed and acquires.before(lease, moment) or {}) do
-    if may_go_on() then
-      acquires.put(lease, name, moment)
+  if lease.listed then
+    for _, member in ipairs(acquires.before(lease, moment)) do
+      if may_go_on() then
+        acquires.put(lease, member, moment)
+      end
     end
   end
   acquires.keep(lease)
@@ -275,38 +363,66 @@ end
 function membership.leave(lease, member, whole_client)
   local client = client_of(member)
   whole_client = whole_client or client == member
-  if member == lease.only_member or whole_client and client == lease.only_client then
-    return not return_lease(lease.object, lease.holder), true
-  elseif lease.only_member or lease.only_client and client ~= lease.only_client then
+  local is_last = member == lease.only_member or (whole_client and client == lease.only_client)
+  if is_last then
+    local has_ended = return_lease(lease.object, lease.holder)
+    return not has_ended, true
+  end
+  local is_held_by_another = lease.only_member or (lease.only_client and client ~= lease.only_client)
+  if is_held_by_another then
     return true, false
   end
+
   list_acquires(lease)
-  local before = reconcile(lease, client)
-  if not before or not whole_client and not acquires.put(lease, member, nil) then
+  local former_end = reconcile(lease, client)
+  if not former_end then
     return true, false
-  elseif whole_client then
+  end
+  if whole_client then
     acquires.put_all(lease, client, nil)
+  else
+    local was_listed = acquires.put(lease, member, nil)
+    if not was_listed then
+      return true, false
+    end
   end
   lease.object.changed = true
-  return update_client(lease, client, before), true
+  return update_client(lease, client, former_end), true
 end
 
--- Removes the clients of a pod from a shared lease. Returns what `leave` does. Those that only the hash has are
--- removed by the first call that finds none in the lists.
+-- Returns members of a shared lease, each with its `name`, among which to search for those of a pod. A large hash is
+-- not read while the lists have acquires of the pod. A later call then finds the clients that only the hash has.
+local function candidates_of_pod(lease, uid)
+  local listed = acquires.beginning_with(lease, uid .. ' ', LONGEST_ARGS)
+  if #listed > 0 and call('HLEN', lease.key) > FEW_FIELDS then
+    return listed
+  end
+  return read_members(lease.key)
+end
+
+-- Returns the uid in the name of a client, or '' outside pods.
+local function uid_of(client)
+  return string.match(client, '^%S*')
+end
+
+-- Removes the clients of a pod from a shared lease. Returns whether the lease lives on, and whether it had any of them.
 function membership.leave_pod(lease, uid)
   list_acquires(lease)
-  local found = acquires.beginning_with(lease, uid .. ' ', LONGEST_ARGS)
-  local has_left, is_done = false, {}
-  for _, member in ipairs(#found > 0 and call('HLEN', lease.key) > FEW_FIELDS and found or read_members(lease.key)) do
+  local has_left, is_removed = false, {}
+  for _, member in ipairs(candidates_of_pod(lease, uid)) do
     local client = client_of(member.name)
-    if string.match(client, '^%S*') == uid and not is_done[client] then
-      is_done[client], has_left = true, true
+    if uid_of(client) == uid and not is_removed[client] then
+      has_left = true
+      is_removed[client] = true
       acquires.put_all(lease, client, nil)
       membership.set(lease, MEMBER .. client, nil)
     end
   end
   acquires.keep(lease)
-  return not has_left or membership.settle(lease), has_left
+  if not has_left then
+    return true, false
+  end
+  return membership.settle(lease), true
 end
 
 -- Notes for a minute that a member has left, so that no renewal that is still on its way, and no restore, lists it.
@@ -328,44 +444,63 @@ end
 -- Returns the set of the uids of the pods that hold a lease.
 function membership.pods(lease)
   local uids = {}
-  for _, client in ipairs(lease.only_client and {{name = lease.only_client}} or living_clients(lease)) do
-    uids[string.match(client.name, '^%S*')] = true
+  for _, client in ipairs(holding_clients(lease)) do
+    uids[uid_of(client.name)] = true
   end
   return uids
 end
 
 -- Returns the name of one living client, or nil for a hold without members.
 function membership.any_client(lease)
-  local last = not lease.only_client and last_client(lease, math.huge)
-  return lease.only_client or last and last.name or nil
+  if lease.only_client then
+    return lease.only_client
+  end
+  local client = last_client(lease, math.huge) -- with math.huge, any estimate will do
+  return client and client.name
 end
 
--- True if a lease has no room for the client of a member. The acquires of one client are not limited.
+-- True if a lease has no room for the client of a member, even without the clients that have ended, which this removes
+-- from a full lease. The acquires of one client are not limited.
 function membership.is_crowded(lease, member)
-  return not lease.only_client and is_crowded(lease.key, client_of(member), function(field)
-    if with_grace(field.name, score_of(field.value) or 0) <= NOW then
-      membership.set(lease, field.field, nil)
-      return true
-    end
+  if lease.only_client then
     return false
-  end)
+  end
+  local function remove_if_ended(stored)
+    local has_ended = with_grace(stored.name, score_of(stored.value) or 0) <= NOW
+    if has_ended then
+      membership.set(lease, stored.field, nil)
+    end
+    return has_ended
+  end
+  return is_crowded(lease.key, client_of(member), remove_if_ended)
 end
 
--- Returns the names of the living members for a status. A client with too many to show is named in their place.
-function membership.list(lease)
-  local clients = lease.only_client and {{name = lease.only_client}} or living_clients(lease)
-  local names, room = {}, MEMBERS_LIMIT - #clients
-  for _, client in ipairs(clients) do
-    local listed = lease.listed and may_go_on() and acquires.of_client(lease, client.name, SHOWN_OF_A_CLIENT + 1) or {}
-    local living = {}
-    for _, acquire in ipairs(listed) do
-      living[#living + 1] = with_grace(acquire.name, acquire.ends) > NOW and acquire.name or nil
+-- Returns the names of the living acquires of a client. It reads one more than a status shows.
+local function living_acquires(lease, client)
+  local names = {}
+  if lease.listed and may_go_on() then
+    for _, acquire in ipairs(acquires.of_client(lease, client, SHOWN_OF_A_CLIENT + 1)) do
+      if with_grace(acquire.name, acquire.ends) > NOW then
+        names[#names + 1] = acquire.name
+      end
     end
-    if #living == 0 or #living > math.min(SHOWN_OF_A_CLIENT, room + 1) then
-      living = {client.name}
-    end
-    room = room - (#living - 1)
-    names[#names + 1] = table.concat(living, '\n')
   end
   return names
+end
+
+-- Returns the living members for a status: one text for each client, with a member on each line. A client with too many
+-- to show is named in their place. The status has room for MEMBERS_LIMIT names, and for one of each client in any case.
+function membership.list(lease)
+  local clients = holding_clients(lease)
+  local texts, further_names_left = {}, MEMBERS_LIMIT - #clients
+  for _, client in ipairs(clients) do
+    local names = living_acquires(lease, client.name)
+    local most_shown = math.min(SHOWN_OF_A_CLIENT, 1 + further_names_left)
+    if #names == 0 or #names > most_shown then
+      names = {client.name}
+    end
+    further_names_left = further_names_left - (#names - 1)
+    texts[#texts + 1] = table.concat(names, '\n')
+  end
+  return texts
 end
