@@ -1,5 +1,5 @@
-#!lua name=konductor_e60ca2e031
-local LIBRARY = 'konductor_e60ca2e031'
+#!lua name=konductor_d807af661a
+local LIBRARY = 'konductor_d807af661a'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1187,23 +1187,35 @@ local function pod_fields(holder)
   end
   return 'pod', 'uid'
 end
-local function copy_pod(request, lease)
-  local t = call('HMGET', request, 'guestpod', 'guestuid')
-  if t[1] and t[2] and t[2] ~= '' then
-    call('HSET', lease, 'guestpod', t[1], 'guestuid', t[2])
+local function copy_pod(request_hash, lease_hash)
+  local pod, uid = unpack(call('HMGET', request_hash, 'guestpod', 'guestuid'))
+  if pod and uid and uid ~= '' then
+    call('HSET', lease_hash, 'guestpod', pod, 'guestuid', uid)
   end
 end
-local function is_uninvited(holder)
-  local guest = guest_of(holder)
-  if guest and INVITED == nil then
-    local note = try('GET', guests_key())
-    INVITED = type(note) == 'string' and #note <= LONGEST_NOTE and ' ' .. note .. ' '
+local function read_invited()
+  local note = try('GET', guests_key()) -- an error is returned as a table
+  if type(note) ~= 'string' or #note > LONGEST_NOTE then
+    return false
   end
-  if not guest or not INVITED or STEPS < 0 and #INVITED >= CHARACTERS_PER_STEP then
+  return ' ' .. note .. ' '
+end
+local function is_uninvited(holder)
+  local namespace = guest_of(holder)
+  if not namespace then
+    return false
+  end
+  if INVITED == nil then -- it is read once in a call
+    INVITED = read_invited()
+  end
+  if not INVITED then
+    return false
+  end
+  if STEPS < 0 and #INVITED >= CHARACTERS_PER_STEP then
     return false
   end
   STEPS = STEPS - math.floor(#INVITED / CHARACTERS_PER_STEP)
-  return not string.find(INVITED, ' ' .. guest .. ' ', 1, true)
+  return not string.find(INVITED, ' ' .. namespace .. ' ', 1, true)
 end
 lib[63] = copy_pod
 lib[64] = is_uninvited
@@ -1226,55 +1238,70 @@ local CHARACTERS_PER_STEP = 500
 local NAMES_PER_STEP = 4
 local shares = {}
 function shares.load(object, stored, token)
-  local stamp, extra, total, sums
+  local stamped_token, stamped_extra, total, sums
   if stored and #stored <= LONGEST_FIELD then
-    stamp, extra, total, sums = string.match(stored, '^(%d+)/(%d+)/(%d+)(.*)')
+    stamped_token, stamped_extra, total, sums = string.match(stored, '^(%d+)/(%d+)/(%d+)(.*)')
   end
+  local is_current = stamped_token == token and tonumber(stamped_extra) == object.extra
   object.shares = {
-    stored = stored or '', token = token or '', sums = stamp == token and tonumber(extra) == object.extra and sums,
-    total = total and tonumber(total), uncounted = false,
+    stored = stored or '', token = token or '', sums = is_current and sums, total = total and tonumber(total),
+    uncounted = false,
   }
 end
-local function find(sums, namespace)
+local function find_sum(sums, namespace)
   if #sums >= CHARACTERS_PER_STEP then
     STEPS = STEPS - math.floor(#sums / CHARACTERS_PER_STEP)
   end
-  local first, last = string.find(sums, ' ' .. namespace .. '=', 1, true)
-  if not first then
+  local entry_at, equals_at = string.find(sums, ' ' .. namespace .. '=', 1, true)
+  if not entry_at then
     return 0, 1, 1
   end
-  local digits = string.match(sums, '^%d*', last + 1)
-  return tonumber(digits) or 0, first, last + 1 + #digits
+  local digits = string.match(sums, '^%d*', equals_at + 1)
+  return tonumber(digits) or 0, entry_at, equals_at + 1 + #digits
 end
 function shares.load_queued(object)
   local stored = call('HGET', object.meta, 'queued') or ''
-  local waiters, words = string.match(#stored <= LONGEST_FIELD and stored or '', '^(%d+)(.*)')
-  object.shares.stored_queued, object.queued = stored, waiters and tonumber(waiters) == object.waiters and words
-  STEPS = STEPS - math.floor(#(words or '') / CHARACTERS_PER_STEP)
+  local stamped_waiters, namespaces
+  if #stored <= LONGEST_FIELD then
+    stamped_waiters, namespaces = string.match(stored, '^(%d+)(.*)') -- '5 team-a team-b'
+  end
+  local is_current = stamped_waiters and tonumber(stamped_waiters) == object.waiters
+  object.shares.stored_queued = stored
+  object.queued = is_current and namespaces
+  STEPS = STEPS - math.floor(#(namespaces or '') / CHARACTERS_PER_STEP)
 end
 function shares.count(zset, weights, limit)
-  local holders = members(zset, 0, math.min(limit or LONGEST_LIST, math.max(0, STEPS) * NAMES_PER_STEP))
-  local sums, total = {}, 0
+  local affordable = math.max(0, STEPS) * NAMES_PER_STEP
+  local holders = members(zset, 0, math.min(limit or LONGEST_LIST, affordable))
   STEPS = STEPS - math.floor(#holders / NAMES_PER_STEP)
+  local sums, total = {}, 0
   for _, holder in ipairs(holders) do
-    local namespace, permits = namespace_of(holder), weights and tonumber(call('HGET', weights, holder) or '') or 1
-    sums[namespace], total = (sums[namespace] or 0) + permits, total + permits
+    local namespace, permits = namespace_of(holder), 1
+    if weights then
+      permits = tonumber(call('HGET', weights, holder) or '') or 1
+    end
+    sums[namespace] = (sums[namespace] or 0) + permits
+    total = total + permits
   end
   return sums, total
 end
 function shares.recount(object)
-  local state, words = object.shares, {''}
-  local sums, total = shares.count(object.leases, object.extra > 0 and object.weights)
+  local state = object.shares
+  local weights = object.extra > 0 and object.weights -- without extra permits, that hash is empty
+  local sums, total = shares.count(object.leases, weights)
+  local entries = {''} -- so that the text begins with a space
   for namespace, permits in pairs(sums) do
-    words[#words + 1] = namespace .. '=' .. text(permits)
+    entries[#entries + 1] = namespace .. '=' .. text(permits)
   end
-  state.sums, state.total = table.concat(words, ' '), total
+  state.sums = table.concat(entries, ' ')
+  state.total = total
   state.uncounted = math.max(0, call('ZCARD', object.leases) + object.extra - total)
 end
 local function sums_of(object)
   local state = object.shares
   if not state.uncounted then
-    object.count, state.uncounted = object.count or call('ZCARD', object.leases), 0
+    object.count = object.count or call('ZCARD', object.leases)
+    state.uncounted = 0
     if not state.sums or state.total ~= object.count + object.extra then
       shares.recount(object)
     end
@@ -1282,7 +1309,8 @@ local function sums_of(object)
   return state.sums
 end
 function shares.of(object, namespace)
-  return find(sums_of(object), namespace) + object.shares.uncounted
+  local sum = find_sum(sums_of(object), namespace)
+  return sum + object.shares.uncounted
 end
 function shares.all(object)
   local used = {}
@@ -1292,38 +1320,55 @@ function shares.all(object)
   return used
 end
 function shares.allow(object, holder, permits)
-  local count = object.count or PAGE
-  return not object.cap or count < PAGE and count + object.extra + permits <= object.cap
-    or shares.of(object, namespace_of(holder)) + permits <= object.cap
+  if not object.cap then
+    return true
+  end
+  local has_few_leases = object.count and object.count < PAGE
+  if has_few_leases and object.count + object.extra + permits <= object.cap then
+    return true
+  end
+  return shares.of(object, namespace_of(holder)) + permits <= object.cap
 end
 function shares.add(object, holder, permits)
   local state = object.shares
-  if state.sums then
-    local namespace = namespace_of(holder)
-    local before, first, next_word = find(state.sums, namespace)
-    local sum = math.max(0, before + permits)
-    local word = sum > 0 and string.format(' %s=%d', namespace, sum) or ''
-    state.sums = string.sub(state.sums, 1, first - 1) .. word .. string.sub(state.sums, next_word)
-    state.total = state.total + sum - before
+  if not state.sums then
+    return -- they are counted when they are needed
   end
+  local namespace = namespace_of(holder)
+  local former_sum, entry_at, next_entry_at = find_sum(state.sums, namespace)
+  local sum = math.max(0, former_sum + permits)
+  local entry = sum > 0 and string.format(' %s=%d', namespace, sum) or ''
+  state.sums = string.sub(state.sums, 1, entry_at - 1) .. entry .. string.sub(state.sums, next_entry_at)
+  state.total = state.total + sum - former_sum
 end
 function shares.save(object)
-  local state, field = object.shares, ''
-  if state.sums and state.total > 0 and (state.uncounted or 0) == 0 then
-    field = string.format('%s/%d/%d%s', object.fields.token or state.token, object.extra, state.total, state.sums)
+  local state = object.shares
+  local stamped_sums = ''
+  local has_all_sums = state.sums and state.total > 0 and (state.uncounted or 0) == 0
+  if has_all_sums then
+    local token = object.fields.token or state.token -- a grant of this call has a new one
+    stamped_sums = string.format('%s/%d/%d%s', token, object.extra, state.total, state.sums)
   end
-  if field ~= state.stored then
-    set(object, 'shares', field)
+  if stamped_sums ~= state.stored then
+    set(object, 'shares', stamped_sums)
   end
   if object.waiters > 0 or state.stored_queued then
-    field = object.queued and text(object.waiters) .. object.queued or ''
-    object.fields.queued = field ~= state.stored_queued and field or nil
+    local stamped_queued = object.queued and text(object.waiters) .. object.queued or ''
+    if stamped_queued == state.stored_queued then
+      object.fields.queued = nil
+    else
+      object.fields.queued = stamped_queued
+    end
   end
 end
 function shares.note_waiter(object, holder)
-  local word = object.queued and ' ' .. namespace_of(holder)
-  if word and not string.find(object.queued .. ' ', word .. ' ', 1, true) then
-    object.queued = object.queued .. word
+  if not object.queued then
+    return -- any namespace may
+  end
+  local entry = ' ' .. namespace_of(holder)
+  local is_listed = string.find(object.queued .. ' ', entry .. ' ', 1, true)
+  if not is_listed then
+    object.queued = object.queued .. entry
   end
 end
 function shares.forget(object)
@@ -3416,52 +3461,63 @@ local request_of = lib[130]
 local shares = lib[67]
 local BACKFILL_SCAN = 128
 local function is_blocked(object, namespace, passed)
-  return passed[namespace] and passed[namespace].blocker or shares.of(object, namespace) >= object.cap
+  local has_blocker = passed[namespace] and passed[namespace].blocker
+  return has_blocker or shares.of(object, namespace) >= object.cap
 end
 local function are_all_blocked(object, passed)
-  for namespace in string.gmatch(object.queued or '', '%S+') do
+  if not object.queued then
+    return false
+  end
+  for namespace in string.gmatch(object.queued, '%S+') do
     if not is_blocked(object, namespace, passed) then
       return false
     end
   end
-  return object.queued and true
+  return true
 end
-local function note_queued(object, seen, rank)
-  local before, total = shares.count(object.queue, nil, rank)
-  local words = {''}
-  for namespace in pairs(before) do
-    seen[namespace] = true
+local function note_queued(object, namespaces, rank)
+  local waiters_by_namespace, counted = shares.count(object.queue, nil, rank)
+  for namespace in pairs(waiters_by_namespace) do
+    namespaces[namespace] = true
   end
-  for namespace in pairs(seen) do
+  local words = {''} -- so that the text begins with a space
+  for namespace in pairs(namespaces) do
     words[#words + 1] = namespace
   end
-  object.queued = total == rank and table.concat(words, ' ') or nil
+  local is_complete = counted == rank -- the count stops early if the steps run out
+  object.queued = is_complete and table.concat(words, ' ') or nil
 end
-local function next_holder(object, rank, passed)
-  if not object.cap then
-    return rank == 0 and head_of(object) or rank > 0 and call('ZRANGE', object.queue, rank, rank)[1], rank
-  elseif not head_of(object) or are_all_blocked(object, passed) then
+local function next_unblocked_holder(object, first_rank, passed)
+  if not head_of(object) or are_all_blocked(object, passed) then
     return nil
   end
-  local seen, first = {}, rank
+  local blocked_namespaces, rank = {}, first_rank
   while may_go_on() do
     local page = members(object.queue, rank, PAGE)
     for i, holder in ipairs(page) do
       local namespace = namespace_of(holder)
-      if not seen[namespace] then
+      if not blocked_namespaces[namespace] then
         if not is_blocked(object, namespace, passed) then
           return holder, rank + i - 1
         end
-        seen[namespace] = true
+        blocked_namespaces[namespace] = true
       end
     end
     if #page < PAGE then
-      note_queued(object, seen, first)
+      note_queued(object, blocked_namespaces, first_rank)
       break
     end
     rank = rank + PAGE
   end
   return nil
+end
+local function next_holder(object, rank, passed)
+  if object.cap then
+    return next_unblocked_holder(object, rank, passed)
+  elseif rank == 0 then
+    return head_of(object), rank
+  end
+  return call('ZRANGE', object.queue, rank, rank)[1], rank
 end
 local function permits_of(request, object)
   for _, item in ipairs(request.items) do
@@ -3470,31 +3526,41 @@ local function permits_of(request, object)
     end
   end
 end
+local function pass_over(object, request, namespace, passed)
+  local count = 1
+  if passed[namespace] then
+    count = passed[namespace].count + 1
+  end
+  local may_be_passed = terms_of(object).policy == 'Backfill' and request.aged > NOW and count < BACKFILL_SCAN
+  passed[namespace] = {count = count, blocker = not may_be_passed and request}
+end
 local function next_contender(object, rank, passed)
   while may_go_on() do
-    local holder, at = next_holder(object, rank, passed)
+    local holder, holders_rank = next_holder(object, rank, passed)
     if not holder then
       break
     end
     local request = request_of(object, holder)
-    if request and shares.allow(object, holder, permits_of(request, object)) then
-      return request, at
-    elseif request then
-      local namespace = namespace_of(holder)
-      local count = passed[namespace] and passed[namespace].count + 1 or 1
-      local may_pass = terms_of(object).policy == 'Backfill' and request.aged > NOW and count < BACKFILL_SCAN
-      passed[namespace] = {count = count, blocker = not may_pass and request}
+    if not request then
+      rank = holders_rank -- `request_of` has dropped a dead waiter, so the next one has this rank now
+    elseif shares.allow(object, holder, permits_of(request, object)) then
+      return request, holders_rank
+    else
+      pass_over(object, request, namespace_of(holder), passed)
+      rank = holders_rank + 1
     end
-    rank = request and at + 1 or at
   end
   return nil
 end
 local function has_contender(object, holder)
-  if not object.cap or not head_of(object) then
-    return head_of(object)
+  local head = head_of(object)
+  if not object.cap or not head then
+    return head
   end
   local passed = {}
-  return next_contender(object, 0, passed) or passed[namespace_of(holder)] or STEPS < 0
+  return next_contender(object, 0, passed)
+    or passed[namespace_of(holder)] -- a waiter of the holder's own namespace waits for the cap
+    or STEPS < 0 -- the search was cut short, and the request must not jump the queue
 end
 lib[133] = BACKFILL_SCAN
 lib[134] = has_contender
@@ -3620,16 +3686,23 @@ local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[90]
 local is_too_old, leave_queue, order_of, promote = lib[124], lib[125], lib[126], lib[127]
 local shares = lib[67]
 local slot_pauses = lib[82]
+local function is_narrower(one, other)
+  if one.narrowness == other.narrowness then
+    return one.object.id < other.object.id
+  end
+  return one.narrowness > other.narrowness
+end
 local function narrowest_first(request)
   local items = {}
   for i, item in ipairs(request.items) do
     local object = object_named(item.id)
-    local share = math.min(1, item.permits / math.max(1, object.permits))
-    items[i] = {object = object, permits = item.permits, weight = object.parent and share + 1 or share}
+    local narrowness = math.min(1, item.permits / math.max(1, object.permits))
+    if object.parent then
+      narrowness = narrowness + 1 -- a key goes before any share
+    end
+    items[i] = {object = object, permits = item.permits, narrowness = narrowness}
   end
-  table.sort(items, function(one, other)
-    return one.weight > other.weight or one.weight == other.weight and one.object.id < other.object.id
-  end)
+  table.sort(items, is_narrower)
   return items
 end
 local function stands_in(object, request)
@@ -3646,19 +3719,19 @@ end
 local function mark_waiter(object, request)
   object.waiters = object.waiters + call('HSET', object.waiting, entry_of(object, request), request.id)
   if object.epoch then
-    expect_end(object, 0)
+    expect_end(object, 0) -- calls skip the queue until the moment that this notes, so the next one must not
   end
 end
 local function enter_queue(object, request, permits)
   local holder = entry_of(object, request)
   call('ZADD', object.queue, order_of(request), holder)
-  call('ZADD', object.ageing, text(request.aged), holder)
-  object.head = nil
-  object.promoted = object.promoted and request.aged > NOW
+  call('ZADD', object.ageing, text(request.aged), holder) -- from then on, it goes ahead of all priorities
+  object.head = nil -- it must be read again
+  object.promoted = object.promoted and request.aged > NOW -- if the request has aged already, `promote` must run again
   mark_waiter(object, request)
   shares.note_waiter(object, holder)
   if object.epoch and guest_of(holder) then
-    set(object, 'shared', '1')
+    set(object, 'shared', '1') -- another namespace uses the object
   end
   if object.epoch and object.cap and #request.items > 1 then
     terms_of(object).several = '1'
@@ -3667,71 +3740,104 @@ local function enter_queue(object, request, permits)
   record(object, 'queued', request.holder, '', text(permits), 'seq=' .. text(request.seq) .. ' priority=' ..
     text(request.priority))
 end
+local function goes_before(request, other)
+  return tonumber(order_of(request)) < tonumber(order_of(other))
+end
 local function is_held_back(object, request)
   if object.waiters > 0 then
-    promote(object)
+    promote(object) -- moves the waiters that have aged to the front
   end
-  local passed = {}
-  local first = next_contender(object, 0, passed)
-  local own = object.cap and passed[namespace_of(request.holder)]
-  return own and own.blocker and tonumber(order_of(own.blocker)) < tonumber(order_of(request)), first
+  local passed = {} -- gets, for each namespace that waits for its cap, the `blocker` that holds back the rest of it
+  local first_waiter = next_contender(object, 0, passed)
+  local of_own_namespace = object.cap and passed[namespace_of(request.holder)]
+  local blocker = of_own_namespace and of_own_namespace.blocker
+  return blocker and goes_before(blocker, request), first_waiter
 end
 local function has_turn(object, request)
-  local is_behind, first = is_held_back(object, request)
+  local is_behind, first_waiter = is_held_back(object, request)
   if is_behind then
     return false
-  elseif not first or entry_of(object, first) == entry_of(object, request) then
-    return STEPS >= 0
+  elseif not first_waiter or entry_of(object, first_waiter) == entry_of(object, request) then
+    return STEPS >= 0 -- a search that was cut short may have missed a waiter
+  elseif goes_before(request, first_waiter) then
+    return true
   end
-  return tonumber(order_of(request)) < tonumber(order_of(first))
-    or terms_of(object).policy == 'Backfill' and first.aged > NOW
+  return terms_of(object).policy == 'Backfill' and first_waiter.aged > NOW
 end
-local function is_capped(request)
+local function is_capped_or_paused(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if object.pause or slot_pauses.lacking_until(object, item.permits)
-      or object.cap and (not shares.allow(object, request.holder, item.permits) or is_held_back(object, request)) then
+    local is_paused = object.pause or slot_pauses.lacking_until(object, item.permits) -- as a whole, or too many slots
+    if is_paused then
+      return true
+    end
+    if object.cap and (not shares.allow(object, request.holder, item.permits) or is_held_back(object, request)) then
+      return true
+    end
+  end
+  return false
+end
+local function waits_elsewhere(holder, object, places)
+  for _, item in ipairs(places) do
+    if item.object ~= object and call('ZSCORE', item.object.queue, holder) then
       return true
     end
   end
   return false
 end
 local function has_waiting_hold(object, places)
-  for _, holder in ipairs(#places > 1 and may_go_on() and members(object.leases, 0, PAGE) or {}) do
+  if #places <= 1 or not may_go_on() then
+    return false
+  end
+  for _, holder in ipairs(members(object.leases, 0, PAGE)) do
     local is_hold = may_go_on() and call('HGET', lease_key(object, holder), 'hold')
-    for _, item in ipairs(is_hold and places or {}) do
-      if item.object ~= object and call('ZSCORE', item.object.queue, holder) then
-        return true
-      end
+    if is_hold and waits_elsewhere(holder, object, places) then
+      return true
     end
   end
   return false
 end
-local function places_for(request, at)
+local function may_keep_turns(request, awaited, places)
+  if (request.moves or 0) < #request.items then
+    return false -- it has not been passed often enough
+  elseif is_capped_or_paused(request) then
+    return false -- others would have to wait for its cap or pause too
+  end
+  return not has_waiting_hold(awaited, places) -- it would wait for the hold, and the hold for it
+end
+local function places_for(request, served_object)
   local places = {}
   for i, item in ipairs(narrowest_first(request)) do
     places[i] = item
     local object = item.object
-    if not fits(object, request.holder, item.permits) or (object ~= at and not has_turn(object, request)) then
-      if (request.moves or 0) < #request.items or is_capped(request) or has_waiting_hold(object, places) then
-        return {item}
-      end
-      return places
+    local can_have = fits(object, request.holder, item.permits)
+      and (object == served_object or has_turn(object, request))
+    if not can_have then
+      return may_keep_turns(request, object, places) and places or {item}
     end
   end
   return {}
 end
+local function is_hopeless(object, request, permits)
+  return not object.epoch -- it does not exist
+    or (object.keyed and not object.parent) -- it is keyed, and the request names none of its keys
+    or object.done -- it is a Once that was completed
+    or is_too_large(object, permits)
+    or newest.supersedes(object, request.time) -- its `onConflict` prefers a newer request
+    or is_too_old(object, request) -- it has slots, which the request's client does not know
+end
+local function has_other_request(object, request)
+  local holder = entry_of(object, request)
+  local waiting_id = object.waiters > 0 and call('HGET', object.waiting, holder)
+  if waiting_id then
+    return waiting_id ~= request.id
+  end
+  return call('ZSCORE', object.leases, holder)
+end
 local function sticking_point(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    local needs_key = object.keyed and not object.parent
-    if not object.epoch or needs_key or object.done or is_too_large(object, item.permits)
-      or newest.supersedes(object, request.time) or is_too_old(object, request) then
-      return object
-    end
-    local holder = entry_of(object, request)
-    local waiter = object.waiters > 0 and call('HGET', object.waiting, holder)
-    if waiter ~= request.id and (waiter or call('ZSCORE', object.leases, holder)) then
+    if is_hopeless(object, request, item.permits) or has_other_request(object, request) then
       return object
     end
   end
@@ -3762,18 +3868,23 @@ local function move(request, places, cause)
   end
   return has_left or has_entered
 end
-local function settle(request, at)
+local function settle(request, served_object)
   if #request.items == 1 then
-    return fits(at, request.holder, request.items[1].permits), false
+    return fits(served_object, request.holder, request.items[1].permits), false
   end
-  local stuck = sticking_point(request)
-  if stuck then
-    move(request, {}, stuck)
-    wake(request.id, 'look')
+  local stuck_at = sticking_point(request)
+  if stuck_at then
+    move(request, {}, stuck_at) -- out of all queues
+    wake(request.id, 'look') -- tells its waiter to ask again
     return false, true
   end
-  local places = places_for(request, at)
-  return #places == 0, #places > 0 and STEPS >= 0 and move(request, places, places[#places].object)
+  local places = places_for(request, served_object)
+  if #places == 0 then
+    return true, false
+  elseif STEPS < 0 then
+    return false, false -- a search was cut short, so these places may be wrong
+  end
+  return false, move(request, places, places[#places].object)
 end
 lib[141] = enter_queue
 lib[142] = is_placed
@@ -3793,6 +3904,8 @@ local entry_of, object_named, terms_of = lib[90], lib[99], lib[102]
 local enter_queue, is_placed, places_for, stands_in = lib[141], lib[142], lib[144], lib[146]
 local records = lib[2]
 local followers_of, leave_queue, read_request, wake_followers = lib[120], lib[125], lib[129], lib[132]
+local FORMAT = '4' -- the version of a stored request
+local NO_NEXT_CHANGE = -1
 local function leave_queues(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
@@ -3800,14 +3913,14 @@ local function leave_queues(request)
     if call('HGET', object.waiting, holder) == request.id then
       leave_queue(object, holder)
     end
-    key_lists.unwant(object, request.id)
+    key_lists.unwant(object, request.id) -- a key of a keyed object need no longer be kept for the request
   end
 end
-local function take_place(request, object, rival)
-  local old = read_request(rival)
+local function take_place(request, object, old_id)
+  local old = read_request(old_id)
   leave_queues(old)
-  wake_followers(rival)
-  call('UNLINK', request_key(rival), wake_key(rival))
+  wake_followers(old_id)
+  call('UNLINK', request_key(old_id), wake_key(old_id))
   request.seq, request.since, request.aged = old.seq, old.since, old.aged
   record(object, 'replaced', request.holder, '', '', '')
 end
@@ -3824,68 +3937,84 @@ local function asks_the_same(request, other)
   return #request.items == #other.items
 end
 local function drop_outdated(request)
-  local known = request.is_known and read_request(request.id)
-  if known and not asks_the_same(request, known) then
+  local stored = request.is_known and read_request(request.id)
+  if stored and not asks_the_same(request, stored) then
     take_place(request, request.items[1].object, request.id)
   end
 end
 local function leader_of(request)
   for _, item in ipairs(request.items) do
-    local id = string.sub(item.id, 1, 5) ~= 'once/'
-      and call('HGET', item.object.waiting, entry_of(item.object, request))
-    local leader = id and id ~= request.id and id ~= 'pod/' .. request.uid and read_request(id)
+    local is_once = string.sub(item.id, 1, #'once/') == 'once/' -- those who run the task of a Once never share a lease
+    local id = not is_once and call('HGET', item.object.waiting, entry_of(item.object, request))
+    local is_another = id and id ~= request.id and id ~= 'pod/' .. request.uid -- a pod replaces its own parked request
+    local leader = is_another and read_request(id)
     if leader and asks_the_same(request, leader) then
       return leader, item.object
     end
   end
   return nil
 end
-local function pass_place(id)
-  local followers = followers_of(id)
-  local request, heir = followers[1] and read_request(id), followers[1] and read_request(followers[1].name)
-  for _, item in ipairs(request and heir and request.items or {}) do
+local function hand_over_places(request, heir)
+  for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if stands_in(object, request) and call('ZSCORE', object.queue, request.holder) then
+    local is_queued = stands_in(object, request) and call('ZSCORE', object.queue, request.holder) -- and not granted
+    if is_queued then
       leave_queue(object, request.holder)
       enter_queue(object, heir, item.permits)
+    end
+  end
+end
+local function pass_place(id)
+  local first_follower = followers_of(id)[1]
+  if first_follower then
+    local request = read_request(id)
+    local heir = read_request(first_follower.name) -- the name of a follower is its id
+    if request and heir then
+      hand_over_places(request, heir)
     end
   end
   wake_followers(id)
 end
 local function use_reservation(request)
-  local parked = 'pod/' .. request.uid
-  for _, item in ipairs(request.uid ~= '' and not is_parked(request.id) and request.items or {}) do
+  if request.uid == '' or is_parked(request.id) then
+    return
+  end
+  local parked_id = 'pod/' .. request.uid
+  for _, item in ipairs(request.items) do
     local object = item.object
-    local entry = object.window and entry_of(object, {holder = request.holder, id = parked})
-    if entry and call('HGET', lease_key(object, entry), 'claim') then
-      request.reserved = parked
-    elseif entry and call('HGET', object.waiting, entry) == parked and read_request(parked) then
-      take_place(request, object, parked)
+    if object.window then
+      local entry = entry_of(object, {holder = request.holder, id = parked_id})
+      local has_unconfirmed_grant = call('HGET', lease_key(object, entry), 'claim')
+      if has_unconfirmed_grant then
+        request.reserved = parked_id -- `entry_of` now gives the request that name
+      elseif call('HGET', object.waiting, entry) == parked_id and read_request(parked_id) then
+        take_place(request, object, parked_id)
+      end
     end
   end
 end
-local function challenge(request, object, rival)
-  if rival == 'pod/' .. request.uid then
-    take_place(request, object, rival)
-    return nil, -1
-  elseif is_parked(rival) then
+local function challenge(request, object, rival_id)
+  if rival_id == 'pod/' .. request.uid then -- the place was kept for this pod
+    take_place(request, object, rival_id)
+    return nil, NO_NEXT_CHANGE
+  elseif is_parked(rival_id) then -- it is parked for another pod, so it cannot answer, and goes first
     return 'probing', PROBE_WINDOW
   end
-  local p = call('HMGET', request_key(rival), 'probe', 'probed', 'answered')
-  if p[3] == request.id then
-    return 'duplicate', -1
+  local prober_id, probed_at, answered_id = unpack(call('HMGET', request_key(rival_id), 'probe', 'probed', 'answered'))
+  if answered_id == request.id then
+    return 'duplicate', NO_NEXT_CHANGE
   end
-  if p[1] ~= request.id then
-    call('HSET', request_key(rival), 'probe', request.id, 'probed', text(NOW))
-    wake(rival, 'probe')
+  if prober_id ~= request.id then
+    call('HSET', request_key(rival_id), 'probe', request.id, 'probed', text(NOW))
+    wake(rival_id, 'probe')
     return 'probing', PROBE_WINDOW
   end
-  local left = tonumber(p[2]) + PROBE_WINDOW - NOW
-  if left > 0 then
-    return 'probing', left
+  local time_to_answer = tonumber(probed_at) + PROBE_WINDOW - NOW
+  if time_to_answer > 0 then
+    return 'probing', time_to_answer
   end
-  take_place(request, object, rival)
-  return nil, -1
+  take_place(request, object, rival_id)
+  return nil, NO_NEXT_CHANGE
 end
 local function conflict_fields(request)
   return records.append({}, {
@@ -3900,54 +4029,67 @@ local function optional_fields(request)
   end
   return fields
 end
+local function store_request(request, key)
+  local max_bypass, item_texts = math.huge, {}
+  for i, item in ipairs(request.items) do
+    local exists = item.object.epoch
+    max_bypass = math.min(max_bypass, exists and terms_of(item.object).bypass or MAX_BYPASS)
+    item_texts[i] = item.id .. '=' .. text(item.permits)
+  end
+  if not request.seq then
+    request.seq = call('INCR', sequence_key())
+    request.since, request.aged = NOW, NOW + max_bypass
+    if request.seq == 1 then
+      call('PEXPIRE', sequence_key(), WAITER_TTL) -- the counter is new, and GT below sets no first TTL
+    end
+  end
+  local pod_field, uid_field = pod_fields(request.holder)
+  call('HSET', key, 'holder', request.holder, 'items', table.concat(item_texts, ' '),
+    'priority', text(request.priority), 'seq', text(request.seq), 'since', text(request.since),
+    'aged', text(request.aged), 'ttl', text(request.ttl), 'pod', '', 'uid', '', pod_field, request.pod,
+    uid_field, request.uid, 'node', request.node, 'format', FORMAT, unpack(optional_fields(request)))
+end
+local function answer_probe(key)
+  local prober_id = call('HGET', key, 'probe')
+  if prober_id then
+    call('HSET', key, 'answered', prober_id)
+    call('HDEL', key, 'probe', 'probed')
+  end
+end
 local function keep_request(request)
   local key = request_key(request.id)
-  local known = read_request(request.id)
-  if not known then
-    local bypass = math.huge
-    local names = {}
-    for i, item in ipairs(request.items) do
-      bypass = math.min(bypass, item.object.epoch and terms_of(item.object).bypass or MAX_BYPASS)
-      names[i] = item.id .. '=' .. text(item.permits)
-    end
-    if not request.seq then
-      request.seq, request.since, request.aged = call('INCR', sequence_key()), NOW, NOW + bypass
-      if request.seq == 1 then
-        call('PEXPIRE', sequence_key(), WAITER_TTL)
-      end
-    end
-    local pod, uid = pod_fields(request.holder)
-    call('HSET', key, 'holder', request.holder, 'items', table.concat(names, ' '), 'priority', text(request.priority),
-      'seq', text(request.seq), 'since', text(request.since), 'aged', text(request.aged), 'ttl', text(request.ttl),
-      'pod', '', 'uid', '', pod, request.pod, uid, request.uid, 'node', request.node, 'format', '4',
-      unpack(optional_fields(request)))
-    known = request
+  local stored = read_request(request.id)
+  if stored then
+    answer_probe(key)
   else
-    local probe = call('HGET', key, 'probe')
-    if probe then
-      call('HSET', key, 'answered', probe)
-      call('HDEL', key, 'probe', 'probed')
-    end
+    store_request(request, key)
   end
   local ttl = is_parked(request.id) and PARKED_TTL or WAITER_TTL
   call('PEXPIRE', key, ttl)
   call('PEXPIRE', sequence_key(), ttl, 'GT') -- it lasts as long as the last request
-  return known
+  return stored or request
+end
+local function has_missed_heartbeat(key)
+  local silent_for = WAITER_TTL - call('PTTL', key)
+  return silent_for >= HEARTBEAT + CLAIM_WINDOW
 end
 local function follow(request, leader, object)
-  local key = request_key(leader.id)
-  if not is_parked(leader.id) and WAITER_TTL - call('PTTL', key) >= HEARTBEAT + CLAIM_WINDOW then
+  local leaders_key = request_key(leader.id)
+  if not is_parked(leader.id) and has_missed_heartbeat(leaders_key) then
     take_place(request, object, leader.id)
     return nil
-  elseif call('HLEN', key) >= MEMBERS_LIMIT and not call('HGET', key, MEMBER .. request.id) then
+  end
+  local is_full = call('HLEN', leaders_key) >= MEMBERS_LIMIT and not call('HGET', leaders_key, MEMBER .. request.id)
+  if is_full then
     return 'probing' -- it asks again until its holder has the lease
   end
   request.seq, request.since, request.aged = leader.seq, leader.since, leader.aged
   keep_request(request)
-  if call('HSET', key, 'followed', '1', MEMBER .. request.id, request.member) > 0 then
+  local is_new_follower = call('HSET', leaders_key, 'followed', '1', MEMBER .. request.id, request.member) > 0
+  if is_new_follower then
     record(object, 'joined', request.holder, '', '', request.pod)
   end
-  return is_parked(request.id) and 'probing' or 'queued'
+  return is_parked(request.id) and 'probing' or 'queued' -- the controller asks again and again for a parked follower
 end
 local function await_creation(object)
   for _, key in ipairs({object.queue, object.ageing, object.waiting}) do
@@ -3955,17 +4097,22 @@ local function await_creation(object)
   end
   note_awaited(object)
 end
-local function places_of(request, stored)
-  if request.missing or #request.items == 1 then
-    return request.missing or request.items
+local function items_to_queue(request, stored)
+  if request.missing then
+    return request.missing -- it waits only for the objects that do not exist
+  elseif #request.items == 1 then
+    return request.items
   elseif is_placed(stored) then
-    return {}
+    return {} -- a request for several objects that stands in any queue is moved when it has its turn there
   end
   local places = places_for(stored)
-  return #places > 0 and places or {request.items[1]}
+  if #places > 0 then
+    return places
+  end
+  return {request.items[1]} -- it could be granted now, and that takes a place in some queue
 end
 local function join_queues(request, stored)
-  for _, item in ipairs(places_of(request, stored)) do
+  for _, item in ipairs(items_to_queue(request, stored)) do
     local object = item.object
     if item.is_new or not call('ZSCORE', object.queue, entry_of(object, request)) then
       enter_queue(object, stored, item.permits)
@@ -3974,8 +4121,10 @@ local function join_queues(request, stored)
       await_creation(object)
     end
   end
-  for _, item in ipairs(#request.items > 1 and request.items or {}) do
-    key_lists.want(item.object, request.id)
+  if #request.items > 1 then
+    for _, item in ipairs(request.items) do
+      key_lists.want(item.object, request.id) -- keeps a key of a keyed object while the request waits elsewhere
+    end
   end
 end
 lib[148] = await_creation
@@ -4303,46 +4452,65 @@ local record, set, wake = lib[36], lib[38], lib[39]
 local guest_of = lib[8]
 local entry_of, is_too_large, object_named = lib[90], lib[95], lib[99]
 local leave_queue, request_of = lib[125], lib[130]
-local BATCH = 500
-local function eject(object, holder)
-  local request = request_of(object, holder)
-  if guest_of(holder) then
-    set(object, 'shared', '1') -- it may have waited for the object's creation
+local BATCH = 500 -- waiters that are read at once
+local function must_ask_again(object, request)
+  local is_unjudged = object.conflict and request.format and not request.competitor
+  local must_rejoin_others = object.is_new and #request.items > 1
+  return is_unjudged or must_rejoin_others
+end
+local function leave_all_queues(request)
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    leave_queue(object, entry_of(object, request))
   end
-  local is_unjudged = request and object.conflict and request.format and not request.competitor
-  if is_unjudged or (request and object.is_new and #request.items > 1) then
+end
+local function eject_if_too_large(object, holder, request)
+  for _, item in ipairs(request.items) do
+    if item.id == object.id then
+      if is_too_large(object, item.permits) then
+        leave_all_queues(request)
+        record(object, 'ejected', holder, '', text(item.permits), '')
+        wake(request.id, 'look')
+        return true
+      end
+    elseif object.cap and may_go_on() then
+      set(object, 'several', '1')
+      object_named(item.id)
+    end
+  end
+  return false
+end
+local function eject(object, holder)
+  local request = request_of(object, holder) -- drops a dead waiter, and returns nil then
+  if guest_of(holder) then
+    set(object, 'shared', '1')
+  end
+  if not request then
+    return true
+  elseif must_ask_again(object, request) then
     leave_queue(object, entry_of(object, request))
     wake(request.id, 'look')
     return true
   end
-  for _, item in ipairs(request and request.items or {}) do
-    if object.cap and item.id ~= object.id and may_go_on() then
-      set(object, 'several', '1')
-      object_named(item.id) -- under a lower cap, the request may have to give up its turn there
-    elseif item.id == object.id and is_too_large(object, item.permits) then
-      for _, other in ipairs(request.items) do
-        leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
-      end
-      record(object, 'ejected', holder, '', text(item.permits), '')
-      wake(request.id, 'look')
-      return true
-    end
-  end
-  return not request
+  return eject_if_too_large(object, holder, request)
 end
 local function eject_all(object)
-  local kept, holders = 0, {}
   object.has_new_spec = false
-  repeat
+  local staying = 0 -- the checked waiters that stay, and so the rank of the first unchecked one
+  while object.waiters > 0 and (object.permits > 0 or object.is_new) do
+    local holders = members(object.queue, staying, BATCH)
+    if #holders == 0 then
+      return
+    end
     for _, holder in ipairs(holders) do
       if not may_go_on() then
         return
       end
-      kept = kept + (eject(object, holder) and 0 or 1)
+      if not eject(object, holder) then
+        staying = staying + 1
+      end
     end
-    holders = object.waiters > 0 and (object.permits > 0 or object.is_new)
-      and members(object.queue, kept, BATCH) or {}
-  until #holders == 0
+  end
 end
 lib[162] = eject_all
 end

@@ -1,9 +1,8 @@
 -- Removes waiters from a queue after a change of their object's spec, and tells them to ask again. A request for 5
 -- permits would otherwise block the queue once the object has only 3. This file keeps no Redis key of its own.
 --
--- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
--- A *guest* is a namespace that uses the objects of another one, or a holder from such a namespace.
--- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
+-- `entry_of` returns the name under which an object lists a request. The message 'look' tells a waiter to ask again.
+-- `may_go_on` is false once the call has used up its budget of loop iterations, which keeps it from blocking Redis.
 
 --@import journal: record, set, wake
 --@import names: guest_of
@@ -11,51 +10,78 @@
 --@import requests: leave_queue, request_of
 --@export eject_all
 
-local BATCH = 500
+local BATCH = 500 -- waiters that are read at once
 
--- Lets a queued request ask again in three cases. Returns true if the holder has left the queue.
--- - It exceeds a lowered limit. Its next call gets the reason.
--- - It names several objects, of which this one was missing. It returns to its place in all of their queues.
--- - `onConflict` has not judged it yet.
-local function eject(object, holder)
-  local request = request_of(object, holder)
-  if guest_of(holder) then
-    set(object, 'shared', '1') -- it may have waited for the object's creation
+-- True if a request must leave this queue and ask again, although it may get its permits. It then returns to its place.
+local function must_ask_again(object, request)
+  -- The mutex has got an `onConflict`, which has not judged the request yet. Without `format`, its client is too old.
+  local is_unjudged = object.conflict and request.format and not request.competitor
+  -- A request for several objects has left the queues of the others while this one was missing.
+  local must_rejoin_others = object.is_new and #request.items > 1
+  return is_unjudged or must_rejoin_others
+end
+
+local function leave_all_queues(request)
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    leave_queue(object, entry_of(object, request))
   end
-  local is_unjudged = request and object.conflict and request.format and not request.competitor
-  if is_unjudged or (request and object.is_new and #request.items > 1) then
+end
+
+-- Ejects a request that exceeds a lowered limit of an object, and returns true if so. Its next call gets the reason.
+local function eject_if_too_large(object, holder, request)
+  for _, item in ipairs(request.items) do
+    if item.id == object.id then
+      if is_too_large(object, item.permits) then
+        leave_all_queues(request)
+        record(object, 'ejected', holder, '', text(item.permits), '')
+        wake(request.id, 'look')
+        return true
+      end
+    elseif object.cap and may_go_on() then
+      -- Under a lower `cap` (maxPerNamespace), the request may have to give up its turn at its other objects. Opening
+      -- them makes this call serve their queues, and with `several`, later calls do so too.
+      set(object, 'several', '1')
+      object_named(item.id)
+    end
+  end
+  return false
+end
+
+-- Checks a queued holder against the new spec. Returns true if it has left the queue.
+local function eject(object, holder)
+  local request = request_of(object, holder) -- drops a dead waiter, and returns nil then
+  if guest_of(holder) then
+    -- Marks the object as used by another namespace. A holder that has waited for its creation could not do so.
+    set(object, 'shared', '1')
+  end
+  if not request then
+    return true
+  elseif must_ask_again(object, request) then
     leave_queue(object, entry_of(object, request))
     wake(request.id, 'look')
     return true
   end
-  for _, item in ipairs(request and request.items or {}) do
-    if object.cap and item.id ~= object.id and may_go_on() then
-      set(object, 'several', '1')
-      object_named(item.id) -- under a lower cap, the request may have to give up its turn there
-    elseif item.id == object.id and is_too_large(object, item.permits) then
-      for _, other in ipairs(request.items) do
-        leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
-      end
-      record(object, 'ejected', holder, '', text(item.permits), '')
-      wake(request.id, 'look')
-      return true
-    end
-  end
-  return not request
+  return eject_if_too_large(object, holder, request)
 end
 
--- Ejects all requests that must ask again. Beyond the steps of a call, they do so at their heartbeat.
+-- Ejects all requests that must ask again. Those that one call cannot reach do so at their next heartbeat.
 local function eject_all(object)
-  local kept, holders = 0, {}
   object.has_new_spec = false
-  repeat
+  local staying = 0 -- the checked waiters that stay, and so the rank of the first unchecked one
+  -- No request is too large for an object with 0 permits, so its waiters stay, unless it was just created.
+  while object.waiters > 0 and (object.permits > 0 or object.is_new) do
+    local holders = members(object.queue, staying, BATCH)
+    if #holders == 0 then
+      return
+    end
     for _, holder in ipairs(holders) do
       if not may_go_on() then
         return
       end
-      kept = kept + (eject(object, holder) and 0 or 1)
+      if not eject(object, holder) then
+        staying = staying + 1
+      end
     end
-    holders = object.waiters > 0 and (object.permits > 0 or object.is_new)
-      and members(object.queue, kept, BATCH) or {}
-  until #holders == 0
+  end
 end

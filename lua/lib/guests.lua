@@ -3,8 +3,6 @@
 -- The hash of a guest's lease or request names its pod in the fields `guestpod` and `guestuid`, never in `pod` and
 -- `uid`. This file only reads the string `<namespace>:guests`, in which the controller lists the invited namespaces.
 -- While that string is missing, no guest counts as uninvited.
---
--- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import names: guest_of, guests_key
 --@export copy_pod, is_uninvited, pod_fields
@@ -21,26 +19,42 @@ local function pod_fields(holder)
   return 'pod', 'uid'
 end
 
--- Gives a guest's lease the pod of its request. Both arguments are Redis keys. Functions of earlier releases grant
--- without the pod.
-local function copy_pod(request, lease)
-  local t = call('HMGET', request, 'guestpod', 'guestuid')
-  if t[1] and t[2] and t[2] ~= '' then
-    call('HSET', lease, 'guestpod', t[1], 'guestuid', t[2])
+-- Copies a guest's pod from the hash of its request to that of its lease. Functions of earlier releases grant without
+-- the pod.
+local function copy_pod(request_hash, lease_hash)
+  local pod, uid = unpack(call('HMGET', request_hash, 'guestpod', 'guestuid'))
+  if pod and uid and uid ~= '' then
+    call('HSET', lease_hash, 'guestpod', pod, 'guestuid', uid)
   end
 end
 
--- True for a guest that the controller does not list. Its Redis user keeps its rights until its leases have ended. A
--- call without steps grants to no waiter, and does not search a long list for each.
-local function is_uninvited(holder)
-  local guest = guest_of(holder)
-  if guest and INVITED == nil then
-    local note = try('GET', guests_key())
-    INVITED = type(note) == 'string' and #note <= LONGEST_NOTE and ' ' .. note .. ' '
+-- Returns the invited namespaces as ' team-a team-b ', or false if the list is missing or unusable.
+local function read_invited()
+  local note = try('GET', guests_key()) -- an error is returned as a table
+  if type(note) ~= 'string' or #note > LONGEST_NOTE then
+    return false
   end
-  if not guest or not INVITED or STEPS < 0 and #INVITED >= CHARACTERS_PER_STEP then
+  return ' ' .. note .. ' '
+end
+
+-- True if a holder is a guest that the controller does not list. Redis does not refuse such a guest: its user keeps its
+-- rights until its leases have ended.
+local function is_uninvited(holder)
+  local namespace = guest_of(holder)
+  if not namespace then
+    return false
+  end
+  if INVITED == nil then -- it is read once in a call
+    INVITED = read_invited()
+  end
+  if not INVITED then
+    return false
+  end
+  -- The search of a long list is charged to STEPS, the call's budget of work, which keeps it from blocking Redis. A
+  -- call that has used that up grants to no waiter, so it need not search.
+  if STEPS < 0 and #INVITED >= CHARACTERS_PER_STEP then
     return false
   end
   STEPS = STEPS - math.floor(#INVITED / CHARACTERS_PER_STEP)
-  return not string.find(INVITED, ' ' .. guest .. ' ', 1, true)
+  return not string.find(INVITED, ' ' .. namespace .. ' ', 1, true)
 end

@@ -8,7 +8,9 @@
 -- Functions of earlier releases change leases and queue, but not these fields. The stamp shows that, and leases or
 -- queue are read again.
 --
--- STEPS is the call's budget of loop iterations, its *steps*, which keeps it from blocking Redis.
+-- `object.token` is the object's last fencing token, so each grant changes it. `object.extra` is the number of permits
+-- in use beyond one per lease, and `object.count` is the number of leases, or false until they are counted.
+-- STEPS is the call's budget of work, which keeps it from blocking Redis. Long texts and lists are charged to it.
 
 --@import journal: set
 --@import names: namespace_of
@@ -20,72 +22,94 @@ local NAMES_PER_STEP = 4
 
 local shares = {}
 
--- Takes over the stored sums, unless a grant or a resize has followed them. `token` is the object's last, as text. The
--- sums stay text, ' team-a=2 team-b=1', because most calls need only one of them.
+-- Makes `object.shares` from the field `shares`, which is `stored`. `token` is the object's last, as text.
+--   sums            the permits of each namespace, as ' team-a=2 team-b=1', or false if a grant or a resize has
+--                   outdated them. They stay text, because most calls need only one of them.
+--   total           the sum of all of them
+--   uncounted       false until `sums_of` has checked the sums, and then the permits in use that they leave out
+--   token, stored   the arguments, or ''
+--   stored_queued   the field `queued` as it was read, once `shares.load_queued` has done so
 function shares.load(object, stored, token)
-  local stamp, extra, total, sums
+  local stamped_token, stamped_extra, total, sums
   if stored and #stored <= LONGEST_FIELD then
     -- '1700000000000000/0/3 team-a=2 team-b=1'
-    stamp, extra, total, sums = string.match(stored, '^(%d+)/(%d+)/(%d+)(.*)')
+    stamped_token, stamped_extra, total, sums = string.match(stored, '^(%d+)/(%d+)/(%d+)(.*)')
   end
+  local is_current = stamped_token == token and tonumber(stamped_extra) == object.extra
   object.shares = {
-    stored = stored or '', token = token or '', sums = stamp == token and tonumber(extra) == object.extra and sums,
-    total = total and tonumber(total), uncounted = false,
+    stored = stored or '', token = token or '', sums = is_current and sums, total = total and tonumber(total),
+    uncounted = false,
   }
 end
 
--- Returns the sum of a namespace, and the positions in `sums` at which its entry and the next entry begin.
-local function find(sums, namespace)
+-- Returns the sum of a namespace, and the positions in `sums` at which its entry and the next entry begin. A namespace
+-- without an entry has the sum 0, and an empty entry at the beginning.
+local function find_sum(sums, namespace)
   if #sums >= CHARACTERS_PER_STEP then
     STEPS = STEPS - math.floor(#sums / CHARACTERS_PER_STEP)
   end
-  local first, last = string.find(sums, ' ' .. namespace .. '=', 1, true)
-  if not first then
+  local entry_at, equals_at = string.find(sums, ' ' .. namespace .. '=', 1, true)
+  if not entry_at then
     return 0, 1, 1
   end
-  local digits = string.match(sums, '^%d*', last + 1)
-  return tonumber(digits) or 0, first, last + 1 + #digits
+  local digits = string.match(sums, '^%d*', equals_at + 1)
+  return tonumber(digits) or 0, entry_at, equals_at + 1 + #digits
 end
 
--- Takes over the namespaces that may have waiters, unless the number of waiters has changed.
+-- Sets `object.queued` to the namespaces that may have waiters, as ' team-a team-b'. It is false or nil if they are not
+-- known, as when the number of waiters has changed since they were stored.
 function shares.load_queued(object)
   local stored = call('HGET', object.meta, 'queued') or ''
-  -- '5 team-a team-b'
-  local waiters, words = string.match(#stored <= LONGEST_FIELD and stored or '', '^(%d+)(.*)')
-  object.shares.stored_queued, object.queued = stored, waiters and tonumber(waiters) == object.waiters and words
-  STEPS = STEPS - math.floor(#(words or '') / CHARACTERS_PER_STEP)
+  local stamped_waiters, namespaces
+  if #stored <= LONGEST_FIELD then
+    stamped_waiters, namespaces = string.match(stored, '^(%d+)(.*)') -- '5 team-a team-b'
+  end
+  local is_current = stamped_waiters and tonumber(stamped_waiters) == object.waiters
+  object.shares.stored_queued = stored
+  object.queued = is_current and namespaces
+  STEPS = STEPS - math.floor(#(namespaces or '') / CHARACTERS_PER_STEP)
 end
 
--- Returns the permits of each namespace among the holders in a sorted set, and their total. Without the Redis key
--- `weights`, each holder counts as one. Only the first holders are counted: up to `limit`, and as far as steps are
--- left.
+-- Returns the permits of each namespace among the holders in a sorted set, and their total. `weights` is the Redis key
+-- of a hash with the holders that have more than one permit. Without it, each counts as one. Only the first holders are
+-- counted: up to `limit`, and as far as steps are left.
 function shares.count(zset, weights, limit)
-  local holders = members(zset, 0, math.min(limit or LONGEST_LIST, math.max(0, STEPS) * NAMES_PER_STEP))
-  local sums, total = {}, 0
+  local affordable = math.max(0, STEPS) * NAMES_PER_STEP
+  local holders = members(zset, 0, math.min(limit or LONGEST_LIST, affordable))
   STEPS = STEPS - math.floor(#holders / NAMES_PER_STEP)
+  local sums, total = {}, 0
   for _, holder in ipairs(holders) do
-    local namespace, permits = namespace_of(holder), weights and tonumber(call('HGET', weights, holder) or '') or 1
-    sums[namespace], total = (sums[namespace] or 0) + permits, total + permits
+    local namespace, permits = namespace_of(holder), 1
+    if weights then
+      permits = tonumber(call('HGET', weights, holder) or '') or 1
+    end
+    sums[namespace] = (sums[namespace] or 0) + permits
+    total = total + permits
   end
   return sums, total
 end
 
--- Counts the leases again.
+-- Makes the sums anew from the leases.
 function shares.recount(object)
-  local state, words = object.shares, {''}
-  local sums, total = shares.count(object.leases, object.extra > 0 and object.weights)
+  local state = object.shares
+  local weights = object.extra > 0 and object.weights -- without extra permits, that hash is empty
+  local sums, total = shares.count(object.leases, weights)
+  local entries = {''} -- so that the text begins with a space
   for namespace, permits in pairs(sums) do
-    words[#words + 1] = namespace .. '=' .. text(permits)
+    entries[#entries + 1] = namespace .. '=' .. text(permits)
   end
-  state.sums, state.total = table.concat(words, ' '), total
+  state.sums = table.concat(entries, ' ')
+  state.total = total
   state.uncounted = math.max(0, call('ZCARD', object.leases) + object.extra - total)
 end
 
--- Returns the sums, checked once in a call. Those that have missed a release are too large.
+-- Returns the sums as text. The first use in a call compares their total with the permits in use, because a release by
+-- an earlier version of Konductor changes neither the sums nor the token.
 local function sums_of(object)
   local state = object.shares
   if not state.uncounted then
-    object.count, state.uncounted = object.count or call('ZCARD', object.leases), 0
+    object.count = object.count or call('ZCARD', object.leases)
+    state.uncounted = 0
     if not state.sums or state.total ~= object.count + object.extra then
       shares.recount(object)
     end
@@ -95,7 +119,8 @@ end
 
 -- Returns the permits that a namespace uses. Leases beyond what one call can count are charged to every namespace.
 function shares.of(object, namespace)
-  return find(sums_of(object), namespace) + object.shares.uncounted
+  local sum = find_sum(sums_of(object), namespace)
+  return sum + object.shares.uncounted
 end
 
 -- Returns the permits of each namespace.
@@ -107,51 +132,69 @@ function shares.all(object)
   return used
 end
 
--- True unless so many more permits would take a holder's namespace beyond the cap. While a few leases stay within it
--- together, no sums are needed.
+-- True unless so many more permits would take a holder's namespace beyond the cap.
 function shares.allow(object, holder, permits)
-  local count = object.count or PAGE
-  return not object.cap or count < PAGE and count + object.extra + permits <= object.cap
-    or shares.of(object, namespace_of(holder)) + permits <= object.cap
+  if not object.cap then
+    return true
+  end
+  -- While a few leases stay within the cap together, no sums are needed.
+  local has_few_leases = object.count and object.count < PAGE
+  if has_few_leases and object.count + object.extra + permits <= object.cap then
+    return true
+  end
+  return shares.of(object, namespace_of(holder)) + permits <= object.cap
 end
 
--- Changes the sum of a holder's namespace, in an object with a cap.
+-- Adds `permits`, which may be negative, to the sum of a holder's namespace, in an object with a cap.
 function shares.add(object, holder, permits)
   local state = object.shares
-  if state.sums then
-    local namespace = namespace_of(holder)
-    local before, first, next_word = find(state.sums, namespace)
-    local sum = math.max(0, before + permits)
-    local word = sum > 0 and string.format(' %s=%d', namespace, sum) or ''
-    state.sums = string.sub(state.sums, 1, first - 1) .. word .. string.sub(state.sums, next_word)
-    state.total = state.total + sum - before
+  if not state.sums then
+    return -- they are counted when they are needed
   end
+  local namespace = namespace_of(holder)
+  local former_sum, entry_at, next_entry_at = find_sum(state.sums, namespace)
+  local sum = math.max(0, former_sum + permits)
+  local entry = sum > 0 and string.format(' %s=%d', namespace, sum) or ''
+  state.sums = string.sub(state.sums, 1, entry_at - 1) .. entry .. string.sub(state.sums, next_entry_at)
+  state.total = state.total + sum - former_sum
 end
 
--- Stores sums and namespaces. What is not known is stored as empty, because an outdated stamp could match again.
+-- Stores the fields `shares` and `queued`. What is not known is stored as empty, because an outdated stamp could match
+-- again. `object.fields` has the fields that the end of this call writes to the hash.
 function shares.save(object)
-  local state, field = object.shares, ''
-  if state.sums and state.total > 0 and (state.uncounted or 0) == 0 then
-    field = string.format('%s/%d/%d%s', object.fields.token or state.token, object.extra, state.total, state.sums)
+  local state = object.shares
+  local stamped_sums = ''
+  local has_all_sums = state.sums and state.total > 0 and (state.uncounted or 0) == 0
+  if has_all_sums then
+    local token = object.fields.token or state.token -- a grant of this call has a new one
+    stamped_sums = string.format('%s/%d/%d%s', token, object.extra, state.total, state.sums)
   end
-  if field ~= state.stored then
-    set(object, 'shares', field)
+  if stamped_sums ~= state.stored then
+    set(object, 'shares', stamped_sums)
   end
   if object.waiters > 0 or state.stored_queued then
-    field = object.queued and text(object.waiters) .. object.queued or ''
-    object.fields.queued = field ~= state.stored_queued and field or nil
+    local stamped_queued = object.queued and text(object.waiters) .. object.queued or ''
+    if stamped_queued == state.stored_queued then
+      object.fields.queued = nil
+    else
+      object.fields.queued = stamped_queued
+    end
   end
 end
 
--- Notes that a holder's namespace may have waiters. Without `queued`, any may.
+-- Notes that a holder's namespace may have waiters.
 function shares.note_waiter(object, holder)
-  local word = object.queued and ' ' .. namespace_of(holder)
-  if word and not string.find(object.queued .. ' ', word .. ' ', 1, true) then
-    object.queued = object.queued .. word
+  if not object.queued then
+    return -- any namespace may
+  end
+  local entry = ' ' .. namespace_of(holder)
+  local is_listed = string.find(object.queued .. ' ', entry .. ' ', 1, true)
+  if not is_listed then
+    object.queued = object.queued .. entry
   end
 end
 
--- Drops sums and namespaces, for a new epoch or a cap that is added or removed.
+-- Drops both fields, when an object is created or reset, or its cap is added or removed.
 function shares.forget(object)
   call('HDEL', object.meta, 'shares', 'queued')
   shares.load(object, false, text(object.token))
