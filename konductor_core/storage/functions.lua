@@ -1,5 +1,5 @@
-#!lua name=konductor_d807af661a
-local LIBRARY = 'konductor_d807af661a'
+#!lua name=konductor_ce4b653b64
+local LIBRARY = 'konductor_ce4b653b64'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -3572,53 +3572,71 @@ local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
 local drop_lease, entry_of, head_of, object_named, terms_of = lib[88], lib[90], lib[93], lib[99], lib[102]
 local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[121], lib[122], lib[123],
   lib[128], lib[129]
-local CHECK_AFTER = 10 -- ms from a grant until scripts check that its message was taken
-local GUARD_INTERVAL = 100 -- ms after which a guard looks, in case that no script runs until then
-local CHECKED_AT_ONCE = 500
-local TESTED_AT_ONCE = 128
+local CHECK_AFTER = 10 -- ms from a grant until calls check that its message was taken
+local GUARD_INTERVAL = 100 -- ms after which a guard asks, in case that no other call comes until then
+local CHECKED_AT_ONCE = 500 -- claims
+local TESTED_AT_ONCE = 128 -- waiters
+local NO_PLAN = -1 -- in place of the ms after which a waiter asks again
 local function take_back(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    local holder = entry_of(object, request)
-    local t = call('HMGET', lease_key(object, holder), 'request', 'claim')
-    if t[1] == request.id and t[2] and drop_lease(object, holder) then
+    local holder = entry_of(object, request) -- the name under which the object lists the request
+    local granted_to, is_unconfirmed = unpack(call('HMGET', lease_key(object, holder), 'request', 'claim'))
+    if granted_to == request.id and is_unconfirmed and drop_lease(object, holder) then
       forget_waiter(object, holder)
       record(object, 'returned', request.holder, '', '', 'its waiter is gone')
-      object.lapsed = true
+      object.lapsed = true -- waiters often die together, so this call checks the next ones too
       object.skipped = object.skipped + 1
-      terms_of(object).guarded = 0
+      terms_of(object).guarded = 0 -- the guard may be gone as well
     end
   end
   call('UNLINK', wake_key(request.id))
-  invite_back(request.id)
+  invite_back(request.id) -- tells the waiter to ask again, in case that it lives
+end
+local function check_claim(id)
+  local last_told = tonumber(call('HGET', request_key(id), 'told') or '') or 0 -- when it was last told when to ask
+  local gone_at = gone_from(id, last_told) -- nil if no message is unread, and math.huge if that proves nothing
+  if not gone_at or gone_at == math.huge then
+    return nil
+  end
+  local request = gone_at <= NOW and read_request(id)
+  if not request then
+    return gone_at
+  end
+  if not request.followed then -- or other requests of the holder wait behind it, and can use the grant
+    take_back(request)
+  end
+  return nil
 end
 local function check_grants(object)
   local terms = terms_of(object)
-  local first = terms.offered
-  if first == 0 or first + CHECK_AFTER > NOW or object.undecided then
-    return
+  local first_offer = terms.offered
+  if first_offer == 0 or first_offer + CHECK_AFTER > NOW then
+    return -- all messages are known to be taken, or the waiters have had no time for that
+  elseif object.undecided then
+    return -- this call has checked already
   end
   object.undecided = math.huge
   terms.offered = object.offers > 0 and NOW or 0 -- a request for several objects may have been granted just now
-  local claims = members_between(object.leases, text(first + CLAIM_WINDOW), text(NOW + CLAIM_WINDOW),
+  local claims = members_between(object.leases, text(first_offer + CLAIM_WINDOW), text(NOW + CLAIM_WINDOW),
     CHECKED_AT_ONCE, 'WITHSCORES')
   for i = 1, #claims, 2 do
-    local id = call('HGET', object.waiting, claims[i])
-    local gone = id and gone_from(id, tonumber(call('HGET', request_key(id), 'told') or '') or 0)
-    local request = gone and gone <= NOW and read_request(id)
-    if request and not request.followed then
-      take_back(request)
-    elseif gone and gone < math.huge and not request then
-      object.undecided = math.min(object.undecided, gone)
-      terms.offered = math.min(terms.offered > 0 and terms.offered or NOW, tonumber(claims[i + 1]) - CLAIM_WINDOW)
+    local holder, ends = claims[i], claims[i + 1]
+    local id = call('HGET', object.waiting, holder)
+    local decided_at = id and check_claim(id)
+    if decided_at then
+      object.undecided = math.min(object.undecided, decided_at)
+      local first_unchecked = terms.offered > 0 and terms.offered or NOW
+      terms.offered = math.min(first_unchecked, tonumber(ends) - CLAIM_WINDOW)
     end
   end
   set(object, 'offered', text(terms.offered))
 end
 local function note_offer(object, request)
   local terms = terms_of(object)
-  if request.look == terms.guarded then
-    terms.guarded = 0
+  local is_guard = request.look == terms.guarded -- `look` is when the waiter will ask again
+  if is_guard then
+    terms.guarded = 0 -- a guard that has got its permits does not ask again
   end
   if terms.offered == 0 and request.listener and is_listening(request.listener) then
     return
@@ -3629,15 +3647,17 @@ local function note_offer(object, request)
     set(object, 'offered', text(NOW))
   end
 end
-local function test_next(object)
+local function test_next_waiters(object)
   if object.skipped == 0 then
     return
   end
   for _, holder in ipairs(members(object.queue, 0, math.min(2 * object.skipped, TESTED_AT_ONCE))) do
     local id = call('HGET', object.waiting, holder)
-    if id and id ~= CALLER and call('PTTL', wake_key(id)) < 0 then
-      local planned = tonumber(call('HGET', request_key(id), 'look') or '') or 0
-      wake(id, 'watch ' .. text(planned > NOW and planned - NOW or -1))
+    local needs_message = id and id ~= CALLER and call('PTTL', wake_key(id)) < 0 -- it has no unread one
+    if needs_message then
+      local asks_at = tonumber(call('HGET', request_key(id), 'look') or '') or 0
+      local asks_in = asks_at > NOW and asks_at - NOW or NO_PLAN
+      wake(id, 'watch ' .. text(asks_in))
     end
   end
 end
@@ -3645,36 +3665,42 @@ local function call_guard(object)
   if object.offers == 0 or not head_of(object) then
     return false
   end
-  local key = object.meta .. ':guard'
-  if object ~= CALLER_AT and terms_of(object).guarded <= NOW and call('PTTL', key) < 0 then
-    call('RPUSH', key, 'watch ' .. text(CHECK_AFTER))
-    call('PEXPIRE', key, WAITER_TTL)
+  local guard_list = object.meta .. ':guard'
+  local lacks_guard = object ~= CALLER_AT and terms_of(object).guarded <= NOW
+  if lacks_guard and call('PTTL', guard_list) < 0 then -- the list has no unread message
+    call('RPUSH', guard_list, 'watch ' .. text(CHECK_AFTER))
+    call('PEXPIRE', guard_list, WAITER_TTL)
   end
   return true
 end
-local function stand_guard(object, ms)
+local function range_for_guard(object, guard_in)
+  if object.offers > 0 or guard_in <= 0 then
+    return 0, CHECK_AFTER -- there are new grants, or there is no guard
+  elseif object.undecided and object.undecided < math.huge then
+    return 0, math.max(CHECK_AFTER, object.undecided - NOW) -- when an unread message will prove that a waiter is gone
+  end
+  return GUARD_INTERVAL - object.waiters / 2, GUARD_INTERVAL
+end
+local function stand_guard(object, asks_in)
   local terms = terms_of(object)
   if terms.offered == 0 then
-    return ms
+    return asks_in
   end
-  local left = terms.guarded - NOW
-  local soon, least = GUARD_INTERVAL, GUARD_INTERVAL - object.waiters / 2
-  if object.offers > 0 or left <= 0 then
-    soon, least = CHECK_AFTER, 0
-  elseif object.undecided and object.undecided < math.huge then
-    soon, least = math.max(CHECK_AFTER, object.undecided - NOW), 0
+  local guard_in = terms.guarded - NOW
+  local earliest, latest = range_for_guard(object, guard_in)
+  local has_guard = guard_in > earliest and guard_in <= latest
+  local asks_in_time = asks_in >= 0 and asks_in <= latest
+  if has_guard or asks_in_time then
+    return asks_in
   end
-  if left > least and left <= soon or ms >= 0 and ms <= soon then
-    return ms
-  end
-  try('HSET', object.meta, 'guarded', text(NOW + soon))
-  return soon
+  try('HSET', object.meta, 'guarded', text(NOW + latest))
+  return latest
 end
 lib[136] = call_guard
 lib[137] = check_grants
 lib[138] = note_offer
 lib[139] = stand_guard
-lib[140] = test_next
+lib[140] = test_next_waiters
 end
 do
 local next_contender = lib[135]
@@ -4528,7 +4554,7 @@ local mark_waiter, settle = lib[143], lib[145]
 local plain = lib[62]
 local leave_queue, promote, read_request, wake_followers = lib[125], lib[127], lib[129], lib[132]
 local shares = lib[67]
-local MESSAGE_HANDLES = {
+local FEATURES_OF_MESSAGE = {
   cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
 }
 local function count_wait(object, request)
@@ -4539,57 +4565,69 @@ local function count_wait(object, request)
   set(object, 'waited', text(terms.waited))
   set(object, 'longest', text(terms.longest))
 end
+local function dequeue(object, request, is_caller)
+  leave_queue(object, entry_of(object, request), not is_caller)
+  if #request.items > 1 then
+    key_lists.unwant(object, request.id) -- a key of a keyed object need no longer be kept for the request
+    if not is_caller then
+      mark_waiter(object, request) -- it may have stood in the queue of only another object
+    end
+  end
+end
 local function admit(request)
-  local mine, parked = request.id == CALLER, is_parked(request.id)
-  local tokens, grants, must_ask = {}, {}, false
-  for _, item in ipairs(request.items) do
+  local is_caller = request.id == CALLER
+  local must_confirm_soon = not is_parked(request.id) and not is_caller
+  local tokens, grant_texts, must_ask = {}, {}, false
+  for i, item in ipairs(request.items) do
     local object = object_named(item.id)
     local ttl = ttl_for(request, object)
-    must_ask = must_ask or not plain.is_plain(object.features, MESSAGE_HANDLES)
-    leave_queue(object, entry_of(object, request), not mine)
-    if #request.items > 1 then
-      key_lists.unwant(object, request.id)
-      if not mine then
-        mark_waiter(object, request)
-      end
-    end
+    must_ask = must_ask or not plain.is_plain(object.features, FEATURES_OF_MESSAGE)
+    dequeue(object, request, is_caller)
     count_wait(object, request)
-    local moment = (mine or parked) and moment_after(ttl) or NOW + CLAIM_WINDOW
-    local token = grant(object, request, item.permits, moment, not mine)
+    local ends = must_confirm_soon and NOW + CLAIM_WINDOW or moment_after(ttl)
+    local token = grant(object, request, item.permits, ends, not is_caller)
     conflicts.note_grant(object, request)
-    tokens[#tokens + 1] = token
-    grants[#grants + 1] = token .. ' ' .. text(ttl)
-    if not mine and not parked then
-      note_offer(object, request)
+    tokens[i] = token
+    grant_texts[i] = token .. ' ' .. text(ttl)
+    if must_confirm_soon then
+      note_offer(object, request) -- so that a later call checks whether the waiter has taken its message
     end
   end
   if request.followed then
-    wake_followers(request.id)
+    wake_followers(request.id) -- the holder's further requests can join the lease now
   end
-  if mine then
+  if is_caller then
     call('UNLINK', request_key(request.id), wake_key(request.id))
     CALLER_TOKENS = tokens
   elseif must_ask then
     wake(request.id, 'look')
   else
-    wake(request.id, 'granted ' .. text(NOW) .. ' ' .. table.concat(grants, ' '))
+    wake(request.id, 'granted ' .. text(NOW) .. ' ' .. table.concat(grant_texts, ' '))
   end
 end
 local function open_others(object, rank)
   for _, holder in ipairs(members(object.queue, rank, PAGE)) do
     local id = may_go_on() and call('HGET', object.waiting, holder)
     local request = id and read_request(id)
-    for _, item in ipairs(request and (request.moves or 0) >= #request.items and request.items or {}) do
-      if may_go_on() then
-        object_named(item.id)
+    local may_keep_turns = request and (request.moves or 0) >= #request.items
+    if may_keep_turns then
+      for _, item in ipairs(request.items) do
+        if may_go_on() then
+          object_named(item.id)
+        end
       end
     end
   end
 end
+local function may_be_bypassed(object, request)
+  return terms_of(object).policy == 'Backfill' and request.aged > NOW
+end
 local function serve_queue(object)
-  local rank, passed, bypassed, progress = 0, {}, 0, false
+  local rank = 0 -- where the search for the next waiter begins
+  local passed = {} -- what `next_contender` has noted of the waiters before that rank which wait for their cap
+  local bypassed, has_progressed = 0, false
   while not object.pause and in_use(object) < object.permits and bypassed < BACKFILL_SCAN do
-    local request, at = next_contender(object, rank, passed)
+    local request, requests_rank = next_contender(object, rank, passed) -- the next living waiter that its cap allows
     if not request then
       break
     end
@@ -4597,48 +4635,48 @@ local function serve_queue(object)
     if can_go then
       admit(request)
       if object.cap and terms_of(object).several and not shares.allow(object, request.holder, 1) then
-        open_others(object, at)
+        open_others(object, requests_rank)
       end
-      rank, progress = at, true -- those that wait for a cap still do
+      has_progressed = true
       if bypassed > 0 or #request.items > 1 then
-        rank, passed, bypassed = 0, {}, 0
+        rank, passed, bypassed = 0, {}, 0 -- the grant may have changed what the waiters ahead can do, so begin again
+      else
+        rank = requests_rank -- the waiters ahead wait for their cap, and still do
       end
     elseif has_moved then
-      rank, progress = at, true
-    elseif terms_of(object).policy == 'Backfill' and request.aged > NOW then
-      rank, bypassed = at + 1, bypassed + 1
+      has_progressed = true
+      rank = requests_rank
+    elseif may_be_bypassed(object, request) then
+      bypassed = bypassed + 1
+      rank = requests_rank + 1
     else
       break
     end
   end
-  return progress
+  return has_progressed
 end
 local function serve()
-  local progress
   repeat
-    progress = false
-    local i = 1
-    while OBJECTS[i] do
-      local object = OBJECTS[i]
+    local has_progressed = false
+    for _, object in ipairs(OBJECTS) do -- the list grows if a waiter names further objects
       if object.has_new_spec then
-        eject_all(object)
+        eject_all(object) -- removes the waiters that the new spec rules out
       end
       if object.waiters > 0 then
-        check_grants(object)
-        promote(object)
-        progress = serve_queue(object) or progress
+        check_grants(object) -- takes back the grants of waiters that are gone
+        promote(object) -- moves those that have waited for `maxBypass` to the front
+        has_progressed = serve_queue(object) or has_progressed
       end
       if object.conflict and object.epoch then
-        progress = conflicts.review(object) or progress
+        has_progressed = conflicts.review(object) or has_progressed -- ends the waiters that lose under `onConflict`
       end
-      i = i + 1
     end
-  until not progress or #OBJECTS == 1
+  until not has_progressed or #OBJECTS == 1
 end
 lib[163] = serve
 end
 do
-local call_guard, test_next = lib[136], lib[140]
+local call_guard, test_next_waiters = lib[136], lib[140]
 local announce, set, wake = lib[29], lib[38], lib[39]
 local max_hold = lib[117]
 local request_key = lib[20]
@@ -4646,65 +4684,75 @@ local conclude, head_of, in_use, next_expiry, terms_of = lib[87], lib[93], lib[9
 local slot_pauses = lib[82]
 local serve = lib[163]
 local WATCHERS = 6
+local STAGGER = 25 -- ms between the looks of one watcher and the next
+local NEVER = -1 -- in place of the ms until a look
+local NO_PLAN = 0 -- in place of the moment of a look
 local function next_moment(object)
   if STEPS < 0 then
-    return NOW -- the next call continues
+    return NOW -- this call has used up its budget of loop iterations, so the next one must continue at once
   end
   local moment = math.min(next_expiry(object), max_hold.next_moment(object), object.resumes or math.huge)
   if object.slots then
-    moment = math.min(moment, slot_pauses.ends(object)[1] or moment)
+    local first_slot_resumes = slot_pauses.ends(object)[1]
+    moment = math.min(moment, first_slot_resumes or math.huge)
   end
   if object.pause then
-    return math.min(moment, object.pause.ends, (object.own_pause or object.pause).ends)
+    local own_pause = object.own_pause or object.pause
+    return math.min(moment, object.pause.ends, own_pause.ends)
   end
   if object.waiters > 0 and in_use(object) < object.permits then
-    local first = call('ZRANGE', object.ageing, 0, 0, 'WITHSCORES')
-    if first[2] then
-      moment = math.min(moment, tonumber(first[2]))
+    local _, moves_at = unpack(call('ZRANGE', object.ageing, 0, 0, 'WITHSCORES'))
+    if moves_at then
+      moment = math.min(moment, tonumber(moves_at))
     end
   end
   return moment
 end
 local function look_again(object, rank)
-  local moment = object.moment or next_moment(object)
-  local is_watched = rank > 0 and terms_of(object).watched > NOW
-  if is_watched then
+  local moment = object.moment or next_moment(object) -- `arm` may have computed it
+  local delay = STAGGER * rank
+  if rank > 0 and terms_of(object).watched > NOW then
     moment = math.min(moment, terms_of(object).watched)
+  else
+    delay = delay * math.max(1, rank / WATCHERS)
   end
-  local left = until_moment(moment)
-  if left < 0 then
-    return -1
+  if moment == math.huge then
+    return NEVER
   end
-  return left + math.floor(25 * rank * (is_watched and 1 or math.max(1, rank / WATCHERS)))
+  return until_moment(moment) + math.floor(delay)
 end
 local function note_look(id, ms)
-  try('HSET', request_key(id), 'look', text(ms < 0 and 0 or NOW + ms), 'told', text(NOW))
+  local looks_at = ms < 0 and NO_PLAN or NOW + ms
+  try('HSET', request_key(id), 'look', text(looks_at), 'told', text(NOW))
 end
 local function tell_to_look(object, holder, word, ms)
   local id = call('HGET', object.waiting, holder)
   if not id or id == CALLER then
     return
   end
-  local planned = tonumber(call('HGET', request_key(id), 'look') or '')
-  if ms >= 0 and planned and planned > NOW and planned <= NOW + ms then
+  local looks_at = tonumber(call('HGET', request_key(id), 'look') or '')
+  local will_look = looks_at and looks_at > NOW
+  if will_look and ms >= 0 and looks_at <= NOW + ms then
     return
   end
   wake(id, word .. ' ' .. text(ms))
-  if planned and (planned == 0 or planned > NOW) then -- a forgotten request must not return without a TTL
+  if will_look or looks_at == NO_PLAN then
     note_look(id, ms)
   end
 end
 local function arm_watchers(object, moment)
-  if not object.epoch or not (object.changed or CALLER) or moment == math.huge then
+  local has_news = object.changed or CALLER -- a call that only reads sends no messages
+  if not object.epoch or not has_news or moment == math.huge then
     return
   end
   local terms = terms_of(object)
-  if NOW < terms.watched and terms.watched <= moment then
+  local will_look_in_time = NOW < terms.watched and terms.watched <= moment
+  if will_look_in_time then
     return
   end
   local watchers = call('ZRANGE', object.queue, 0, WATCHERS)
   for i, holder in ipairs(watchers) do
-    tell_to_look(object, holder, 'watch', until_moment(moment) + 25 * (i - 1))
+    tell_to_look(object, holder, 'watch', until_moment(moment) + STAGGER * (i - 1))
   end
   if #watchers > 0 then
     terms.watched = moment
@@ -4726,11 +4774,12 @@ local function arm(object, is_guarded)
   end
 end
 local function finish()
-  serve()
+  serve() -- grants to the waiters whose turn it is
   for _, object in ipairs(OBJECTS) do
-    test_next(object)
-    arm(object, call_guard(object))
-    conclude(object)
+    test_next_waiters(object) -- after dead waiters, finds out whether the next ones live
+    local is_guarded = call_guard(object)
+    arm(object, is_guarded)
+    conclude(object) -- saves it
   end
   for _, object in ipairs(OBJECTS) do
     if object.changed then

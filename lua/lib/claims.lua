@@ -6,71 +6,94 @@
 -- `offered` is the moment of the first grant that is not checked yet, or 0, and `guarded` is when the guard will ask. A
 -- lease is taken back only while its hash has `claim` and the id of the dead request, so never once it is confirmed.
 --
--- A *lease* is the permits that one holder has of one object.
+-- `terms_of(object)` returns a table with `offered` and `guarded`, which is read once in a call. `object.offers` counts
+-- the claims of this call that need a check. The message 'watch <ms>' tells a waiter to ask again after that time.
 
 --@import journal: record, set, wake
 --@import names: lease_key, request_key, wake_key
 --@import permits: drop_lease, entry_of, head_of, object_named, terms_of
 --@import requests: forget_waiter, gone_from, invite_back, is_listening, read_request
---@export call_guard, check_grants, note_offer, stand_guard, test_next
+--@export call_guard, check_grants, note_offer, stand_guard, test_next_waiters
 
-local CHECK_AFTER = 10 -- ms from a grant until scripts check that its message was taken
-local GUARD_INTERVAL = 100 -- ms after which a guard looks, in case that no script runs until then
-local CHECKED_AT_ONCE = 500
-local TESTED_AT_ONCE = 128
+local CHECK_AFTER = 10 -- ms from a grant until calls check that its message was taken
+local GUARD_INTERVAL = 100 -- ms after which a guard asks, in case that no other call comes until then
+local CHECKED_AT_ONCE = 500 -- claims
+local TESTED_AT_ONCE = 128 -- waiters
+local NO_PLAN = -1 -- in place of the ms after which a waiter asks again
 
 -- Takes back a grant, of all objects that the request names. Its message must not be believed any more.
 local function take_back(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    local holder = entry_of(object, request)
-    local t = call('HMGET', lease_key(object, holder), 'request', 'claim')
-    if t[1] == request.id and t[2] and drop_lease(object, holder) then
+    local holder = entry_of(object, request) -- the name under which the object lists the request
+    local granted_to, is_unconfirmed = unpack(call('HMGET', lease_key(object, holder), 'request', 'claim'))
+    if granted_to == request.id and is_unconfirmed and drop_lease(object, holder) then
       forget_waiter(object, holder)
       record(object, 'returned', request.holder, '', '', 'its waiter is gone')
-      object.lapsed = true
+      object.lapsed = true -- waiters often die together, so this call checks the next ones too
       object.skipped = object.skipped + 1
-      terms_of(object).guarded = 0
+      terms_of(object).guarded = 0 -- the guard may be gone as well
     end
   end
   call('UNLINK', wake_key(request.id))
-  invite_back(request.id)
+  invite_back(request.id) -- tells the waiter to ask again, in case that it lives
 end
 
--- Takes back those grants since `offered` whose waiters are gone, once in each call. `offered` is 0 if all messages are
--- known to be taken.
+-- Checks the claim of the waiting request `id`. Takes it back if the waiter is gone. If it is too early to tell,
+-- returns the moment from which the waiter's unread message will prove that. Otherwise returns nil.
+local function check_claim(id)
+  local last_told = tonumber(call('HGET', request_key(id), 'told') or '') or 0 -- when it was last told when to ask
+  local gone_at = gone_from(id, last_told) -- nil if no message is unread, and math.huge if that proves nothing
+  if not gone_at or gone_at == math.huge then
+    return nil
+  end
+  local request = gone_at <= NOW and read_request(id)
+  if not request then
+    return gone_at
+  end
+  if not request.followed then -- or other requests of the holder wait behind it, and can use the grant
+    take_back(request)
+  end
+  return nil
+end
+
+-- Takes back those grants since `offered` whose waiters are gone, once in each call. Then `offered` is the moment of
+-- the first grant that needs another check, and `object.undecided` is when that check can tell.
 local function check_grants(object)
   local terms = terms_of(object)
-  local first = terms.offered
-  if first == 0 or first + CHECK_AFTER > NOW or object.undecided then
-    return
+  local first_offer = terms.offered
+  if first_offer == 0 or first_offer + CHECK_AFTER > NOW then
+    return -- all messages are known to be taken, or the waiters have had no time for that
+  elseif object.undecided then
+    return -- this call has checked already
   end
   object.undecided = math.huge
   terms.offered = object.offers > 0 and NOW or 0 -- a request for several objects may have been granted just now
-  -- A claim ends CLAIM_WINDOW after its grant, so the scores select the grants since `first`.
-  local claims = members_between(object.leases, text(first + CLAIM_WINDOW), text(NOW + CLAIM_WINDOW),
+  -- A claim ends CLAIM_WINDOW after its grant, so the scores select the grants since `first_offer`.
+  local claims = members_between(object.leases, text(first_offer + CLAIM_WINDOW), text(NOW + CLAIM_WINDOW),
     CHECKED_AT_ONCE, 'WITHSCORES')
   for i = 1, #claims, 2 do
-    local id = call('HGET', object.waiting, claims[i])
-    local gone = id and gone_from(id, tonumber(call('HGET', request_key(id), 'told') or '') or 0)
-    local request = gone and gone <= NOW and read_request(id)
-    if request and not request.followed then
-      take_back(request)
-    elseif gone and gone < math.huge and not request then
-      object.undecided = math.min(object.undecided, gone)
-      terms.offered = math.min(terms.offered > 0 and terms.offered or NOW, tonumber(claims[i + 1]) - CLAIM_WINDOW)
+    local holder, ends = claims[i], claims[i + 1]
+    local id = call('HGET', object.waiting, holder)
+    local decided_at = id and check_claim(id)
+    if decided_at then
+      object.undecided = math.min(object.undecided, decided_at)
+      local first_unchecked = terms.offered > 0 and terms.offered or NOW
+      terms.offered = math.min(first_unchecked, tonumber(ends) - CLAIM_WINDOW)
     end
   end
   set(object, 'offered', text(terms.offered))
 end
 
--- Notes that permits were granted to another waiter than the caller. A guard that gets them is no guard any more.
+-- Notes that permits were granted to another waiter than the caller, so that a later call checks the grant.
 local function note_offer(object, request)
   local terms = terms_of(object)
-  if request.look == terms.guarded then
-    terms.guarded = 0
+  local is_guard = request.look == terms.guarded -- `look` is when the waiter will ask again
+  if is_guard then
+    terms.guarded = 0 -- a guard that has got its permits does not ask again
   end
-  -- A waiter whose listener is subscribed is alive, so no guard need look, unless earlier grants are still unchecked.
+  -- A *listener* takes the messages of many waiters in one client. While it is subscribed, they are alive, so no guard
+  -- is needed, unless earlier grants are still unchecked.
   if terms.offered == 0 and request.listener and is_listening(request.listener) then
     return
   end
@@ -81,51 +104,66 @@ local function note_offer(object, request)
   end
 end
 
--- Sends a message to the waiters behind those that were skipped, to twice as many. The next call sees who has gone.
-local function test_next(object)
+-- After this call has `skipped` dead waiters, sends a message to twice as many of the next ones. The message only
+-- repeats when each waiter will ask again. If the next call finds it unread, that waiter is gone too.
+local function test_next_waiters(object)
   if object.skipped == 0 then
     return
   end
   for _, holder in ipairs(members(object.queue, 0, math.min(2 * object.skipped, TESTED_AT_ONCE))) do
     local id = call('HGET', object.waiting, holder)
-    if id and id ~= CALLER and call('PTTL', wake_key(id)) < 0 then
-      local planned = tonumber(call('HGET', request_key(id), 'look') or '') or 0
-      wake(id, 'watch ' .. text(planned > NOW and planned - NOW or -1))
+    local needs_message = id and id ~= CALLER and call('PTTL', wake_key(id)) < 0 -- it has no unread one
+    if needs_message then
+      local asks_at = tonumber(call('HGET', request_key(id), 'look') or '') or 0
+      local asks_in = asks_at > NOW and asks_at - NOW or NO_PLAN
+      wake(id, 'watch ' .. text(asks_in))
     end
   end
 end
 
--- Lets a living waiter look soon after a grant, unless one will do so anyway; returns true if one will. All waiters of
--- an object also block on its `guard` list, and Redis gives the message to one that is connected.
+-- Makes sure that a living waiter asks soon after the grants of this call. Returns false if there is no such grant, or
+-- no waiter. All waiters also block on the object's `guard` list, and Redis gives its message to one that is connected.
 local function call_guard(object)
   if object.offers == 0 or not head_of(object) then
     return false
   end
-  local key = object.meta .. ':guard'
-  if object ~= CALLER_AT and terms_of(object).guarded <= NOW and call('PTTL', key) < 0 then
-    call('RPUSH', key, 'watch ' .. text(CHECK_AFTER))
-    call('PEXPIRE', key, WAITER_TTL)
+  local guard_list = object.meta .. ':guard'
+  -- A caller that stays in this queue becomes the guard by its reply: see `stand_guard`.
+  local lacks_guard = object ~= CALLER_AT and terms_of(object).guarded <= NOW
+  if lacks_guard and call('PTTL', guard_list) < 0 then -- the list has no unread message
+    call('RPUSH', guard_list, 'watch ' .. text(CHECK_AFTER))
+    call('PEXPIRE', guard_list, WAITER_TTL)
   end
   return true
 end
 
--- Makes the caller, which stays in the queue, the guard if one is needed. Returns in how many ms it should ask again;
--- `ms` is its time otherwise. A guard that would soon be granted its permits is replaced by one further behind.
-local function stand_guard(object, ms)
+-- Returns the range of ms from now in which a guard should ask: later than the first, and no later than the second.
+-- `guard_in` is the time until the present guard asks.
+local function range_for_guard(object, guard_in)
+  if object.offers > 0 or guard_in <= 0 then
+    return 0, CHECK_AFTER -- there are new grants, or there is no guard
+  elseif object.undecided and object.undecided < math.huge then
+    return 0, math.max(CHECK_AFTER, object.undecided - NOW) -- when an unread message will prove that a waiter is gone
+  end
+  -- A guard that was chosen a while ago has moved up, and may soon be granted its permits. The caller replaces it then.
+  -- The longer the queue, the longer a guard stays: half a millisecond for each waiter.
+  return GUARD_INTERVAL - object.waiters / 2, GUARD_INTERVAL
+end
+
+-- Makes the caller, which stays in the queue, the guard if one is needed. `asks_in` is the ms after which it would ask
+-- again otherwise, or NO_PLAN. Returns the ms after which it should.
+local function stand_guard(object, asks_in)
   local terms = terms_of(object)
   if terms.offered == 0 then
-    return ms
+    return asks_in
   end
-  local left = terms.guarded - NOW
-  local soon, least = GUARD_INTERVAL, GUARD_INTERVAL - object.waiters / 2
-  if object.offers > 0 or left <= 0 then
-    soon, least = CHECK_AFTER, 0
-  elseif object.undecided and object.undecided < math.huge then
-    soon, least = math.max(CHECK_AFTER, object.undecided - NOW), 0
+  local guard_in = terms.guarded - NOW
+  local earliest, latest = range_for_guard(object, guard_in)
+  local has_guard = guard_in > earliest and guard_in <= latest
+  local asks_in_time = asks_in >= 0 and asks_in <= latest
+  if has_guard or asks_in_time then
+    return asks_in
   end
-  if left > least and left <= soon or ms >= 0 and ms <= soon then
-    return ms
-  end
-  try('HSET', object.meta, 'guarded', text(NOW + soon))
-  return soon
+  try('HSET', object.meta, 'guarded', text(NOW + latest))
+  return latest
 end
