@@ -1,5 +1,5 @@
-#!lua name=konductor_ce4b653b64
-local LIBRARY = 'konductor_ce4b653b64'
+#!lua name=konductor_e54b2c11bd
+local LIBRARY = 'konductor_e54b2c11bd'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -3218,31 +3218,33 @@ end
 do
 local set = lib[38]
 local legacy = lib[3]
+local REST_OF_SECOND = 999 -- ms
 local newest = {}
-do
-  function newest.of(object)
-    if not object.newest then
-      local note = weigh({call('HGET', object.meta, 'latest')})[1]
-      local time, work, stops, holder = string.match(note or '', '^(%d+) (%S*) (%d*) (.*)$')
-      object.newest = {time = tonumber(time or '0'), work = work or '', stops = stops or '', holder = holder or ''}
-    end
-    return object.newest
+function newest.of(object)
+  if not object.newest then
+    local stored = weigh({call('HGET', object.meta, 'latest')})[1]
+    local time, work, stops, holder = string.match(stored or '', '^(%d+) (%S*) (%d*) (.*)$')
+    object.newest = {time = tonumber(time or '0'), work = work or '', stops = stops or '', holder = holder or ''}
   end
-  function newest.put(object, request, stops)
-    object.newest = {time = request.time, work = request.work, stops = stops, holder = request.holder}
-    set(object, 'latest', text(request.time) .. ' ' .. request.work .. ' ' .. stops .. ' ' .. request.holder)
-    object.changed = true
+  return object.newest
+end
+function newest.put(object, request, stops)
+  object.newest = {time = request.time, work = request.work, stops = stops, holder = request.holder}
+  set(object, 'latest', text(request.time) .. ' ' .. request.work .. ' ' .. stops .. ' ' .. request.holder)
+  object.changed = true
+end
+function newest.is_before(time, other)
+  if legacy.is_from_kubernetes(time) then
+    return time + REST_OF_SECOND < other
   end
-  function newest.is_before(time, other)
-    return (legacy.is_from_kubernetes(time) and time + 999 or time) < other
-  end
-  function newest.supersedes(object, time)
-    return object.conflict and object.conflict ~= 'Skip' and (time or 0) > 0
-      and newest.is_before(time, newest.of(object).time)
-  end
-  function newest.stops(object, token)
-    return object.conflict == 'Replace' and newest.of(object).stops == token
-  end
+  return time < other
+end
+function newest.supersedes(object, time)
+  local prefers_newer = object.conflict and object.conflict ~= 'Skip' -- KeepNewest or Replace
+  return prefers_newer and (time or 0) > 0 and newest.is_before(time, newest.of(object).time)
+end
+function newest.stops(object, token)
+  return object.conflict == 'Replace' and newest.of(object).stops == token
 end
 lib[118] = newest
 end
@@ -4167,8 +4169,9 @@ lib[158] = use_reservation
 end
 do
 local FIELDS, records = lib[1], lib[2]
-local WEEK = 604800000
-local KEPT, SHOWN = 1000, 50
+local WEEK = 604800000 -- ms
+local KEPT = 1000 -- records of one mutex
+local SHOWN = 50 -- records in a reply
 local competitors = {}
 local function keys_of(object)
   return object.meta .. ':competitors', object.meta .. ':competed'
@@ -4180,18 +4183,23 @@ function competitors.get(object, name)
   local hash, index = keys_of(object)
   local stored = weigh({call('HGET', hash, name)})[1]
   local time, hold, winner = string.match(stored or '', '^(%d+) (%S*) (.*)$')
-  if not time or score_of(call('ZSCORE', index, name) or '0') + WEEK < NOW then
+  if not time then
+    return nil
+  end
+  local written_at = score_of(call('ZSCORE', index, name) or '0')
+  if written_at + WEEK < NOW then
     return nil
   end
   return {name = name, time = tonumber(time), hold = hold ~= '' and hold, winner = winner ~= '' and winner}
 end
 function competitors.put(object, competitor)
   local hash, index = keys_of(object)
-  local stored = text(tonumber(competitor.time) or 0) .. ' ' .. (competitor.hold or '') .. ' '
-  call('HSET', hash, competitor.name, stored .. (competitor.winner or ''))
+  local time, hold, winner = tonumber(competitor.time) or 0, competitor.hold or '', competitor.winner or ''
+  call('HSET', hash, competitor.name, text(time) .. ' ' .. hold .. ' ' .. winner)
   call('ZADD', index, text(NOW), competitor.name)
   if call('ZCARD', index) > KEPT then
-    call('HDEL', hash, members(index, 0, 1)[1])
+    local oldest = members(index, 0, 1)[1]
+    call('HDEL', hash, oldest)
     call('ZREMRANGEBYRANK', index, 0, 0)
   end
   call('PEXPIRE', hash, WEEK)
@@ -4204,7 +4212,7 @@ function competitors.tabulate(object, limit)
   for _, name in ipairs(members(index, 0, math.min(limit, SHOWN), 'REV')) do
     local competitor = competitors.get(object, name)
     if competitor then
-      competitor.time = competitor.time > 0 and text(competitor.time)
+      competitor.time = competitor.time > 0 and text(competitor.time) -- an unknown time stays empty
       rows[#rows + 1] = competitor
     end
   end
@@ -4220,31 +4228,38 @@ local is_parked = lib[14]
 local newest = lib[118]
 local read_request = lib[129]
 local memory_key, recall = lib[41], lib[43]
-local POD_MEMORY = 86400000
+local POD_MEMORY = 86400000 -- a day in ms
 local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
 local ages = {}
 function ages.contested(request)
   local items = {}
   for _, item in ipairs(request.items) do
-    items[#items + 1] = item.object.conflict and item.object.epoch and item or nil
+    if item.object.conflict and item.object.epoch then
+      items[#items + 1] = item
+    end
   end
   return items
 end
-local function time_of_request(request, items, since)
-  local time = since or NOW
-  for _, item in ipairs(since and {} or items) do
+local function newest_time(items)
+  local time = NOW
+  for _, item in ipairs(items) do
     time = math.max(time, newest.of(item.object).time + 1)
   end
+  return time
+end
+local function time_of_request(request, items, waits_since)
+  local time = waits_since or newest_time(items)
   if legacy.is_from_kubernetes(time) then
     time = time + 1
   end
   if request.work ~= '' then
-    time = tonumber(recall(items[1].object, 'asked/' .. request.work) or '') or time
-    call('SET', memory_key(items[1].object, 'asked/' .. request.work), text(time), 'PX', POD_MEMORY)
+    local object, topic = items[1].object, 'asked/' .. request.work
+    time = tonumber(recall(object, topic) or '') or time
+    call('SET', memory_key(object, topic), text(time), 'PX', POD_MEMORY)
   end
   return time
 end
-local function dated(items, name)
+local function dated_record(items, name)
   for _, item in ipairs(items) do
     local competitor = competitors.get(item.object, name)
     if competitor and competitor.time > 0 then
@@ -4254,20 +4269,26 @@ local function dated(items, name)
   return nil
 end
 local function continues(hold, request)
-  if hold.lease or hold.seen or call('HGET', hold.object.waiting, hold.holder) then
+  local is_going_on = hold.lease or hold.seen or call('HGET', hold.object.waiting, hold.holder)
+  if is_going_on then
     return true
   end
-  return request.run and request.run == (hold.run or request.run) and UNFINISHED_RUN[hold.outcome or 'Failed']
+  local is_of_same_run = request.run and (not hold.run or hold.run == request.run)
+  local is_unfinished = not hold.outcome or UNFINISHED_RUN[hold.outcome]
+  return is_of_same_run and is_unfinished
 end
 local function time_of_hold(request, items)
   local continued = {}
   for _, item in ipairs(items) do
-    continued[#continued + 1] = item.hold_record and continues(item.hold_record, request) and item or nil
+    if item.hold_record and continues(item.hold_record, request) then
+      continued[#continued + 1] = item
+    end
   end
-  local time = (dated(continued, request.work) or request).time
+  local recorded = dated_record(continued, request.work)
+  local time = recorded and recorded.time or request.time
   for _, item in ipairs(items) do
     local latest = newest.of(item.object)
-    if latest.holder == request.holder then -- 0.2.0 may have dated it by another of its Jobs
+    if latest.holder == request.holder then -- release 0.2.0 may have dated the hold by another of its Jobs
       time = math.max(time, latest.time)
     end
   end
@@ -4283,34 +4304,63 @@ end
 function ages.is_own_work(object, request, work)
   return request.work ~= '' and (request.work == work or recall(object, 'parked/' .. request.work) == work)
 end
+local function date_by_work(request, items, stored)
+  local recorded = request.work ~= '' and dated_record(items, request.work)
+  if recorded then
+    request.time = recorded.time
+    request.work = recorded.hold or request.work
+  elseif not request.time then
+    local stored_time, waits_since = stored and stored.time, stored and stored.since
+    request.time = stored_time or time_of_request(request, items, waits_since)
+  end
+end
+local function date_by_hold(request, items)
+  request.work = string.gsub(request.holder, '%s', '+') -- the stored records are separated by spaces
+  request.competitor = request.work
+  request.time = time_of_hold(request, items)
+  note_parked_hold(request, items)
+end
+local function record_time(request, items)
+  for _, item in ipairs(items) do
+    local recorded = competitors.get(item.object, request.competitor)
+    if not recorded or recorded.time ~= request.time then
+      competitors.put(item.object, {name = request.competitor, time = request.time})
+    end
+  end
+end
+local function date_by_place(request, stored)
+  local first = leader_of(request)
+  if not first and stored and stored.competitor then
+    first = stored
+  end
+  if first then
+    request.time = first.time or first.since
+    request.work = first.work
+  end
+end
 function ages.identify(request)
   local items = ages.contested(request)
   if #items == 0 or request.competitor then
     return
   end
-  local known, own = request.is_known and read_request(request.id), request.work ~= '' and dated(items, request.work)
+  local stored = request.is_known and read_request(request.id)
   request.own_work, request.competitor = request.work, request.work
-  request.time = own and own.time or request.time or known and known.time
-    or time_of_request(request, items, known and known.since)
-  request.work = own and own.hold or request.work
+  date_by_work(request, items, stored)
   if request.is_hold then
-    request.work = string.gsub(request.holder, '%s', '+')
-    request.competitor, request.time = request.work, time_of_hold(request, items)
-    note_parked_hold(request, items)
+    date_by_hold(request, items)
   end
-  for _, item in ipairs(request.competitor ~= '' and items or {}) do
-    local stored = competitors.get(item.object, request.competitor)
-    if not stored or stored.time ~= request.time then
-      competitors.put(item.object, {name = request.competitor, time = request.time})
-    end
+  if request.competitor ~= '' then
+    record_time(request, items)
   end
-  local first = not request.is_hold and (leader_of(request) or known and known.competitor and known)
-  if first then
-    request.time, request.work = first.time or first.since, first.work
+  if not request.is_hold then
+    date_by_place(request, stored)
   end
 end
 function ages.note_member(request)
-  for _, item in ipairs(request.own_work ~= '' and ages.contested(request) or {}) do
+  if request.own_work == '' then
+    return
+  end
+  for _, item in ipairs(ages.contested(request)) do
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})
   end
 end
@@ -4328,7 +4378,7 @@ local request_key = lib[20]
 local newest = lib[118]
 local read_request, wake_followers = lib[129], lib[132]
 local memory_key, recall = lib[41], lib[43]
-local WEEK = 604800000
+local WEEK = 604800000 -- ms
 local conflicts = {}
 local function holder_of(object)
   return members(object.leases, 0, 1)[1]
@@ -4337,20 +4387,30 @@ local function entrants_key(object)
   return object.meta .. ':entrants'
 end
 local function winner_over(object, request)
-  local holder, latest = holder_of(object), newest.of(object)
+  local holder = holder_of(object)
+  local latest = newest.of(object)
   if holder == request.holder or not request.time then
     return nil
   elseif object.conflict == 'Skip' then
-    return not ages.is_own_work(object, request, latest.work) and holder or nil
+    if ages.is_own_work(object, request, latest.work) then
+      return nil
+    end
+    return holder
+  elseif newest.supersedes(object, request.time) then
+    return latest.holder
   end
-  return newest.supersedes(object, request.time) and latest.holder or nil
+  return nil
 end
 local function earlier_winner(object, request)
   local competitor = competitors.get(object, request.competitor or '')
-  if competitor and (request.final or request.is_hold or not recall(object, 'told/' .. request.uid)) then
-    return competitor.winner
+  if not competitor then
+    return nil
   end
-  return nil
+  local competes_again = not request.final and not request.is_hold and recall(object, 'told/' .. request.uid)
+  if competes_again then
+    return nil
+  end
+  return competitor.winner
 end
 local function record_loss(object, request, winner)
   local competitor = competitors.get(object, request.competitor or '')
@@ -4361,19 +4421,20 @@ local function record_loss(object, request, winner)
   call('HSET', request_key(request.id), 'winner', winner, 'lostat', object.id)
   call('PEXPIRE', request_key(request.id), MEMORY_TTL, 'NX')
   if request.is_hold then
-    holds.supersede(object, request.holder, request.run)
+    holds.supersede(object, request.holder, request.run) -- ends the hold
   end
   record(object, 'superseded', request.holder, '', '', winner)
 end
 function conflicts.judge(request)
-  ages.identify(request)
-  local lost_at = (request.is_known or request.competitor) and call('HGET', request_key(request.id), 'lostat')
+  ages.identify(request) -- sets its `time` and `competitor`
+  local may_have_lost = request.is_known or request.competitor
+  local lost_at = may_have_lost and call('HGET', request_key(request.id), 'lostat')
   for _, item in ipairs(request.items) do
     if item.id == lost_at then
       return item.object
     end
   end
-  for _, item in ipairs(ages.contested(request)) do
+  for _, item in ipairs(ages.contested(request)) do -- the mutexes with `onConflict`
     if winner_over(item.object, request) or earlier_winner(item.object, request) then
       return item.object
     end
@@ -4383,21 +4444,25 @@ end
 function conflicts.lose(request, object)
   ages.identify(request)
   local winner = call('HGET', request_key(request.id), 'winner')
-  if not winner then
+  if not winner then -- the loss is not recorded yet
     winner = winner_over(object, request) or earlier_winner(object, request) or newest.of(object).holder
     leave_queues(request)
     record_loss(object, request, winner)
   end
   if request.uid ~= '' and not request.final then
-    call('SET', memory_key(object, 'told/' .. request.uid), '1', 'PX', WEEK)
+    call('SET', memory_key(object, 'told/' .. request.uid), '1', 'PX', WEEK) -- see `earlier_winner`
   end
   return winner
 end
 local function waiting_requests(object)
-  local ids, requests, is_read = members(entrants_key(object), 0, LONGEST_ARGS), {}, {}
+  local ids = members(entrants_key(object), 0, LONGEST_ARGS)
   for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
-    ids[#ids + 1] = call('HGET', object.waiting, holder) or nil
+    local id = call('HGET', object.waiting, holder)
+    if id then
+      ids[#ids + 1] = id
+    end
   end
+  local requests, is_read = {}, {}
   for _, id in ipairs(ids) do
     if not is_read[id] and may_go_on() then
       local request = read_request(id)
@@ -4416,9 +4481,16 @@ local function holding_lease(object)
   return holder and membership.read(object, holder)
 end
 local function stop_outdated_holder(object, is_wanted)
-  local lease = object.conflict == 'Replace' and not object.pause and holding_lease(object)
-  local latest = lease and newest.of(object)
-  if lease and latest.stops == legacy.deferred_stop(lease.token) and (is_wanted or waiting_requests(object)[1]) then
+  if object.conflict ~= 'Replace' or object.pause then
+    return
+  end
+  local lease = holding_lease(object)
+  if not lease then
+    return
+  end
+  local latest = newest.of(object)
+  local is_still_to_be_asked = latest.stops == legacy.deferred_stop(lease.token)
+  if is_still_to_be_asked and (is_wanted or #waiting_requests(object) > 0) then
     newest.put(object, latest, lease.token)
     record(object, 'superseded', lease.holder, lease.token, '', latest.holder)
     if lease.is_hold then
@@ -4426,21 +4498,28 @@ local function stop_outdated_holder(object, is_wanted)
     end
   end
 end
-function conflicts.review(object, is_wanted)
+local function dismiss_losers(object)
   local has_loser = false
-  stop_outdated_holder(object, is_wanted)
-  for _, request in ipairs(object.needs_review and waiting_requests(object) or {}) do
+  for _, request in ipairs(waiting_requests(object)) do
     local winner = winner_over(object, request)
     if winner and may_go_on() then
       leave_queues(request)
-      if request.competitor then -- a client of 0.2.0 records its loss when it asks again
+      if request.competitor then -- a client of release 0.2.0 has none, and records its loss when it asks again
         record_loss(object, request, winner)
       end
       wake(request.id, 'look')
-      wake_followers(request.id)
+      wake_followers(request.id) -- the holder's further requests, which wait behind this one
       has_loser = true
     end
   end
+  return has_loser
+end
+function conflicts.review(object, is_wanted)
+  stop_outdated_holder(object, is_wanted)
+  if not object.needs_review then
+    return false
+  end
+  local has_loser = dismiss_losers(object)
   object.needs_review = false
   return has_loser
 end
@@ -4449,24 +4528,33 @@ function conflicts.note_grant(object, request)
     return
   end
   call('ZREM', entrants_key(object), request.id)
-  if object.conflict == 'Skip' or (request.time or 0) > newest.of(object).time then
-    newest.put(object, {time = request.time or 0, work = request.work, holder = request.holder}, '')
+  local time = request.time or 0
+  if object.conflict == 'Skip' or time > newest.of(object).time then
+    newest.put(object, {time = time, work = request.work, holder = request.holder}, '') -- no lease is to stop
+    object.needs_review = true
+  end
+end
+local function note_if_newest(object, request)
+  local former = newest.of(object)
+  local lease = holding_lease(object)
+  if object.conflict ~= 'Skip' and request.time > former.time then
+    local stops = former.stops
+    if lease and lease.token ~= former.stops and newest.is_before(former.time, request.time) then
+      stops = legacy.deferred_stop(lease.token)
+    end
+    newest.put(object, request, stops)
     object.needs_review = true
   end
 end
 function conflicts.enter(request)
   for _, item in ipairs(ages.contested(request)) do
     local object = item.object
-    local before, lease = newest.of(object), holding_lease(object)
-    if object.conflict ~= 'Skip' and request.time > before.time then
-      local outdates = lease and lease.token ~= before.stops and newest.is_before(before.time, request.time)
-      newest.put(object, request, outdates and legacy.deferred_stop(lease.token) or before.stops)
-      object.needs_review = true
-    end
-    if request.is_known and call('HGET', request_key(request.id), 'holder') then
+    note_if_newest(object, request)
+    local is_stored = request.is_known and call('HGET', request_key(request.id), 'holder')
+    if is_stored then -- it may have queued before the mutex had `onConflict`, and `review` judges it by its hash
       call('HSET', request_key(request.id), unpack(conflict_fields(request)))
     end
-    conflicts.review(object, request.time > 0)
+    conflicts.review(object, request.time > 0) -- a request with the time 0 only queues, and stops no holder
     call('ZADD', entrants_key(object), text(NOW), request.id)
     call('PEXPIRE', entrants_key(object), WEEK)
   end

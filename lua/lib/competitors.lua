@@ -6,13 +6,13 @@
 -- when that was written. Both have the same names, at most KEPT. A record counts for a week, or until a reset.
 --
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
--- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import records: FIELDS, records
 --@export competitors
 
-local WEEK = 604800000
-local KEPT, SHOWN = 1000, 50
+local WEEK = 604800000 -- ms
+local KEPT = 1000 -- records of one mutex
+local SHOWN = 50 -- records in a reply
 
 local competitors = {}
 
@@ -24,13 +24,22 @@ function competitors.clear(object)
   call('UNLINK', keys_of(object))
 end
 
--- Returns the record of a competitor, or nil. Replies and restores carry the record by its field names, so `hold` is
--- named as in the model. It is the name of the hold that the competitor has joined, or false.
+-- Returns the record of a competitor, or nil if there is none from the last week. Replies and restores carry the record
+-- by its field names, so those are as in the model:
+--   name     the argument
+--   time     the moment by which the competitor is compared with others, or 0 if that is unknown
+--   hold     the name of the hold that it has joined, or false
+--   winner   the holder to which it has lost, or false
 function competitors.get(object, name)
   local hash, index = keys_of(object)
+  -- `weigh` returns the values as they are. It fails a call that has read too much text in all.
   local stored = weigh({call('HGET', hash, name)})[1]
   local time, hold, winner = string.match(stored or '', '^(%d+) (%S*) (.*)$')
-  if not time or score_of(call('ZSCORE', index, name) or '0') + WEEK < NOW then
+  if not time then
+    return nil
+  end
+  local written_at = score_of(call('ZSCORE', index, name) or '0')
+  if written_at + WEEK < NOW then
     return nil
   end
   return {name = name, time = tonumber(time), hold = hold ~= '' and hold, winner = winner ~= '' and winner}
@@ -39,11 +48,12 @@ end
 -- Stores a record. Beyond KEPT, the one that was written longest ago is forgotten.
 function competitors.put(object, competitor)
   local hash, index = keys_of(object)
-  local stored = text(tonumber(competitor.time) or 0) .. ' ' .. (competitor.hold or '') .. ' '
-  call('HSET', hash, competitor.name, stored .. (competitor.winner or ''))
+  local time, hold, winner = tonumber(competitor.time) or 0, competitor.hold or '', competitor.winner or ''
+  call('HSET', hash, competitor.name, text(time) .. ' ' .. hold .. ' ' .. winner)
   call('ZADD', index, text(NOW), competitor.name)
   if call('ZCARD', index) > KEPT then
-    call('HDEL', hash, members(index, 0, 1)[1])
+    local oldest = members(index, 0, 1)[1]
+    call('HDEL', hash, oldest)
     call('ZREMRANGEBYRANK', index, 0, 0)
   end
   call('PEXPIRE', hash, WEEK)
@@ -51,14 +61,14 @@ function competitors.put(object, competitor)
   object.changed = true
 end
 
--- Returns the last records as a table for a reply, or nil.
+-- Returns up to `limit` records as a table for a reply, the last written first. Returns nil if there are none.
 function competitors.tabulate(object, limit)
   local _, index = keys_of(object)
   local rows = {}
   for _, name in ipairs(members(index, 0, math.min(limit, SHOWN), 'REV')) do
     local competitor = competitors.get(object, name)
     if competitor then
-      competitor.time = competitor.time > 0 and text(competitor.time)
+      competitor.time = competitor.time > 0 and text(competitor.time) -- an unknown time stays empty
       rows[#rows + 1] = competitor
     end
   end

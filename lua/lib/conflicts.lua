@@ -6,10 +6,11 @@
 -- of a request that has lost; and `<object>:did:told/<uid>` for a pod that has learnt of its loss. Nothing here takes a
 -- lease from a living member: Replace only asks, and the newest request waits until the lease has ended.
 --
--- A *competitor* is a hold, Job, task or pod that has asked for a mutex with `onConflict`.
+-- A request's *competitor* is the hold, Job, task or pod for which it asks, and its `time` says how new that is.
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
--- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
--- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
+-- `newest.of(object)` returns the `time`, `work` and `holder` of the mutex's newest request. Its `stops` is the token
+-- of the lease that was asked to stop, or `legacy.deferred_stop` of that token while the lease is still to be asked.
+-- `may_go_on` is false once the call has used up its budget of loop iterations, which keeps it from blocking Redis.
 
 --@import ages: ages
 --@import competitors: competitors
@@ -24,7 +25,7 @@
 --@import retries: memory_key, recall
 --@export conflicts
 
-local WEEK = 604800000
+local WEEK = 604800000 -- ms
 
 local conflicts = {}
 
@@ -32,30 +33,42 @@ local function holder_of(object)
   return members(object.leases, 0, 1)[1]
 end
 
--- The requests that name a mutex, wherever they queue.
+-- Returns the Redis key of the sorted set of the requests that name a mutex, wherever they queue.
 local function entrants_key(object)
   return object.meta .. ':entrants'
 end
 
 -- Returns the holder to which a request loses at a mutex as it is now, or nil. Nothing loses to its own holder or work.
 local function winner_over(object, request)
-  local holder, latest = holder_of(object), newest.of(object)
+  local holder = holder_of(object)
+  local latest = newest.of(object)
   if holder == request.holder or not request.time then
     return nil
   elseif object.conflict == 'Skip' then
-    return not ages.is_own_work(object, request, latest.work) and holder or nil
-  end
-  return newest.supersedes(object, request.time) and latest.holder or nil
-end
-
--- Returns the holder to which the competitor of a request has lost before, or nil. A pod that lives on, such as a
--- program that polls, learns that once, and then competes again.
-local function earlier_winner(object, request)
-  local competitor = competitors.get(object, request.competitor or '')
-  if competitor and (request.final or request.is_hold or not recall(object, 'told/' .. request.uid)) then
-    return competitor.winner
+    -- With Skip, the newest request is the one that was granted last.
+    if ages.is_own_work(object, request, latest.work) then
+      return nil
+    end
+    return holder
+  elseif newest.supersedes(object, request.time) then
+    return latest.holder
   end
   return nil
+end
+
+-- Returns the holder to which the competitor of a request has lost before, if that loss still counts; or else nil or
+-- false. A pod that lives on, such as a program that polls, is told of the loss once, and then competes again. For a
+-- hold, and for a request with the option `final`, the loss always counts.
+local function earlier_winner(object, request)
+  local competitor = competitors.get(object, request.competitor or '')
+  if not competitor then
+    return nil
+  end
+  local competes_again = not request.final and not request.is_hold and recall(object, 'told/' .. request.uid)
+  if competes_again then
+    return nil
+  end
+  return competitor.winner
 end
 
 -- Makes a loss final: for the request, its competitor and its hold.
@@ -68,21 +81,23 @@ local function record_loss(object, request, winner)
   call('HSET', request_key(request.id), 'winner', winner, 'lostat', object.id)
   call('PEXPIRE', request_key(request.id), MEMORY_TTL, 'NX')
   if request.is_hold then
-    holds.supersede(object, request.holder, request.run)
+    holds.supersede(object, request.holder, request.run) -- ends the hold
   end
   record(object, 'superseded', request.holder, '', '', winner)
 end
 
 -- Returns a mutex at which the caller's request loses, or nil.
 function conflicts.judge(request)
-  ages.identify(request)
-  local lost_at = (request.is_known or request.competitor) and call('HGET', request_key(request.id), 'lostat')
+  ages.identify(request) -- sets its `time` and `competitor`
+  -- An earlier call may have recorded a loss, with the id of the mutex.
+  local may_have_lost = request.is_known or request.competitor
+  local lost_at = may_have_lost and call('HGET', request_key(request.id), 'lostat')
   for _, item in ipairs(request.items) do
     if item.id == lost_at then
       return item.object
     end
   end
-  for _, item in ipairs(ages.contested(request)) do
+  for _, item in ipairs(ages.contested(request)) do -- the mutexes with `onConflict`
     if winner_over(item.object, request) or earlier_winner(item.object, request) then
       return item.object
     end
@@ -94,24 +109,28 @@ end
 function conflicts.lose(request, object)
   ages.identify(request)
   local winner = call('HGET', request_key(request.id), 'winner')
-  if not winner then
+  if not winner then -- the loss is not recorded yet
     winner = winner_over(object, request) or earlier_winner(object, request) or newest.of(object).holder
     leave_queues(request)
     record_loss(object, request, winner)
   end
   if request.uid ~= '' and not request.final then
-    call('SET', memory_key(object, 'told/' .. request.uid), '1', 'PX', WEEK)
+    call('SET', memory_key(object, 'told/' .. request.uid), '1', 'PX', WEEK) -- see `earlier_winner`
   end
   return winner
 end
 
--- Returns the requests that wait for a mutex. Those of 0.2.0 are only in its queue.
+-- Returns the requests that wait for a mutex, and removes those that have ended or lost from its entrants.
 local function waiting_requests(object)
-  local ids, requests, is_read = members(entrants_key(object), 0, LONGEST_ARGS), {}, {}
-  -- A request may be listed twice: as an entrant, and in the queue.
+  local ids = members(entrants_key(object), 0, LONGEST_ARGS)
+  -- The requests of release 0.2.0 are only in the queue. Others may be listed twice now.
   for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
-    ids[#ids + 1] = call('HGET', object.waiting, holder) or nil
+    local id = call('HGET', object.waiting, holder)
+    if id then
+      ids[#ids + 1] = id
+    end
   end
+  local requests, is_read = {}, {}
   for _, id in ipairs(ids) do
     if not is_read[id] and may_go_on() then
       local request = read_request(id)
@@ -126,17 +145,25 @@ local function waiting_requests(object)
   return requests
 end
 
+-- Returns the lease of a mutex's holder, or nil if it is free.
 local function holding_lease(object)
   local holder = holder_of(object)
   return holder and membership.read(object, holder)
 end
 
 -- Under Replace, asks a holder that is older than the newest request to stop. Its hold ends, so that no pod follows.
--- That waits until no pause is in force, and the caller or another request wants the mutex.
+-- That waits until no pause is in force, and the caller (`is_wanted`) or another request wants the mutex.
 local function stop_outdated_holder(object, is_wanted)
-  local lease = object.conflict == 'Replace' and not object.pause and holding_lease(object)
-  local latest = lease and newest.of(object)
-  if lease and latest.stops == legacy.deferred_stop(lease.token) and (is_wanted or waiting_requests(object)[1]) then
+  if object.conflict ~= 'Replace' or object.pause then
+    return
+  end
+  local lease = holding_lease(object)
+  if not lease then
+    return
+  end
+  local latest = newest.of(object)
+  local is_still_to_be_asked = latest.stops == legacy.deferred_stop(lease.token)
+  if is_still_to_be_asked and (is_wanted or #waiting_requests(object) > 0) then
     newest.put(object, latest, lease.token)
     record(object, 'superseded', lease.holder, lease.token, '', latest.holder)
     if lease.is_hold then
@@ -145,53 +172,74 @@ local function stop_outdated_holder(object, is_wanted)
   end
 end
 
--- Asks an outdated holder to stop and, if the mutex `needs_review`, ends the waiting requests that lose. `is_wanted`
--- says that the caller wants the mutex. Returns true if a waiter has lost, and so has left its queues.
-function conflicts.review(object, is_wanted)
+-- Ends the waiting requests that lose at a mutex, and tells them to ask again. Returns true if there were any.
+local function dismiss_losers(object)
   local has_loser = false
-  stop_outdated_holder(object, is_wanted)
-  for _, request in ipairs(object.needs_review and waiting_requests(object) or {}) do
+  for _, request in ipairs(waiting_requests(object)) do
     local winner = winner_over(object, request)
     if winner and may_go_on() then
       leave_queues(request)
-      if request.competitor then -- a client of 0.2.0 records its loss when it asks again
+      if request.competitor then -- a client of release 0.2.0 has none, and records its loss when it asks again
         record_loss(object, request, winner)
       end
       wake(request.id, 'look')
-      wake_followers(request.id)
+      wake_followers(request.id) -- the holder's further requests, which wait behind this one
       has_loser = true
     end
   end
+  return has_loser
+end
+
+-- Asks an outdated holder to stop and, if the newest request has changed, ends the waiting requests that lose.
+-- `is_wanted` says that the caller wants the mutex. Returns true if a waiter has lost, and so has left its queues.
+function conflicts.review(object, is_wanted)
+  stop_outdated_holder(object, is_wanted)
+  if not object.needs_review then
+    return false
+  end
+  local has_loser = dismiss_losers(object)
   object.needs_review = false
   return has_loser
 end
 
--- Notes that a request has got a mutex.
+-- Notes that a request has got a mutex. It becomes the newest request if it is newer, and with Skip in any case.
 function conflicts.note_grant(object, request)
   if not object.conflict then
     return
   end
   call('ZREM', entrants_key(object), request.id)
-  if object.conflict == 'Skip' or (request.time or 0) > newest.of(object).time then
-    newest.put(object, {time = request.time or 0, work = request.work, holder = request.holder}, '')
+  local time = request.time or 0
+  if object.conflict == 'Skip' or time > newest.of(object).time then
+    newest.put(object, {time = time, work = request.work, holder = request.holder}, '') -- no lease is to stop
     object.needs_review = true
   end
 end
 
--- Lets a request that has not lost compete. It may be the newest.
+-- Makes a request the newest of a mutex with KeepNewest or Replace, if it is newer than the one that was. The present
+-- lease is then marked as still to be asked to stop, unless it was asked already, or may be of the same second.
+local function note_if_newest(object, request)
+  local former = newest.of(object)
+  local lease = holding_lease(object)
+  if object.conflict ~= 'Skip' and request.time > former.time then
+    local stops = former.stops
+    if lease and lease.token ~= former.stops and newest.is_before(former.time, request.time) then
+      stops = legacy.deferred_stop(lease.token)
+    end
+    newest.put(object, request, stops)
+    object.needs_review = true
+  end
+end
+
+-- Lets the caller's request, which has not lost, compete at each of its mutexes with `onConflict`.
 function conflicts.enter(request)
   for _, item in ipairs(ages.contested(request)) do
     local object = item.object
-    local before, lease = newest.of(object), holding_lease(object)
-    if object.conflict ~= 'Skip' and request.time > before.time then
-      local outdates = lease and lease.token ~= before.stops and newest.is_before(before.time, request.time)
-      newest.put(object, request, outdates and legacy.deferred_stop(lease.token) or before.stops)
-      object.needs_review = true
-    end
-    if request.is_known and call('HGET', request_key(request.id), 'holder') then
+    note_if_newest(object, request)
+    local is_stored = request.is_known and call('HGET', request_key(request.id), 'holder')
+    if is_stored then -- it may have queued before the mutex had `onConflict`, and `review` judges it by its hash
       call('HSET', request_key(request.id), unpack(conflict_fields(request)))
     end
-    conflicts.review(object, request.time > 0)
+    conflicts.review(object, request.time > 0) -- a request with the time 0 only queues, and stops no holder
     call('ZADD', entrants_key(object), text(NOW), request.id)
     call('PEXPIRE', entrants_key(object), WEEK)
   end
