@@ -6,11 +6,9 @@
 -- REPLY: code next_change_ms (token since_ms slots)*
 -- GUARANTEE: binds all or none; never grants, and never revives a lease; works at maxmemory.
 --
--- A *lease* is the permits that one holder has of one object.
--- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
--- A *claim* is a grant that its waiter has not confirmed yet.
+-- A *lease* is the permits that one holder has of one object. Its *members* are the pods, or the acquires of clients,
+-- that share it under one holder name. It is `claimed` while the grant is not confirmed.
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
--- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish
@@ -20,11 +18,12 @@
 --@import permits: check_count, entry_of, object_named
 --@import requests: confirm
 
-local FIRST_OBJECT = 6
+local FIRST_OBJECT = 6 -- its position in ARGV
 
--- Returns the lease if the member has it, or else nil. No pod may start on a grant that `Replace` has asked to stop.
+-- Returns the lease if the member has it, or else nil. No pod may start on a grant that a newer request has
+-- asked to stop, at a mutex with `onConflict: Replace`.
 local function own_lease(object, request)
-  local lease = membership.read(object, entry_of(object, request))
+  local lease = membership.read(object, entry_of(object, request)) -- the holder, or at a rate limit '<holder>#<id>'
   if not lease or not membership.has_client(lease, request.member) then
     return nil
   elseif lease.claimed and newest.stops(object, lease.token) then
@@ -33,7 +32,8 @@ local function own_lease(object, request)
   return lease
 end
 
--- Removes the end of a member's share of a lease, and notes `grace` and `installation` for the controller.
+-- Lets a member hold a lease without an end. Notes `grace` for the controller, and the ID of the `installation` of
+-- Konductor whose controller is to release the lease.
 local function bind(lease, member, grace, installation)
   local object = lease.object
   if lease.only_member == member then
@@ -44,13 +44,16 @@ local function bind(lease, member, grace, installation)
   end
   membership.set(lease, 'grace', text(grace))
   membership.set(lease, 'installation', installation)
-  object.span = nil -- after data loss, the other keys must not wait for this lease to expire
+  -- After data loss, all keys of a keyed object wait for as long as the longest lease of any key could last, which
+  -- `span` reports. They must not wait for this one to expire.
+  object.span = nil
 end
 
 operation('permit_bind', FREES, function()
-  local request = {holder = ARGV[1], member = ARGV[2], id = ARGV[3]}
-  local grace, installation = whole(4, 'grace', 1), ARGV[5]
-  check_count(#ARGV - FIRST_OBJECT + 1)
+  local holder, member, request_id, _, installation = unpack(ARGV, 1, FIRST_OBJECT - 1)
+  local grace = whole(4, 'grace', 1)
+  local request = {holder = holder, member = member, id = request_id}
+  check_count(#ARGV - FIRST_OBJECT + 1) -- fails for too many objects
   local leases = {}
   for i = FIRST_OBJECT, #ARGV do
     -- All leases are checked before the first is changed.
@@ -65,9 +68,10 @@ operation('permit_bind', FREES, function()
   for _, lease in ipairs(leases) do
     local object = lease.object
     if object.window then
-      set_expiry(object, lease.holder, moment_after(object.window)) -- a start counts from now, and ends by itself
+      -- A rate limit is never bound. The grant counts from now, and ends when it has left the window.
+      set_expiry(object, lease.holder, moment_after(object.window))
     else
-      bind(lease, request.member, grace, installation)
+      bind(lease, member, grace, installation)
     end
     if lease.claimed then
       confirm(object, lease.holder, lease.request)

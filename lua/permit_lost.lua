@@ -3,8 +3,6 @@
 -- ARGV: request holder token detail
 -- REPLY: code next_change_ms
 -- GUARANTEE: changes only the history; a retry records nothing.
---
--- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish
 --@import journal: record
@@ -12,13 +10,13 @@
 --@import retries: recall, remember
 
 operation('permit_lost', GROWS, function()
-  local request, holder, token, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
-  local object = object_of_key()
+  local request_id, holder, token, detail = unpack(ARGV, 1, 4)
+  local object = object_of_key() -- the object that KEY names; without an `epoch`, it does not exist
   -- `recall` finds what `remember` has stored if the call is a retry.
-  if object.epoch and not recall(object, request) then
-    remember(object, request, LOST)
+  if object.epoch and not recall(object, request_id) then
+    remember(object, request_id, LOST)
     record(object, 'lost', holder, token, '', detail)
   end
-  finish()
+  finish() -- grants free permits to waiters, and saves and announces what has changed
   return {object.epoch and LOST or ABSENT, -1}
 end)

@@ -7,11 +7,9 @@
 -- REPLY: if the member's client has left and the lease stays, `client` is one that keeps it, or `adopted`
 -- GUARANTEE: frees before any other write; a retry gets the first reply; never frees twice.
 --
--- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
--- A *claim* is a grant that its waiter has not confirmed yet.
--- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
--- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
--- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name. A member's
+-- name is '<uid> <node> <client>/<ID of the acquire> <pod>'. `client_of` returns it without the slash and the ID.
+-- `membership.read` returns a lease as a table, or nil. `remember` stores a value for a minute, and `recall` reads it.
 
 --@import finish: finish
 --@import journal: announce, record
@@ -24,60 +22,98 @@
 --@import retries: recall, remember
 --@import shortcuts: release_shortcut
 
--- Frees the holder's lease; with a token, only the lease that has it. Returns the code of the reply, or nil if there is
--- no such lease.
-local function free(object, request, holder, token, event, detail, member)
-  local lease = membership.read(object, holder) or {token = ''}
-  if (token ~= '' and token ~= lease.token) or not call('ZSCORE', object.leases, holder) then
-    return nil
-  elseif not member or not lease.key or lease.claimed then
-    return_lease(object, holder)
-  elseif membership.leave(lease, member, ARGV[7] == 'client') then
-    membership.note_left(object, holder, member)
-    if membership.has_client(lease, member) then
-      remember(object, request, RELEASED)
-      return RELEASED -- the history has clients, not each of their acquires
-    end
-    -- A member is '<uid> <node> <client> <pod>'. The history gets the pod.
-    event, detail = 'left', string.match(member, '^%S* %S* %S* (.*)')
+local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
+
+-- Records the release in the history, with the event, the detail and the result that the arguments give. If only
+-- `leaving_member` has left and the lease stays, the event is `left`, and its detail is that member's pod.
+local function record_release(object, token, leaving_member)
+  local _, holder, _, event, detail, _, _, result, exit_code = unpack(ARGV, 1, 9)
+  if leaving_member then
+    event = 'left'
+    detail = string.match(leaving_member, '^%S* %S* %S* (.*)')
   end
-  if lease.claimed and not call('ZSCORE', object.queue, holder) then
-    forget_waiter(object, holder)
-    -- With its token by the waiter itself, which began before it had confirmed: nothing else knows that. And a pod that
-    -- has not started must not return to its former place, where it would get the same permits again.
-    if token ~= '' or is_parked(lease.request) then
-      call('UNLINK', request_key(lease.request), wake_key(lease.request))
-    end
-  end
-  remember(object, request, RELEASED)
-  local result = ARGV[8] and {'result', ARGV[8], 'code', ARGV[9] or ''}
-  record(object, event, holder, lease.token, '', detail, '', nil, result)
-  return RELEASED
+  local result_fields = result and {'result', result, 'code', exit_code or ''}
+  record(object, event, holder, token, '', detail, '', nil, result_fields)
 end
 
--- Returns the code that says why a release freed nothing. It notes the release for a minute, so that a later import
--- does not restore the lease.
-local function explain(object, request, holder, member)
-  local expired = object.epoch and recall(object, 'expired/' .. holder) == object.epoch
-    and not call('ZSCORE', object.leases, holder)
-  local code = expired and EXPIRED or object.epoch and NOT_HELD or ABSENT
-  remember(object, request, code)
-  if member then
-    membership.note_left(object, holder, ARGV[7] == 'client' and client_of(member) or member)
+-- Forgets the waiter of a lease that was released before that waiter had confirmed the grant.
+local function forget_unconfirmed(object, lease, token)
+  local is_queued_again = call('ZSCORE', object.queue, lease.holder)
+  if is_queued_again then
+    return
+  end
+  forget_waiter(object, lease.holder)
+  -- A release with the token comes from the waiter itself, which began its work before it had confirmed, so no other
+  -- call would remove its request. And the parked request of a pod that has not started must not return to its former
+  -- place, where it would get the same permits again.
+  if token ~= '' or is_parked(lease.request) then
+    call('UNLINK', request_key(lease.request), wake_key(lease.request))
+  end
+end
+
+-- Frees the holder's lease, or takes a member out of it. With a token, only the lease that has it counts. Returns
+-- false if there is no such lease.
+local function free(object, request_id, holder, token, member, scope)
+  local lease = membership.read(object, holder) or NO_HASH
+  local is_another_lease = token ~= '' and token ~= lease.token
+  if is_another_lease or not call('ZSCORE', object.leases, holder) then
+    return false
+  end
+  local lives_on = false
+  if member and lease ~= NO_HASH and not lease.claimed then -- a grant that is not confirmed ends as a whole
+    lives_on = membership.leave(lease, member, scope == 'client')
   else
-    remember(object, 'released/' .. holder, text(NOW))
+    return_lease(object, holder)
   end
-  return code
+  if lives_on then
+    membership.note_left(object, holder, member) -- so that no renewal that is still on its way adds the member again
+    if membership.has_client(lease, member) then
+      remember(object, request_id, RELEASED)
+      return true -- without an event: the history has clients, not each of their acquires
+    end
+  elseif lease.claimed then
+    forget_unconfirmed(object, lease, token)
+  end
+  remember(object, request_id, RELEASED)
+  record_release(object, lease.token, lives_on and member)
+  return true
 end
 
--- Returns the client that keeps a lease which the client of a member has left, or nil.
+-- Returns the code that says why a release has found no lease to free.
+local function why_not_freed(object, holder)
+  if not object.epoch then
+    return ABSENT
+  end
+  local has_expired = recall(object, 'expired/' .. holder) == object.epoch -- and the object was not reset since
+  if has_expired and not call('ZSCORE', object.leases, holder) then
+    return EXPIRED
+  end
+  return NOT_HELD
+end
+
+-- Notes a release that has freed nothing. Redis may have lost the lease, and a later restore must not bring it back.
+local function note_release(object, holder, member, scope)
+  if not member then
+    remember(object, 'released/' .. holder, text(NOW))
+  elseif scope == 'client' then
+    membership.note_left(object, holder, client_of(member))
+  else
+    membership.note_left(object, holder, member)
+  end
+end
+
+-- Returns the client that keeps a lease which the client of a member has left, or nil. Returns 'adopted' instead if a
+-- caller that is no member has renewed the lease with its token.
 local function kept_by(object, holder, token, member)
   local lease = membership.read(object, holder)
   if not lease or lease.token ~= token or membership.has_client(lease, member) then
     return nil
   end
   local client = membership.any_client(lease)
-  return client and lease.adopted and 'adopted' or client
+  if client and lease.adopted then
+    return 'adopted'
+  end
+  return client
 end
 
 -- True if another caller may rely on a member of the lease with a token. The late retry of a release must spare it.
@@ -87,37 +123,60 @@ local function may_be_relied_on(object, holder, token, member)
     return false
   elseif lease.adopted or call('HGET', lease.key, 'byname') then
     return true -- a caller has renewed it without becoming a member of its own
-  elseif member and client_of(member) ~= member then
-    -- No later acquire has this member's ID. But a restore has erased the two marks above.
-    local is_restored = lease.request == '' and not lease.listed
+  end
+  -- A lease has no `request` after a restore, and once a second request has joined it. A joined one may be `listed`.
+  local is_joined_or_restored = lease.request == ''
+  local has_acquire_id = member and client_of(member) ~= member
+  if has_acquire_id then
+    -- No later acquire has this member's ID. But a restore has erased `adopted` and `byname`.
+    local is_restored = is_joined_or_restored and not lease.listed
     return is_restored
   end
   -- The member is a pod or host, so a request that has joined the lease may be that same member.
-  return lease.request == '' or not lease.only_member
+  return is_joined_or_restored or not lease.only_member
+end
+
+-- Releases once for each request id, and returns the code of the reply.
+local function release(object, request_id, holder, token, member, scope)
+  local first_code = recall(object, request_id)
+  if first_code then
+    return first_code -- a retry must not free a lease that the holder got since
+  elseif scope == 'retry' and may_be_relied_on(object, holder, token, member) then
+    return REFUSED
+  elseif free(object, request_id, holder, token, member, scope) then
+    return RELEASED
+  end
+  local code = why_not_freed(object, holder)
+  remember(object, request_id, code)
+  note_release(object, holder, member, scope)
+  return code
 end
 
 operation('permit_release', FREES, function()
-  local request, holder, token, event, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[5]
-  local member = ARGV[6] ~= '' and ARGV[6] or nil
-  local object = object_for(USES)
-  if object.window then
-    finish() -- opening the object may have ended starts
-    return {COUNTED, -1} -- a start is not held, and stays one
+  local request_id, holder, token, _, _, member, scope = unpack(ARGV, 1, 7)
+  if member == '' then
+    member = nil
   end
-  -- A retry must not free a lease that the holder got since.
-  local code = recall(object, request)
-    or ARGV[7] == 'retry' and may_be_relied_on(object, holder, token, member) and REFUSED
-    or free(object, request, holder, token, event, detail, member)
-    or explain(object, request, holder, member)
-  local other = code == RELEASED and member and kept_by(object, holder, token, member) or nil
+  local object = object_for(USES) -- with USES, naming a missing key of a keyed object does not create it
+  if object.window then
+    -- A rate limit counts each grant until it has left the window, so there is nothing to release.
+    finish() -- opening the object may have ended older grants
+    return {COUNTED, -1}
+  end
+  local code = release(object, request_id, holder, token, member, scope)
+  local remaining_client
+  if code == RELEASED and member then
+    remaining_client = kept_by(object, holder, token, member)
+  end
   -- `finish` grants to waiters. Without any, it is enough to save the object and announce the change.
   if object.waiters > 0 then
     finish()
-    return {code, object.moment and until_moment(object.moment) or -1, other}
+    local next_change = object.moment and until_moment(object.moment) or -1 -- `finish` sets it if waiters are left
+    return {code, next_change, remaining_client}
   end
   conclude(object)
   if object.changed then
     announce(object)
   end
-  return {code, -1, other}
+  return {code, -1, remaining_client}
 end, release_shortcut)

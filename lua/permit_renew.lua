@@ -8,14 +8,10 @@
 -- REPLY: `refused` has the `maxHold` in place of expires_in_ms
 -- GUARANTEE: never revives a lease that has ended; works at maxmemory.
 --
--- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
--- A *claim* is a grant that its waiter has not confirmed yet.
--- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
--- A lease is *overdue* once it has lasted longer than the object's `maxHold`.
--- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
--- An object is *calm* while nobody waits and no lease is due to expire.
--- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
--- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name. A member's
+-- name is '<uid> <node> <client>/<ID of the acquire> <pod>'. `client_of` returns it without the slash and the ID.
+-- `membership.read` returns a lease as a table. It is `claimed` while the waiter that it was granted to has not
+-- confirmed it, and has an `only_member` if its hash alone names its one member.
 
 --@import finish: finish
 --@import grace: keep_spare
@@ -30,91 +26,126 @@
 --@import permits: STARTED, conclude, object_for
 --@import requests: confirm
 
--- Renews a lease for its only member.
-local function renew_alone(lease, member, ttl, moment)
+-- Renews a lease that has only one member until `ends`, and confirms it if it is a grant to a waiter.
+local function renew_alone(lease, member, ttl, ends)
   local object, holder = lease.object, lease.holder
-  set_expiry(object, holder, moment)
+  set_expiry(object, holder, ends)
   if ttl ~= lease.ttl then
     call('HSET', lease.key, 'ttl', text(ttl))
   end
   if lease.claimed then
     confirm(object, holder, lease.request)
     if member and member ~= lease.only_member then -- functions of earlier releases grant without the client
-      -- A member is '<uid> <node> <client> <pod>'.
-      call('HSET', lease.key, 'client', string.match(member, '^%S* %S* (%S*)') or '')
+      local client_part = string.match(member, '^%S* %S* (%S*)')
+      call('HSET', lease.key, 'client', client_part or '')
     end
   end
   if lease.uid then
     -- A copy of the lease's hash outlasts its expiry, so that the pod can still renew after an outage.
-    keep_spare(object, holder, moment)
+    keep_spare(object, holder, ends)
   end
 end
 
--- True unless the lease is full, or the member is an acquire that has left it, or a pod that was replaced in its hold.
+-- True if a member may renew a lease that has other members, which adds it if it is not among them.
 local function may_join(lease, member)
-  if lease.is_hold and not membership.has_client(lease, member)
-    and hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), string.match(member, '^%S*')) then
-    return false
+  -- A hold is a lease that outlasts its pods. A pod that another has replaced there must not come back.
+  if lease.is_hold and not membership.has_client(lease, member) then
+    local uid = string.match(member, '^%S*')
+    if hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), uid) then
+      return false
+    end
   end
+  -- The renewal of an acquire may arrive after its release.
   local has_left = client_of(member) ~= member and membership.left_at(lease.object, lease.holder, member) > 0
   return not has_left and not membership.is_crowded(lease, member)
 end
 
--- Returns the reply, and whether the call has only confirmed a grant without bringing the next expiry closer. `asked`
--- is the TTL, or -1 for that of the lease.
-local function renew(object, holder, token, asked, member, ends_with_pod, by_name)
-  -- True if the lease has been overdue for so long that it is not renewed any more.
-  local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
-  local held = call('ZSCORE', object.leases, holder)
-  if not held then
-    return {object.epoch and LOST or ABSENT, -1, '', 0, 0}
+-- True if a caller with this token and member, which may be '' and nil, may renew a live lease.
+local function may_renew(lease, token, member)
+  local needs_token = lease.claimed or token ~= '' -- only the waiter itself may confirm a grant
+  if needs_token and token ~= lease.token then
+    return false
   end
-  local lease = membership.read(object, holder)
-  if not lease or score_of(held) <= NOW or ((lease.claimed or token ~= '') and token ~= lease.token)
-    or member and member ~= lease.only_member and not may_join(lease, member) then
-    return {LOST, -1, lease and lease.token or '', 0, 0}
-  elseif is_refused then
-    return {REFUSED, -1, lease.token, object.features.maxhold, 0}
-  end
-  local ttl = asked < 0 and lease.ttl or asked
-  local moment = moment_after(ttl)
+  return not member or member == lease.only_member or may_join(lease, member)
+end
+
+-- Renews a lease for a member, or without one for all, and returns the moment until which it has done so.
+local function extend(lease, token, ttl, member, by_name)
+  local ends = moment_after(ttl)
   if not member and token ~= '' and not lease.adopted and not lease.claimed then
     membership.set(lease, 'adopted', '1') -- the caller is no member, so the end of the members proves nothing now
   end
   local is_alone = lease.only_member and (lease.claimed or not member or member == lease.only_member)
-  if not member or by_name and is_alone then
-    membership.set(lease, 'byname', '1') -- the caller relies on another's member, which no late retry may end now
+  if not member or (by_name and is_alone) then
+    -- The caller relies on a member that another has made, so no late retry of a release may end that member now.
+    membership.set(lease, 'byname', '1')
   end
   if is_alone then
-    renew_alone(lease, member, ttl, moment)
+    renew_alone(lease, member, ttl, ends)
   elseif member then
-    membership.renew(lease, member, moment) -- the token shows that the lease has lasted, even if this member has not
+    membership.renew(lease, member, ends) -- the token shows that the lease has lasted, even if this member has not
   else
-    membership.renew_all(lease, moment)
+    membership.renew_all(lease, ends)
   end
-  if not lease.claimed then
-    call('HINCRBY', object.meta, 'renewals', 1)
+  return ends
+end
+
+-- Returns the reply. If the call has confirmed a grant, also returns the new end of that lease. `ttl` is -1 for the TTL
+-- that the lease has.
+local function renew(object, holder, token, ttl, member, ends_with_pod, by_name)
+  -- True if the lease has exceeded `maxHold` for so long that it is not renewed any more.
+  local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
+  local expiry = call('ZSCORE', object.leases, holder)
+  if not expiry then
+    return {object.epoch and LOST or ABSENT, -1, '', 0, 0} -- an object without an epoch does not exist
   end
-  -- A replaced custom resource keeps an unconfirmed grant without its waiter, so the object may be calm.
-  local only_confirms = lease.claimed and object.expiry_before and moment >= object.expiry_before
-  return {RENEWED, -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil}, only_confirms
+  local lease = membership.read(object, holder)
+  if not lease then
+    return {LOST, -1, '', 0, 0}
+  elseif score_of(expiry) <= NOW or not may_renew(lease, token, member) then
+    return {LOST, -1, lease.token, 0, 0}
+  elseif is_refused then
+    return {REFUSED, -1, lease.token, object.features.maxhold, 0}
+  end
+  if ttl < 0 and lease.ttl then
+    ttl = lease.ttl
+  end
+  local ends = extend(lease, token, ttl, member, by_name)
+  local reply = {RENEWED, -1, lease.token, until_moment(ends), lease.permits, lease.slots or nil}
+  if lease.claimed then
+    return reply, ends
+  end
+  call('HINCRBY', object.meta, 'renewals', 1)
+  return reply
+end
+
+-- True if the confirmation of a lease that now lasts until `ends` changes nothing for the waiters: no permit has become
+-- free, and nothing happens earlier than they expect.
+local function leaves_queue_alone(object, ends)
+  -- The first expiry at the beginning of this call. It may be nil if nobody waited then: a replaced custom resource
+  -- keeps an unconfirmed grant without its waiter.
+  local first_expiry = object.expiry_before
+  return first_expiry and first_expiry > NOW and ends >= first_expiry
+    and not object.has_new_spec and not object.features.maxhold
 end
 
 operation('permit_renew', FREES, function()
-  local ttl, object = whole(3, 'ttl', -1), object_for(USES)
+  local holder, token, _, member, pod_flag, by_name = unpack(ARGV, 1, 6)
+  local ttl = whole(3, 'ttl', -1)
+  local ends_with_pod = pod_flag and pod_flag ~= ''
+  local object = object_for(USES) -- with USES, naming a missing key of a keyed object does not create it
   if object.window then
-    finish() -- opening the object may have ended starts
-    local token = ARGV[2] ~= '' and ARGV[2] or '0' -- clients read a number, and no grant has the token 0
-    return {RENEWED, -1, token, STARTED, 1} -- a start needs no renewal
+    -- A rate limit counts each grant until it has left the window, so there is nothing to renew. STARTED says so.
+    finish() -- opening the object may have ended older grants
+    local token_or_zero = token ~= '' and token or '0' -- clients read a number, and no grant has the token 0
+    return {RENEWED, -1, token_or_zero, STARTED, 1}
   end
-  local ends_with_pod = ARGV[5] ~= '' and ARGV[5]
-  local reply, only_confirms = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ends_with_pod, ARGV[6])
-  -- After a confirmation, nothing has become free, and no end is earlier.
-  if only_confirms and object.expiry_before > NOW and not object.has_new_spec and not object.features.maxhold then
-    conclude(object)
+  local reply, confirmed_until = renew(object, holder, token, ttl, member, ends_with_pod, by_name)
+  if confirmed_until and leaves_queue_alone(object, confirmed_until) then
+    conclude(object) -- only saves it
     announce(object)
-    return reply
+  else
+    finish() -- grants free permits to waiters, and saves and announces what has changed
   end
-  finish()
   return reply
 end)

@@ -23,7 +23,8 @@ local function far_back_at(id)
   for _, entry in ipairs({holder, holder .. '#' .. id}) do -- see `entry_of`
     if call('HGET', meta .. ':waiting', entry) == id then
       local rank = call('ZRANK', meta .. ':queue', entry)
-      return rank and rank >= FAR_BACK and object or nil
+      local is_far_back = rank and rank >= FAR_BACK
+      return is_far_back and object or nil
     end
   end
   return nil

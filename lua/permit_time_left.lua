@@ -5,7 +5,6 @@
 -- GUARANTEE: renews nothing; a holder is told to stop only if the history and the status say so too.
 --
 -- A lease is *overdue* once it has lasted longer than the object's `maxHold`.
--- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish
 --@import max_hold: max_hold
@@ -13,9 +12,13 @@
 --@import permits: object_of_key
 
 operation('permit_time_left', FREES, function()
-  local object = object_of_key()
-  local is_held = call('HGET', lease_key(object, ARGV[1]), 'token') == ARGV[2]
-  local moment = is_held and max_hold.check(object, ARGV[1]) or math.huge
-  finish()
-  return {is_held and READ or LOST, until_moment(moment), object.features.maxhold or '0'}
+  local holder, token = unpack(ARGV, 1, 2)
+  local object = object_of_key() -- the object that KEY names
+  local code, overdue_at = LOST, math.huge
+  if call('HGET', lease_key(object, holder), 'token') == token then
+    code = READ
+    overdue_at = max_hold.check(object, holder) -- also marks the lease and records the event, if that is now
+  end
+  finish() -- grants free permits to waiters, and saves and announces what has changed
+  return {code, until_moment(overdue_at), object.features.maxhold or '0'}
 end)

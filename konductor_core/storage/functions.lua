@@ -1,5 +1,5 @@
-#!lua name=konductor_e54b2c11bd
-local LIBRARY = 'konductor_e54b2c11bd'
+#!lua name=konductor_128aacfff4
+local LIBRARY = 'konductor_128aacfff4'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -5182,42 +5182,69 @@ local conclude, object_for, return_lease = lib[87], lib[98], lib[101]
 local forget_waiter = lib[121]
 local recall, remember = lib[43], lib[44]
 local release_shortcut = lib[170]
-local function free(object, request, holder, token, event, detail, member)
-  local lease = membership.read(object, holder) or {token = ''}
-  if (token ~= '' and token ~= lease.token) or not call('ZSCORE', object.leases, holder) then
-    return nil
-  elseif not member or not lease.key or lease.claimed then
-    return_lease(object, holder)
-  elseif membership.leave(lease, member, ARGV[7] == 'client') then
-    membership.note_left(object, holder, member)
-    if membership.has_client(lease, member) then
-      remember(object, request, 'released')
-      return 'released' -- the history has clients, not each of their acquires
-    end
-    event, detail = 'left', string.match(member, '^%S* %S* %S* (.*)')
+local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
+local function record_release(object, token, leaving_member)
+  local _, holder, _, event, detail, _, _, result, exit_code = unpack(ARGV, 1, 9)
+  if leaving_member then
+    event = 'left'
+    detail = string.match(leaving_member, '^%S* %S* %S* (.*)')
   end
-  if lease.claimed and not call('ZSCORE', object.queue, holder) then
-    forget_waiter(object, holder)
-    if token ~= '' or is_parked(lease.request) then
-      call('UNLINK', request_key(lease.request), wake_key(lease.request))
-    end
-  end
-  remember(object, request, 'released')
-  local result = ARGV[8] and {'result', ARGV[8], 'code', ARGV[9] or ''}
-  record(object, event, holder, lease.token, '', detail, '', nil, result)
-  return 'released'
+  local result_fields = result and {'result', result, 'code', exit_code or ''}
+  record(object, event, holder, token, '', detail, '', nil, result_fields)
 end
-local function explain(object, request, holder, member)
-  local expired = object.epoch and recall(object, 'expired/' .. holder) == object.epoch
-    and not call('ZSCORE', object.leases, holder)
-  local code = expired and 'expired' or object.epoch and 'not-held' or 'absent'
-  remember(object, request, code)
-  if member then
-    membership.note_left(object, holder, ARGV[7] == 'client' and client_of(member) or member)
-  else
-    remember(object, 'released/' .. holder, text(NOW))
+local function forget_unconfirmed(object, lease, token)
+  local is_queued_again = call('ZSCORE', object.queue, lease.holder)
+  if is_queued_again then
+    return
   end
-  return code
+  forget_waiter(object, lease.holder)
+  if token ~= '' or is_parked(lease.request) then
+    call('UNLINK', request_key(lease.request), wake_key(lease.request))
+  end
+end
+local function free(object, request_id, holder, token, member, scope)
+  local lease = membership.read(object, holder) or NO_HASH
+  local is_another_lease = token ~= '' and token ~= lease.token
+  if is_another_lease or not call('ZSCORE', object.leases, holder) then
+    return false
+  end
+  local lives_on = false
+  if member and lease ~= NO_HASH and not lease.claimed then -- a grant that is not confirmed ends as a whole
+    lives_on = membership.leave(lease, member, scope == 'client')
+  else
+    return_lease(object, holder)
+  end
+  if lives_on then
+    membership.note_left(object, holder, member) -- so that no renewal that is still on its way adds the member again
+    if membership.has_client(lease, member) then
+      remember(object, request_id, 'released')
+      return true -- without an event: the history has clients, not each of their acquires
+    end
+  elseif lease.claimed then
+    forget_unconfirmed(object, lease, token)
+  end
+  remember(object, request_id, 'released')
+  record_release(object, lease.token, lives_on and member)
+  return true
+end
+local function why_not_freed(object, holder)
+  if not object.epoch then
+    return 'absent'
+  end
+  local has_expired = recall(object, 'expired/' .. holder) == object.epoch -- and the object was not reset since
+  if has_expired and not call('ZSCORE', object.leases, holder) then
+    return 'expired'
+  end
+  return 'not-held'
+end
+local function note_release(object, holder, member, scope)
+  if not member then
+    remember(object, 'released/' .. holder, text(NOW))
+  elseif scope == 'client' then
+    membership.note_left(object, holder, client_of(member))
+  else
+    membership.note_left(object, holder, member)
+  end
 end
 local function kept_by(object, holder, token, member)
   local lease = membership.read(object, holder)
@@ -5225,7 +5252,10 @@ local function kept_by(object, holder, token, member)
     return nil
   end
   local client = membership.any_client(lease)
-  return client and lease.adopted and 'adopted' or client
+  if client and lease.adopted then
+    return 'adopted'
+  end
+  return client
 end
 local function may_be_relied_on(object, holder, token, member)
   local lease = membership.read(object, holder)
@@ -5233,34 +5263,54 @@ local function may_be_relied_on(object, holder, token, member)
     return false
   elseif lease.adopted or call('HGET', lease.key, 'byname') then
     return true -- a caller has renewed it without becoming a member of its own
-  elseif member and client_of(member) ~= member then
-    local is_restored = lease.request == '' and not lease.listed
+  end
+  local is_joined_or_restored = lease.request == ''
+  local has_acquire_id = member and client_of(member) ~= member
+  if has_acquire_id then
+    local is_restored = is_joined_or_restored and not lease.listed
     return is_restored
   end
-  return lease.request == '' or not lease.only_member
+  return is_joined_or_restored or not lease.only_member
+end
+local function release(object, request_id, holder, token, member, scope)
+  local first_code = recall(object, request_id)
+  if first_code then
+    return first_code -- a retry must not free a lease that the holder got since
+  elseif scope == 'retry' and may_be_relied_on(object, holder, token, member) then
+    return 'refused'
+  elseif free(object, request_id, holder, token, member, scope) then
+    return 'released'
+  end
+  local code = why_not_freed(object, holder)
+  remember(object, request_id, code)
+  note_release(object, holder, member, scope)
+  return code
 end
 operation('permit_release', FREES, function()
-  local request, holder, token, event, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[5]
-  local member = ARGV[6] ~= '' and ARGV[6] or nil
-  local object = object_for(USES)
-  if object.window then
-    finish() -- opening the object may have ended starts
-    return {'counted', -1} -- a start is not held, and stays one
+  local request_id, holder, token, _, _, member, scope = unpack(ARGV, 1, 7)
+  if member == '' then
+    member = nil
   end
-  local code = recall(object, request)
-    or ARGV[7] == 'retry' and may_be_relied_on(object, holder, token, member) and 'refused'
-    or free(object, request, holder, token, event, detail, member)
-    or explain(object, request, holder, member)
-  local other = code == 'released' and member and kept_by(object, holder, token, member) or nil
+  local object = object_for(USES) -- with USES, naming a missing key of a keyed object does not create it
+  if object.window then
+    finish() -- opening the object may have ended older grants
+    return {'counted', -1}
+  end
+  local code = release(object, request_id, holder, token, member, scope)
+  local remaining_client
+  if code == 'released' and member then
+    remaining_client = kept_by(object, holder, token, member)
+  end
   if object.waiters > 0 then
     finish()
-    return {code, object.moment and until_moment(object.moment) or -1, other}
+    local next_change = object.moment and until_moment(object.moment) or -1 -- `finish` sets it if waiters are left
+    return {code, next_change, remaining_client}
   end
   conclude(object)
   if object.changed then
     announce(object)
   end
-  return {code, -1, other}
+  return {code, -1, remaining_client}
 end, release_shortcut)
 end
 do
@@ -5276,80 +5326,105 @@ local client_of = lib[70]
 local membership = lib[113]
 local STARTED, conclude, object_for = lib[85], lib[87], lib[98]
 local confirm = lib[119]
-local function renew_alone(lease, member, ttl, moment)
+local function renew_alone(lease, member, ttl, ends)
   local object, holder = lease.object, lease.holder
-  set_expiry(object, holder, moment)
+  set_expiry(object, holder, ends)
   if ttl ~= lease.ttl then
     call('HSET', lease.key, 'ttl', text(ttl))
   end
   if lease.claimed then
     confirm(object, holder, lease.request)
     if member and member ~= lease.only_member then -- functions of earlier releases grant without the client
-      call('HSET', lease.key, 'client', string.match(member, '^%S* %S* (%S*)') or '')
+      local client_part = string.match(member, '^%S* %S* (%S*)')
+      call('HSET', lease.key, 'client', client_part or '')
     end
   end
   if lease.uid then
-    keep_spare(object, holder, moment)
+    keep_spare(object, holder, ends)
   end
 end
 local function may_join(lease, member)
-  if lease.is_hold and not membership.has_client(lease, member)
-    and hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), string.match(member, '^%S*')) then
-    return false
+  if lease.is_hold and not membership.has_client(lease, member) then
+    local uid = string.match(member, '^%S*')
+    if hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), uid) then
+      return false
+    end
   end
   local has_left = client_of(member) ~= member and membership.left_at(lease.object, lease.holder, member) > 0
   return not has_left and not membership.is_crowded(lease, member)
 end
-local function renew(object, holder, token, asked, member, ends_with_pod, by_name)
-  local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
-  local held = call('ZSCORE', object.leases, holder)
-  if not held then
-    return {object.epoch and 'lost' or 'absent', -1, '', 0, 0}
+local function may_renew(lease, token, member)
+  local needs_token = lease.claimed or token ~= '' -- only the waiter itself may confirm a grant
+  if needs_token and token ~= lease.token then
+    return false
   end
-  local lease = membership.read(object, holder)
-  if not lease or score_of(held) <= NOW or ((lease.claimed or token ~= '') and token ~= lease.token)
-    or member and member ~= lease.only_member and not may_join(lease, member) then
-    return {'lost', -1, lease and lease.token or '', 0, 0}
-  elseif is_refused then
-    return {'refused', -1, lease.token, object.features.maxhold, 0}
-  end
-  local ttl = asked < 0 and lease.ttl or asked
-  local moment = moment_after(ttl)
+  return not member or member == lease.only_member or may_join(lease, member)
+end
+local function extend(lease, token, ttl, member, by_name)
+  local ends = moment_after(ttl)
   if not member and token ~= '' and not lease.adopted and not lease.claimed then
     membership.set(lease, 'adopted', '1') -- the caller is no member, so the end of the members proves nothing now
   end
   local is_alone = lease.only_member and (lease.claimed or not member or member == lease.only_member)
-  if not member or by_name and is_alone then
-    membership.set(lease, 'byname', '1') -- the caller relies on another's member, which no late retry may end now
+  if not member or (by_name and is_alone) then
+    membership.set(lease, 'byname', '1')
   end
   if is_alone then
-    renew_alone(lease, member, ttl, moment)
+    renew_alone(lease, member, ttl, ends)
   elseif member then
-    membership.renew(lease, member, moment) -- the token shows that the lease has lasted, even if this member has not
+    membership.renew(lease, member, ends) -- the token shows that the lease has lasted, even if this member has not
   else
-    membership.renew_all(lease, moment)
+    membership.renew_all(lease, ends)
   end
-  if not lease.claimed then
-    call('HINCRBY', object.meta, 'renewals', 1)
+  return ends
+end
+local function renew(object, holder, token, ttl, member, ends_with_pod, by_name)
+  local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
+  local expiry = call('ZSCORE', object.leases, holder)
+  if not expiry then
+    return {object.epoch and 'lost' or 'absent', -1, '', 0, 0} -- an object without an epoch does not exist
   end
-  local only_confirms = lease.claimed and object.expiry_before and moment >= object.expiry_before
-  return {'renewed', -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil}, only_confirms
+  local lease = membership.read(object, holder)
+  if not lease then
+    return {'lost', -1, '', 0, 0}
+  elseif score_of(expiry) <= NOW or not may_renew(lease, token, member) then
+    return {'lost', -1, lease.token, 0, 0}
+  elseif is_refused then
+    return {'refused', -1, lease.token, object.features.maxhold, 0}
+  end
+  if ttl < 0 and lease.ttl then
+    ttl = lease.ttl
+  end
+  local ends = extend(lease, token, ttl, member, by_name)
+  local reply = {'renewed', -1, lease.token, until_moment(ends), lease.permits, lease.slots or nil}
+  if lease.claimed then
+    return reply, ends
+  end
+  call('HINCRBY', object.meta, 'renewals', 1)
+  return reply
+end
+local function leaves_queue_alone(object, ends)
+  local first_expiry = object.expiry_before
+  return first_expiry and first_expiry > NOW and ends >= first_expiry
+    and not object.has_new_spec and not object.features.maxhold
 end
 operation('permit_renew', FREES, function()
-  local ttl, object = whole(3, 'ttl', -1), object_for(USES)
+  local holder, token, _, member, pod_flag, by_name = unpack(ARGV, 1, 6)
+  local ttl = whole(3, 'ttl', -1)
+  local ends_with_pod = pod_flag and pod_flag ~= ''
+  local object = object_for(USES) -- with USES, naming a missing key of a keyed object does not create it
   if object.window then
-    finish() -- opening the object may have ended starts
-    local token = ARGV[2] ~= '' and ARGV[2] or '0' -- clients read a number, and no grant has the token 0
-    return {'renewed', -1, token, STARTED, 1} -- a start needs no renewal
+    finish() -- opening the object may have ended older grants
+    local token_or_zero = token ~= '' and token or '0' -- clients read a number, and no grant has the token 0
+    return {'renewed', -1, token_or_zero, STARTED, 1}
   end
-  local ends_with_pod = ARGV[5] ~= '' and ARGV[5]
-  local reply, only_confirms = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ends_with_pod, ARGV[6])
-  if only_confirms and object.expiry_before > NOW and not object.has_new_spec and not object.features.maxhold then
-    conclude(object)
+  local reply, confirmed_until = renew(object, holder, token, ttl, member, ends_with_pod, by_name)
+  if confirmed_until and leaves_queue_alone(object, confirmed_until) then
+    conclude(object) -- only saves it
     announce(object)
-    return reply
+  else
+    finish() -- grants free permits to waiters, and saves and announces what has changed
   end
-  finish()
   return reply
 end)
 end
@@ -5360,9 +5435,9 @@ local membership = lib[113]
 local newest = lib[118]
 local check_count, entry_of, object_named = lib[86], lib[90], lib[99]
 local confirm = lib[119]
-local FIRST_OBJECT = 6
+local FIRST_OBJECT = 6 -- its position in ARGV
 local function own_lease(object, request)
-  local lease = membership.read(object, entry_of(object, request))
+  local lease = membership.read(object, entry_of(object, request)) -- the holder, or at a rate limit '<holder>#<id>'
   if not lease or not membership.has_client(lease, request.member) then
     return nil
   elseif lease.claimed and newest.stops(object, lease.token) then
@@ -5380,12 +5455,13 @@ local function bind(lease, member, grace, installation)
   end
   membership.set(lease, 'grace', text(grace))
   membership.set(lease, 'installation', installation)
-  object.span = nil -- after data loss, the other keys must not wait for this lease to expire
+  object.span = nil
 end
 operation('permit_bind', FREES, function()
-  local request = {holder = ARGV[1], member = ARGV[2], id = ARGV[3]}
-  local grace, installation = whole(4, 'grace', 1), ARGV[5]
-  check_count(#ARGV - FIRST_OBJECT + 1)
+  local holder, member, request_id, _, installation = unpack(ARGV, 1, FIRST_OBJECT - 1)
+  local grace = whole(4, 'grace', 1)
+  local request = {holder = holder, member = member, id = request_id}
+  check_count(#ARGV - FIRST_OBJECT + 1) -- fails for too many objects
   local leases = {}
   for i = FIRST_OBJECT, #ARGV do
     local lease = own_lease(object_named(ARGV[i]), request)
@@ -5399,9 +5475,9 @@ operation('permit_bind', FREES, function()
   for _, lease in ipairs(leases) do
     local object = lease.object
     if object.window then
-      set_expiry(object, lease.holder, moment_after(object.window)) -- a start counts from now, and ends by itself
+      set_expiry(object, lease.holder, moment_after(object.window))
     else
-      bind(lease, request.member, grace, installation)
+      bind(lease, member, grace, installation)
     end
     if lease.claimed then
       confirm(object, lease.holder, lease.request)
@@ -5429,26 +5505,37 @@ local function remove_pod(lease, uid)
   end
   return membership.leave_pod(lease, uid)
 end
+local function record_end(lease, uid, lives_on)
+  local why = uid ~= '' and 'pod ' .. uid .. ' has ended' or 'its pod has ended'
+  if lives_on then
+    record(lease.object, 'left', lease.holder, lease.token, '', why)
+  else
+    record(lease.object, 'reclaimed', lease.holder, lease.token, '', why)
+  end
+end
+local function reclaim(object, holder, token, uid)
+  local lease = membership.read(object, holder)
+  if not lease or lease.token ~= token then
+    return false
+  elseif object.window then
+    return false -- a rate limit goes on counting a grant when its pod has ended
+  end
+  local lives_on, was_member = remove_pod(lease, uid)
+  if not was_member then
+    return false
+  end
+  record_end(lease, uid, lives_on)
+  if not call('ZSCORE', object.queue, holder) then
+    forget_waiter(object, holder)
+  end
+  return true
+end
 operation('permit_reclaim', FREES, function()
-  local holder, token, uid = ARGV[1], ARGV[2], ARGV[3]
-  local object = object_of_key()
-  local lease, lives_on, has_left = membership.read(object, holder), true, false
-  if not object.window and lease and lease.token == token then
-    lives_on, has_left = remove_pod(lease, uid)
-  end
-  if has_left then
-    local why = uid ~= '' and 'pod ' .. uid .. ' has ended' or 'its pod has ended'
-    if lives_on then
-      record(object, 'left', holder, token, '', why)
-    else
-      record(object, 'reclaimed', holder, token, '', why)
-    end
-    if not call('ZSCORE', object.queue, holder) then
-      forget_waiter(object, holder)
-    end
-  end
-  finish()
-  return {has_left and 'released' or 'not-held', until_moment(next_moment(object))}
+  local holder, token, uid = unpack(ARGV, 1, 3)
+  local object = object_of_key() -- the object that KEY names
+  local code = reclaim(object, holder, token, uid) and 'released' or 'not-held'
+  finish() -- grants free permits to waiters, and saves and announces what has changed
+  return {code, until_moment(next_moment(object))}
 end)
 end
 do
@@ -5523,13 +5610,13 @@ local record = lib[36]
 local object_of_key = lib[100]
 local recall, remember = lib[43], lib[44]
 operation('permit_lost', GROWS, function()
-  local request, holder, token, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
-  local object = object_of_key()
-  if object.epoch and not recall(object, request) then
-    remember(object, request, 'lost')
+  local request_id, holder, token, detail = unpack(ARGV, 1, 4)
+  local object = object_of_key() -- the object that KEY names; without an `epoch`, it does not exist
+  if object.epoch and not recall(object, request_id) then
+    remember(object, request_id, 'lost')
     record(object, 'lost', holder, token, '', detail)
   end
-  finish()
+  finish() -- grants free permits to waiters, and saves and announces what has changed
   return {object.epoch and 'lost' or 'absent', -1}
 end)
 end
@@ -5539,11 +5626,15 @@ local max_hold = lib[117]
 local lease_key = lib[15]
 local object_of_key = lib[100]
 operation('permit_time_left', FREES, function()
-  local object = object_of_key()
-  local is_held = call('HGET', lease_key(object, ARGV[1]), 'token') == ARGV[2]
-  local moment = is_held and max_hold.check(object, ARGV[1]) or math.huge
-  finish()
-  return {is_held and 'read' or 'lost', until_moment(moment), object.features.maxhold or '0'}
+  local holder, token = unpack(ARGV, 1, 2)
+  local object = object_of_key() -- the object that KEY names
+  local code, overdue_at = 'lost', math.huge
+  if call('HGET', lease_key(object, holder), 'token') == token then
+    code = 'read'
+    overdue_at = max_hold.check(object, holder) -- also marks the lease and records the event, if that is now
+  end
+  finish() -- grants free permits to waiters, and saves and announces what has changed
+  return {code, until_moment(overdue_at), object.features.maxhold or '0'}
 end)
 end
 do
@@ -6396,46 +6487,64 @@ local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
 local check_count, entry_of, object_named, object_of_key, return_lease = lib[86], lib[90], lib[99], lib[100],
   lib[101]
 local leave_queue = lib[125]
-local function withdraw(object, request, caller, reason, member)
-  local holder = entry_of(object, {id = request, holder = caller})
-  local held = call('ZSCORE', object.leases, holder)
-  local granted_to, is_bound = unpack(held and call('HMGET', lease_key(object, holder), 'request', 'grace') or {})
-  if granted_to == request and not is_bound then
-    return_lease(object, holder)
-    record(object, 'returned', caller, '', '', reason)
-  elseif held and member then
-    local lease = membership.read(object, holder)
-    membership.note_left(object, holder, member)
-    if lease and not membership.leave(lease, member) then
-      record(object, 'returned', caller, '', '', reason)
-    end
+local FIRST_OBJECT = 4 -- the position in ARGV of the first object besides that of KEY
+local function give_up_lease(object, entry, request_id, member)
+  if not call('ZSCORE', object.leases, entry) then
+    return false
   end
-  if call('HGET', object.waiting, holder) == request then
-    leave_queue(object, holder)
-    record(object, reason, caller, '', '', '')
-    if reason == 'timeout' and object.epoch then
+  local granted_to, is_bound = unpack(call('HMGET', lease_key(object, entry), 'request', 'grace'))
+  if granted_to == request_id and not is_bound then
+    return_lease(object, entry)
+    return true
+  elseif not member then
+    return false
+  end
+  local lease = membership.read(object, entry)
+  membership.note_left(object, entry, member) -- so that no renewal that is still on its way adds the member again
+  if not lease then
+    return false
+  end
+  local lives_on = membership.leave(lease, member)
+  return not lives_on
+end
+local function withdraw(object, request_id, holder, reason, member)
+  local entry = entry_of(object, {id = request_id, holder = holder}) -- the holder, or at a rate limit '<holder>#<id>'
+  if give_up_lease(object, entry, request_id, member) then
+    record(object, 'returned', holder, '', '', reason)
+  end
+  if call('HGET', object.waiting, entry) == request_id then
+    leave_queue(object, entry)
+    record(object, reason, holder, '', '', '')
+    if reason == 'timeout' and object.epoch then -- an object without an epoch does not exist, and has no counters
       call('HINCRBY', object.meta, 'timeouts', 1)
     end
   end
 end
+local function read_tail()
+  local has_member = #ARGV > FIRST_OBJECT and ARGV[#ARGV - 1] == 'member'
+  if has_member then
+    return #ARGV - 2, ARGV[#ARGV]
+  end
+  return #ARGV, nil
+end
 operation('permit_cancel', FREES, function()
-  local request, holder, reason = ARGV[1], ARGV[2], ARGV[3]
-  local member = #ARGV > 4 and ARGV[#ARGV - 1] == 'member' and ARGV[#ARGV]
-  local last = member and #ARGV - 2 or #ARGV
-  check_count(last - 2)
+  local request_id, holder, reason = unpack(ARGV, 1, 3)
+  local last_object, member = read_tail()
+  local further_objects = last_object - FIRST_OBJECT + 1
+  check_count(1 + further_objects) -- fails for too many
   object_of_key()
-  for i = 4, last do
+  for i = FIRST_OBJECT, last_object do
     object_named(ARGV[i])
   end
-  pass_place(request)
+  pass_place(request_id)
   for _, object in ipairs(OBJECTS) do
-    withdraw(object, request, holder, reason, member)
-    key_lists.unwant(object, request)
+    withdraw(object, request_id, holder, reason, member)
+    key_lists.unwant(object, request_id) -- a key of a keyed object need no longer be kept for the request
   end
-  call('UNLINK', request_key(request), wake_key(request))
-  call('HSET', request_key(request), 'cancelled', reason)
-  call('PEXPIRE', request_key(request), MEMORY_TTL)
-  finish()
+  call('UNLINK', request_key(request_id), wake_key(request_id))
+  call('HSET', request_key(request_id), 'cancelled', reason)
+  call('PEXPIRE', request_key(request_id), MEMORY_TTL)
+  finish() -- grants free permits to waiters, and saves and announces what has changed
   return {'cancelled', -1}
 end)
 end
@@ -6449,105 +6558,150 @@ local is_parked, lease_key, request_key, sequence_key = lib[14], lib[15], lib[20
 local entry_of, object_named = lib[90], lib[99]
 local stands_in, sticking_point = lib[146], lib[147]
 local read_request = lib[129]
+local NOT_DUE = -1 -- in place of the ms until the next heartbeat
+local RENEWALS_PER_TTL = 3
 local function is_outdated(object)
-  if object.parent and not call('HGET', object.parent, 'epoch') then
-    return false -- the key has outlasted its object, and asking again would change nothing
+  if not object.parent then
+    return object.has_new_spec or object.keyed
+  elseif not call('HGET', object.parent, 'epoch') then
+    return false -- the key has outlasted its parent, and asking again would change nothing
   end
-  return object.has_new_spec or object.keyed ~= (object.parent and call('HGET', object.parent, 'keyed') or false)
+  return object.has_new_spec or object.keyed ~= call('HGET', object.parent, 'keyed')
 end
-local function look_of(object, holder)
-  if not object.ranks then
+local function next_heartbeat_in_queue(object, holder)
+  if not object.ranks then -- they are read once in a call
     object.ranks = {}
     for i, waiter in ipairs(call('ZRANGE', object.queue, 0, WATCHERS)) do
       object.ranks[waiter] = i - 1
     end
   end
-  return object.ranks[holder] and look_again(object, object.ranks[holder]) or -1
-end
-local function renew_claim(object, request)
-  local holder = entry_of(object, request)
-  local t = call('HMGET', lease_key(object, holder), 'request', 'claim', 'since')
-  if t[1] ~= request.id or not t[2] then
-    return nil, look_of(object, holder)
+  local rank = object.ranks[holder]
+  if not rank then
+    return NOT_DUE
   end
-  local moment = moment_for(request, object)
-  set_expiry(object, holder, moment)
-  return tonumber(t[3]), moment == math.huge and -1 or math.floor(until_moment(moment) / 3)
+  return look_again(object, rank)
+end
+local function renew_grant(object, request)
+  local holder = entry_of(object, request) -- the name under which the object lists the request
+  local granted_to, is_unconfirmed, granted_at =
+    unpack(call('HMGET', lease_key(object, holder), 'request', 'claim', 'since'))
+  if granted_to ~= request.id or not is_unconfirmed then
+    return nil, next_heartbeat_in_queue(object, holder)
+  end
+  local ends = moment_for(request, object)
+  set_expiry(object, holder, ends)
+  if ends == math.huge then
+    return tonumber(granted_at), NOT_DUE
+  end
+  return tonumber(granted_at), math.floor(until_moment(ends) / RENEWALS_PER_TTL)
 end
 local function places_of(request)
-  local places, is_missing = {}, false
+  local places, has_missing_object = {}, false
   for _, item in ipairs(request.items) do
-    local object = may_go_on() and object_named(item.id)
+    local object = may_go_on() and object_named(item.id) -- false once the call has used up its budget of iterations
     if not object or is_outdated(object) then
       return nil
     elseif stands_in(object, request) then
       places[#places + 1] = object
     elseif not object.epoch then
-      return nil
+      return nil -- it must queue for each of its objects that does not exist
     end
-    is_missing = is_missing or not object.epoch
+    has_missing_object = has_missing_object or not object.epoch
   end
-  return #places > 0 and (is_missing or #request.items == 1 or not sticking_point(request)) and places or nil
+  if #places == 0 then
+    return nil
+  end
+  local is_stuck = #request.items > 1 and not has_missing_object and sticking_point(request)
+  if is_stuck then
+    return nil
+  end
+  return places
 end
-local function state_of(request)
-  local state, since, soonest = 'queued', request.since, -1
-  local places = places_of(request)
-  for _, object in ipairs(places or {}) do
-    local granted, ms = renew_claim(object, request)
-    if granted then
-      state, since = 'granted', granted
-    end
-    if ms >= 0 and (soonest < 0 or ms < soonest) then
-      soonest = ms
+local function keep_places(request, places)
+  local granted_at, soonest = nil, NOT_DUE
+  for _, object in ipairs(places) do
+    local granted_here_at, due_in = renew_grant(object, request)
+    granted_at = granted_here_at or granted_at
+    if due_in >= 0 and (soonest == NOT_DUE or due_in < soonest) then
+      soonest = due_in
     end
     object.used = object.parent and true -- a key is kept while a request waits for it
     if not object.epoch then
-      await_creation(object)
+      await_creation(object) -- renews the TTL of its queue
     end
   end
-  if not places or state == 'granted' and #places < #request.items
-    or state == 'queued' and is_uninvited(request.holder) then
-    return 'lost', request.since, -1
+  return granted_at, soonest
+end
+local function keep_alive(request)
+  local places = places_of(request)
+  if not places then
+    return 'lost', request.since, NOT_DUE
   end
-  for _, item in ipairs(state == 'queued' and #request.items > 1 and request.items or {}) do
-    key_lists.want(object_named(item.id), request.id)
+  local granted_at, due_in = keep_places(request, places)
+  if granted_at and #places < #request.items then
+    return 'lost', request.since, NOT_DUE -- a part of its grant has ended
+  elseif granted_at then
+    return 'granted', granted_at, due_in
+  elseif is_uninvited(request.holder) then
+    return 'lost', request.since, NOT_DUE -- the objects are no longer shared with its namespace
   end
-  return state, since, soonest
+  if #request.items > 1 then
+    for _, item in ipairs(request.items) do
+      key_lists.want(object_named(item.id), request.id) -- also keeps the keys in whose queues it does not stand
+    end
+  end
+  return 'queued', request.since, due_in
 end
 operation('permit_heartbeat', FREES, function()
   local reply = {'renewed', -1}
   for _, id in ipairs(ARGV) do
     local request = is_parked(id) and read_request(id)
-    local state, since, ms = 'absent', NOW, -1
+    local state, since, due_in = 'absent', NOW, NOT_DUE
     if request then
       call('PEXPIRE', request_key(id), PARKED_TTL)
-      state, since, ms = state_of(request)
-      if ms >= 0 then
-        note_look(id, ms)
+      state, since, due_in = keep_alive(request)
+      if due_in >= 0 then
+        note_look(id, due_in) -- so that other calls need not wake the controller for it
       end
     end
-    reply[#reply + 1], reply[#reply + 2], reply[#reply + 3] = state, math.max(0, NOW - since), ms
+    reply[#reply + 1] = state
+    reply[#reply + 1] = math.max(0, NOW - since)
+    reply[#reply + 1] = due_in
   end
   call('PEXPIRE', sequence_key(), PARKED_TTL)
-  finish()
+  finish() -- grants free permits to waiters, and saves and announces what has changed
   return reply
 end)
 end
 do
 local request_key = lib[20]
+local FIRST_REQUEST = 3 -- its position in ARGV
+local NO_SUCH_KEY = -2 -- as a result of PTTL
+local function note_listener(request_id, listener)
+  local key = request_key(request_id)
+  if call('HGET', key, 'holder') then
+    call('HSET', key, 'listener', listener, 'slow', '1')
+  end
+end
+local function send_once(list, message)
+  if call('PTTL', list) == NO_SUCH_KEY then
+    call('RPUSH', list, message)
+    call('PEXPIRE', list, WAITER_TTL)
+  end
+end
 operation('permit_listen', FREES, function()
-  local listener, last = ARGV[1], 2 + whole(2, 'count', 0, #ARGV - 2)
-  for i = 3, last do
-    local key = request_key(ARGV[i])
-    if may_go_on() and call('HGET', key, 'holder') then
-      call('HSET', key, 'listener', listener, 'slow', '1')
+  local listener = ARGV[1]
+  local request_count = whole(2, 'count', 0, #ARGV - 2)
+  local first_list = FIRST_REQUEST + request_count
+  for i = FIRST_REQUEST, first_list - 1 do
+    if may_go_on() then
+      note_listener(ARGV[i], listener)
     end
   end
-  for i = last + 2, #ARGV, 2 do
-    local list = ARGV[i - 1]
-    if may_go_on() and call('PTTL', list) == -2 then
-      call('RPUSH', list, ARGV[i])
-      call('PEXPIRE', list, WAITER_TTL)
+  for i = first_list, #ARGV - 1, 2 do
+    local list, message = ARGV[i], ARGV[i + 1]
+    if may_go_on() then
+      send_once(list, message)
     end
   end
   return {'queued', -1}
@@ -6566,7 +6720,8 @@ local function far_back_at(id)
   for _, entry in ipairs({holder, holder .. '#' .. id}) do -- see `entry_of`
     if call('HGET', meta .. ':waiting', entry) == id then
       local rank = call('ZRANK', meta .. ':queue', entry)
-      return rank and rank >= FAR_BACK and object or nil
+      local is_far_back = rank and rank >= FAR_BACK
+      return is_far_back and object or nil
     end
   end
   return nil
