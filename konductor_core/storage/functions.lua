@@ -1,5 +1,5 @@
-#!lua name=konductor_128aacfff4
-local LIBRARY = 'konductor_128aacfff4'
+#!lua name=konductor_d862f39896
+local LIBRARY = 'konductor_d862f39896'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -596,6 +596,7 @@ local KEYS_LIMIT = 10000
 local RUNS_LIMIT = 20000
 local OPENS = {barrier = true, waitgroup = true, gate = true, once = true}
 local ENDLESS_BATCH = 100
+local SWEEP_BATCH = 500
 local PARTS = {'', ':leases', ':weights', ':queue', ':ageing', ':waiting', ':events', ':saved', ':wanted'}
 local key_lists = {}
 local function keys_key(parent)
@@ -611,7 +612,8 @@ local function wanted_key(object)
   return object.meta .. ':wanted'
 end
 local function last_score(zset)
-  return score_of(call('ZRANGE', zset, '-1', '-1', 'WITHSCORES')[2] or '0')
+  local score = call('ZRANGE', zset, '-1', '-1', 'WITHSCORES')[2]
+  return score_of(score or '0')
 end
 local function end_at(key, moment)
   if moment == math.huge then
@@ -649,19 +651,27 @@ function key_lists.keep_until(object, moment, parts)
   object.is_relisted = true
 end
 function key_lists.note_use(object, count, ends)
-  local parent, key, is_new = object.parent, object.key, false
+  local parent, key = object.parent, object.key
+  local has_new_entry = false
   if count > 0 then
-    is_new = try('ZADD', busy_key(parent), text(count), key) == 1
+    has_new_entry = try('ZADD', busy_key(parent), text(count), key) == 1
   else
     try('ZREM', busy_key(parent), key)
   end
   if ends then
-    local score = (ends > NOW or count > 0) and end_of(ends) or text(-NOW)
-    is_new = try('ZADD', ends_key(parent), score, key) == 1 or is_new
+    local score
+    if ends > NOW or count > 0 then
+      score = end_of(ends)
+    else
+      score = text(-NOW) -- idle from now on
+    end
+    if try('ZADD', ends_key(parent), score, key) == 1 then
+      has_new_entry = true
+    end
   else
     try('ZREM', ends_key(parent), key)
   end
-  if is_new or object.is_relisted then
+  if has_new_entry or object.is_relisted then
     end_with_last_key(parent)
   end
 end
@@ -669,41 +679,54 @@ local function note_wanted(object)
   object.wanted = last_score(wanted_key(object))
   set(object, 'wanted', text(object.wanted))
 end
-function key_lists.want(object, request)
-  if object.parent and object.epoch then
-    drop_past(wanted_key(object))
-    call('ZADD', wanted_key(object), text(NOW + WAITER_TTL), request)
+function key_lists.want(object, request_id)
+  local is_existing_key = object.parent and object.epoch
+  if is_existing_key then
+    drop_past(wanted_key(object)) -- removes the requests whose heartbeat is overdue
+    call('ZADD', wanted_key(object), text(NOW + WAITER_TTL), request_id)
     call('PEXPIRE', wanted_key(object), WAITER_TTL)
-    object.used = true
+    object.used = true -- so that the call renews the key's TTL
     note_wanted(object)
   end
 end
-function key_lists.unwant(object, request)
-  if object.wanted > NOW and call('ZREM', wanted_key(object), request) == 1 then
+function key_lists.unwant(object, request_id)
+  if object.wanted > NOW and call('ZREM', wanted_key(object), request_id) == 1 then
     object.changed = true
     note_wanted(object)
   end
 end
 local function sweep(parent)
-  local ended = members_between(ends_key(parent), '0', text(NOW), 500, 'WITHSCORES')
-  local names, idle = {}, {}
-  for i = 1, #ended, 2 do
-    names[#names + 1] = ended[i]
-    idle[i], idle[i + 1] = '-' .. ended[i + 1], ended[i]
+  local rows = members_between(ends_key(parent), '0', text(NOW), SWEEP_BATCH, 'WITHSCORES')
+  local idle_keys, zadd_args = {}, {}
+  for i = 1, #rows, 2 do
+    local key, idle_since = rows[i], rows[i + 1]
+    idle_keys[#idle_keys + 1] = key
+    zadd_args[i], zadd_args[i + 1] = '-' .. idle_since, key
   end
-  if #names > 0 then
-    call('ZREM', busy_key(parent), unpack(names))
-    call('ZADD', ends_key(parent), unpack(idle))
+  if #idle_keys > 0 then
+    call('ZREM', busy_key(parent), unpack(idle_keys))
+    call('ZADD', ends_key(parent), unpack(zadd_args))
   end
-  return #names < 500
+  return #idle_keys < SWEEP_BATCH
+end
+local function end_of_pause(paused)
+  return score_of(string.match(paused or '', '^%S*'))
+end
+local function is_in_use(meta, needed_until)
+  local last_expiry = last_score(meta .. ':leases')
+  return math.max(needed_until, last_expiry) > NOW
+    or call('HLEN', meta .. ':waiting') > 0
+    or last_score(waiters_key(meta)) > NOW -- those who wait until a Once is done
 end
 local function evict(object, key)
   local id = object.parent_id .. '/' .. key
   local meta = meta_of(id)
-  local m = call('HMGET', meta, 'token', 'wanted', 'done', 'failures', 'paused')
-  local used_until = math.max(tonumber(m[2]) or 0, score_of(string.match(m[5] or '', '^%S*')) or 0)
-  if OBJECTS[id] or m[3] or m[4] or math.max(used_until, last_score(meta .. ':leases')) > NOW
-    or call('HLEN', meta .. ':waiting') > 0 or last_score(waiters_key(meta)) > NOW then
+  local token, wanted_until, done_at, failures, paused =
+    unpack(call('HMGET', meta, 'token', 'wanted', 'done', 'failures', 'paused'), 1, 5)
+  local is_opened_by_call = OBJECTS[id]
+  local has_run_once = done_at or failures
+  local needed_until = math.max(tonumber(wanted_until) or 0, end_of_pause(paused) or 0)
+  if is_opened_by_call or has_run_once or is_in_use(meta, needed_until) then
     return false
   end
   local parts = {}
@@ -712,22 +735,24 @@ local function evict(object, key)
   end
   call('UNLINK', unpack(parts))
   key_lists.remove(object.parent, key)
-  if (tonumber(m[1]) or 0) > (tonumber(call('HGET', object.parent, 'token')) or 0) then
-    call('HSET', object.parent, 'token', m[1])
+  local parent_token = tonumber(call('HGET', object.parent, 'token')) or 0
+  if (tonumber(token) or 0) > parent_token then
+    call('HSET', object.parent, 'token', token)
   end
   return true
 end
 local function evict_one(object)
-  local ends = ends_key(object.parent)
+  local ends_list = ends_key(object.parent)
   sweep(object.parent)
   while may_go_on() do
-    local key = call('ZRANGE', ends, '(0', '-inf', 'BYSCORE', 'REV', 'LIMIT', 0, 1)[1]
+    local key = call('ZRANGE', ends_list, '(0', '-inf', 'BYSCORE', 'REV', 'LIMIT', 0, 1)[1]
     if not key then
       break
-    elseif evict(object, key) then
+    end
+    if evict(object, key) then
       return true
     end
-    call('ZREM', ends, key)
+    call('ZREM', ends_list, key)
   end
   for _, key in ipairs(members(keys_key(object.parent), 0, PAGE)) do
     if evict(object, key) then
@@ -736,26 +761,33 @@ local function evict_one(object)
   end
   return false
 end
+local function unlist_expired(parent)
+  repeat
+    local expired_keys = drop_past(keys_key(parent))
+    if #expired_keys > 0 then
+      call('ZREM', busy_key(parent), unpack(expired_keys))
+      call('ZREM', ends_key(parent), unpack(expired_keys))
+    end
+    STEPS = STEPS - #expired_keys
+  until #expired_keys == 0 or STEPS < 0
+end
 function key_lists.make_room(object)
   local parent = object.parent
-  local limit = KEYS_LIMIT
-  if OPENS[string.match(object.id, '^%a+')] then
-    limit = RUNS_LIMIT
-  end
+  local kind_name = string.match(object.id, '^%a+')
+  local limit = OPENS[kind_name] and RUNS_LIMIT or KEYS_LIMIT
   local is_full = call('ZCOUNT', keys_key(parent), text(NOW), '+inf') >= limit
-  if is_full and not (object.leases and evict_one(object)) then
-    return false
-  end
-  call('HSET', parent, 'newest', object.key)
-  repeat
-    local past = drop_past(keys_key(parent))
-    if #past > 0 then
-      call('ZREM', busy_key(parent), unpack(past))
-      call('ZREM', ends_key(parent), unpack(past))
+  if is_full then
+    local has_made_room = object.leases and evict_one(object)
+    if not has_made_room then
+      return false
     end
-    STEPS = STEPS - #past
-  until #past == 0 or STEPS < 0
-  object.token = object.token and math.max(object.token, tonumber(call('HGET', parent, 'token')) or 0)
+  end
+  call('HSET', parent, 'newest', object.key) -- a server at maxmemory refuses this, unless a key has made room
+  unlist_expired(parent)
+  if object.token then
+    local parent_token = tonumber(call('HGET', parent, 'token')) or 0
+    object.token = math.max(object.token, parent_token)
+  end
   return true
 end
 function key_lists.page(parent, of_busy, rank, limit)
@@ -763,7 +795,8 @@ function key_lists.page(parent, of_busy, rank, limit)
     return {}
   end
   end_with_last_key(parent)
-  return members(of_busy and busy_key(parent) or keys_key(parent), rank, limit, 'REV')
+  local list = of_busy and busy_key(parent) or keys_key(parent)
+  return members(list, rank, limit, 'REV')
 end
 function key_lists.counts(parent)
   return call('ZCOUNT', keys_key(parent), text(NOW), '+inf'), call('ZCARD', busy_key(parent))
@@ -774,20 +807,20 @@ end
 function key_lists.keep_paused(object)
   for _, key in ipairs(members_between(ends_key(object.meta), '+inf', '+inf', KEYS_LIMIT)) do
     local meta = meta_of(object.id .. '/' .. key)
-    local pause_end = score_of(string.match(call('HGET', meta, 'paused') or '', '^%S*'))
-    if pause_end == math.huge then
+    if end_of_pause(call('HGET', meta, 'paused')) == math.huge then
       for _, part in ipairs({'', ':leases', ':weights', ':events'}) do
         call('PERSIST', meta .. part)
       end
-      call('HSET', meta, 'kept', '+inf')
+      call('HSET', meta, 'kept', '+inf') -- the moment at which Redis forgets the key
       call('ZADD', keys_key(object.meta), '+inf', key)
     end
   end
 end
 local function end_leases(meta, holders)
   for _, holder in ipairs(holders) do
-    local is_bound = call('HGET', meta .. ':lease:' .. holder, 'grace')
-    call('ZADD', meta .. ':leases', text(is_bound and NOW + WAITER_TTL or NOW), holder)
+    local is_bound_to_pod = call('HGET', meta .. ':lease:' .. holder, 'grace')
+    local expiry = is_bound_to_pod and NOW + WAITER_TTL or NOW
+    call('ZADD', meta .. ':leases', text(expiry), holder)
     call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
     call('UNLINK', acquire_keys(meta, holder))
   end
@@ -802,8 +835,8 @@ local function end_key(parent, key, meta)
 end
 function key_lists.end_endless(object)
   repeat
-    local list = endless(keys_key(object.meta))
-    for _, key in ipairs(list) do
+    local endless_keys = endless(keys_key(object.meta))
+    for _, key in ipairs(endless_keys) do
       local meta = meta_of(object.id .. '/' .. key)
       local holders = endless(meta .. ':leases')
       if #holders > 0 then
@@ -816,7 +849,7 @@ function key_lists.end_endless(object)
         return false
       end
     end
-  until #list == 0
+  until #endless_keys == 0
   return true
 end
 lib[45] = key_lists
@@ -828,156 +861,199 @@ local awaited_key, index_key, meta_of, split_id = lib[6], lib[13], lib[16], lib[
 local records = lib[2]
 local MAKES, USES, MENTIONS = 'makes', 'uses', 'mentions'
 local keys = {}
-do
-  local FIRST_WAITERS = 3
-  local function refuse(object, word, id)
-    if object.changed then
-      save(object)
-    end
-    error('KONDUCTOR ' .. word .. ' ' .. id)
+local FIRST_WAITERS = 3
+local NO_VERSION = '0'
+local function refuse(object, word, id)
+  if object.changed then
+    save(object)
   end
-  function keys.note_parent(object)
-    local id, key = split_id(object.id)
-    if id then
-      object.parent_id, object.key, object.parent = id, key, meta_of(id)
-    end
+  error('KONDUCTOR ' .. word .. ' ' .. id)
+end
+function keys.note_parent(object)
+  local parent_id, key = split_id(object.id)
+  if parent_id then
+    object.parent_id, object.key, object.parent = parent_id, key, meta_of(parent_id)
   end
-  function keys.renew_version(object)
-    local epoch, version = string.match(object.keyed or '', '^(%d+)%.(%d+)$')
-    object.keyed = (object.epoch or '0') .. '.' .. (epoch == object.epoch and text(tonumber(version) + 1) or '1')
-    set(object, 'keyed', object.keyed)
+end
+function keys.renew_version(object)
+  local epoch, version = string.match(object.keyed or '', '^(%d+)%.(%d+)$')
+  local next_version = 1
+  if epoch == object.epoch then
+    next_version = tonumber(version) + 1
   end
-  local function no_version(keyed)
-    return (string.gsub(keyed, '%d+$', '0'))
-  end
-  function keys.end_all(object)
-    key_lists.clear(object.meta)
-    call('HDEL', object.meta, 'newest', 'reach', 'resumes')
+  object.keyed = (object.epoch or '0') .. '.' .. text(next_version)
+  set(object, 'keyed', object.keyed)
+end
+function keys.end_all(object)
+  key_lists.clear(object.meta)
+  call('HDEL', object.meta, 'newest', 'reach', 'resumes')
+  keys.renew_version(object)
+end
+function keys.changes_keyed(object, spec)
+  local is_unkeyed, would_be_unkeyed = not object.keyed, not spec.keyttl
+  return is_unkeyed ~= would_be_unkeyed
+end
+function keys.adapt(object, spec)
+  if spec.keyttl then
     keys.renew_version(object)
+  elseif object.keyed then
+    keys.end_all(object)
+    call('HDEL', object.meta, 'keyed', 'keyttl')
+    object.keyed, object.fields.keyed = false, nil
   end
-  function keys.changes_keyed(object, spec)
-    return not object.keyed ~= not spec.keyttl
+end
+local function count_key(object)
+  if not key_lists.make_room(object) then
+    refuse(object, 'KEYLIMIT', object.parent_id)
   end
-  function keys.adapt(object, spec)
-    if spec.keyttl then
-      keys.renew_version(object)
-    elseif object.keyed then
-      keys.end_all(object)
-      call('HDEL', object.meta, 'keyed', 'keyttl')
-      object.keyed, object.fields.keyed = false, nil
+end
+local function inherited_spec(object, fields)
+  local spec = records.load(object.parent, {'owner', 'labels', 'keyed', unpack(fields)})
+  spec.permits = spec.permits and object.inherited.permits
+  local are_grants_suspended = spec.permits and object.resumes
+  if are_grants_suspended then
+    spec.permits = '0'
+    spec.keyed = string.gsub(spec.keyed, '%d+$', NO_VERSION)
+  end
+  return spec
+end
+local function has_whole_spec(object, fields)
+  local parent = object.inherited
+  if not parent then
+    return true
+  end
+  for i = 1, #fields do
+    local field = fields[i]
+    if parent.features[field] ~= object.features[field] then
+      return false
     end
   end
-  local function count_key(object)
-    if not key_lists.make_room(object) then
-      refuse(object, 'KEYLIMIT', object.parent_id)
-    end
+  return tonumber(parent.permits) == object.permits
+end
+local function parent_version(object)
+  if object.inherited and object.inherited.version then
+    return object.inherited.version
   end
-  local function inherited_spec(object, fields)
-    local spec = records.load(object.parent, {'owner', 'labels', 'keyed', unpack(fields)})
-    spec.permits = spec.permits and object.inherited.permits
-    if spec.permits and object.resumes then
-      spec.permits, spec.keyed = '0', no_version(spec.keyed)
-    end
-    return spec
+  return call('HGET', object.parent, 'keyed')
+end
+local function is_taken_over(epoch, first_kept_epoch)
+  return epoch and first_kept_epoch and tonumber(first_kept_epoch) <= tonumber(epoch)
+end
+local function moment_if_ahead(stored)
+  local moment = tonumber(stored) or 0
+  return moment > NOW and moment
+end
+local function update_key(object, kind, has_new_parent)
+  if has_new_parent or not object.kept then
+    object.kept = 0 -- when Redis forgets the key: with 0, this call renews the TTLs and lists the key in the parent
   end
-  local function has_whole_spec(object, fields)
-    local parent = object.inherited
-    if not parent then
-      return true
-    end
-    for i = 1, #fields do
-      if parent.features[fields[i]] ~= object.features[fields[i]] then
-        return false
-      end
-    end
-    return tonumber(parent.permits) == object.permits
-  end
-  function keys.follow(object, use, kind)
-    if not object.parent then
-      if use and use ~= MENTIONS and object.keyed then
-        refuse(object, 'KEYED', object.id)
-      end
-      return
-    elseif use ~= MENTIONS then
-      object.used = use == MAKES
-    end
-    local version = object.inherited and object.inherited.version or call('HGET', object.parent, 'keyed')
-    if version and version == object.keyed and has_whole_spec(object, kind.fields) then
-      return
-    end
-    local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')
-    local within = string.match(object.keyed or '', '^%d+')
-    local is_kept = within == p[1] or p[4] and within and tonumber(p[4]) <= tonumber(within)
-    if p[1] and not version and use ~= MENTIONS then
+  kind.update(object, inherited_spec(object, kind.fields))
+end
+local function catch_up(object, use, kind, version)
+  local parent_epoch, grants_resume_at, newest_key, first_kept_epoch =
+    unpack(call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former'), 1, 4)
+  local copied_epoch = string.match(object.keyed or '', '^%d+')
+  local is_of_this_epoch = copied_epoch == parent_epoch
+  local keeps_state = is_of_this_epoch or is_taken_over(copied_epoch, first_kept_epoch)
+  if parent_epoch then
+    if not version and use ~= MENTIONS then -- the parent exists, but is not keyed
       refuse(object, 'NOTKEYED', object.id)
-    elseif not p[1] and is_kept then
-      object.permits, object.is_orphan = 0, true
-      return
-    elseif p[3] and not p[1] then
-      return -- the parent is being restored
     end
-    local resumes = tonumber(p[2] or '') or 0
-    object.resumes = resumes > NOW and resumes
-    if object.epoch and version and p[1] and is_kept then
-      object.kept = within == p[1] and object.kept or 0 -- to be listed again
-      kind.update(object, inherited_spec(object, kind.fields))
-    elseif p[1] and object.used then
-      count_key(object)
-      kind.create(object, inherited_spec(object, kind.fields))
-    elseif object.epoch then
-      kind.clear(object)
+  elseif keeps_state then
+    object.permits, object.is_orphan = 0, true
+    return
+  elseif newest_key then
+    return -- the parent is being restored, and its keys come first
+  end
+  object.resumes = moment_if_ahead(grants_resume_at)
+  local lives_on = object.epoch and parent_epoch and version and keeps_state
+  if lives_on then
+    update_key(object, kind, not is_of_this_epoch)
+  elseif parent_epoch and object.used then
+    count_key(object)
+    kind.create(object, inherited_spec(object, kind.fields))
+  elseif object.epoch then
+    kind.clear(object)
+  end
+end
+function keys.follow(object, use, kind)
+  if not object.parent then
+    local needs_key = object.keyed and (use == MAKES or use == USES)
+    if needs_key then
+      refuse(object, 'KEYED', object.id)
+    end
+    return
+  end
+  if use ~= MENTIONS then
+    object.used = use == MAKES -- the call may create the key, and renews its TTL
+  end
+  local version = parent_version(object)
+  local is_up_to_date = version and version == object.keyed and has_whole_spec(object, kind.fields)
+  if not is_up_to_date then
+    catch_up(object, use, kind, version)
+  end
+end
+function keys.note_longest(object, span)
+  local exceeds_spec = span > object.ttl
+  if not exceeds_spec then
+    return
+  end
+  local reach = score_of(call('HGET', object.parent, 'reach') or '0')
+  if span > reach then
+    try('HSET', object.parent, 'reach', end_of(span))
+  end
+end
+function keys.list_restored(object, spec, parent_epoch)
+  if object.parent then
+    count_key(object)
+    set(object, 'keyed', parent_epoch .. '.' .. NO_VERSION)
+  else
+    keys.adapt(object, spec)
+    call('SADD', index_key(), object.id)
+  end
+end
+function keys.unlist(object)
+  if object.parent then
+    key_lists.remove(object.parent, object.key)
+  else
+    call('SREM', index_key(), object.id)
+    key_lists.clear(object.meta)
+  end
+end
+local function wake_queue(meta, count)
+  for _, holder in ipairs(members(meta .. ':queue', 0, count)) do
+    local request_id = may_go_on() and call('HGET', meta .. ':waiting', holder)
+    if request_id then
+      wake(request_id, 'look')
     end
   end
-  function keys.note_longest(object, span)
-    if span > object.ttl and span > score_of(call('HGET', object.parent, 'reach') or '0') then
-      try('HSET', object.parent, 'reach', end_of(span))
-    end
+end
+function keys.wake_first(meta)
+  if may_go_on() then
+    wake_queue(meta, FIRST_WAITERS)
   end
-  function keys.list_restored(object, spec, within)
-    if object.parent then
-      count_key(object)
-      set(object, 'keyed', within .. '.0')
-    else
-      keys.adapt(object, spec)
-      call('SADD', index_key(), object.id)
-    end
+end
+function keys.wake_waiters(object)
+  local has_keys = object.keyed and not object.parent
+  if not has_keys then
+    return
   end
-  function keys.unlist(object)
-    if object.parent then
-      key_lists.remove(object.parent, object.key)
-    else
-      call('SREM', index_key(), object.id)
-      key_lists.clear(object.meta)
-    end
+  local busy_keys = key_lists.page(object.meta, true, 0, LONGEST_ARGS)
+  for _, key in ipairs(busy_keys) do
+    keys.wake_first(object.meta .. '/' .. key)
   end
-  function keys.wake_first(meta)
-    for _, holder in ipairs(may_go_on() and members(meta .. ':queue', 0, FIRST_WAITERS) or {}) do
-      local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
-      if request then
-        wake(request, 'look')
-      end
-    end
+end
+function keys.announce_creation(object)
+  local message = 'defined ' .. object.epoch
+  broadcast(object, message)
+  if not object.keyed then
+    return
   end
-  function keys.wake_waiters(object)
-    if object.keyed and not object.parent then
-      for _, key in ipairs(key_lists.page(object.meta, true, 0, LONGEST_ARGS)) do
-        keys.wake_first(object.meta .. '/' .. key)
-      end
-    end
-  end
-  function keys.announce_creation(object)
-    broadcast(object, 'defined ' .. object.epoch)
-    for _, id in ipairs(object.keyed and members(awaited_key(), 0, LONGEST_ARGS) or {}) do
-      if may_go_on() and split_id(id) == object.id then
-        local meta = meta_of(id)
-        for _, holder in ipairs(members(meta .. ':queue', 0, LONGEST_ARGS)) do
-          local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
-          if request then
-            wake(request, 'look')
-          end
-        end
-        broadcast({meta = meta}, 'defined ' .. object.epoch)
-      end
+  for _, awaited_id in ipairs(members(awaited_key(), 0, LONGEST_ARGS)) do
+    if may_go_on() and split_id(awaited_id) == object.id then
+      local key_meta = meta_of(awaited_id)
+      wake_queue(key_meta, LONGEST_ARGS)
+      broadcast({meta = key_meta}, message)
     end
   end
 end
@@ -9276,43 +9352,62 @@ local id_of = lib[12]
 local KEYS_AT_ONCE = 20
 local VALUES_AT_ONCE = 2000
 local function earlier(one, other)
-  return (one < 0 or other < 0) and math.max(one, other) or math.min(one, other)
+  if one < 0 or other < 0 then
+    return math.max(one, other)
+  end
+  return math.min(one, other)
+end
+local function count_values(reply)
+  local count = 0
+  for _, value in ipairs(reply) do
+    count = count + (type(value) == 'table' and #value or 1)
+  end
+  return count
+end
+local function add_key(page, read, parent, key)
+  KEY = parent .. '/' .. key
+  OBJECTS = {}
+  local reply = read()
+  local code, next_change = unpack(reply, 1, 2)
+  page.value_count = page.value_count + count_values(reply)
+  if code ~= 'read' then
+    key_lists.remove(parent, key)
+    return false
+  end
+  table.insert(page.keys_and_replies, key)
+  table.insert(page.keys_and_replies, reply)
+  page.next_change = earlier(page.next_change, next_change)
+  return true
 end
 operation('keys_read', FREES, function()
-  local of_busy, rank, limit = ARGV[1] == 'busy', whole(2, 'rank', 0), whole(3, 'limit', 0)
+  local of_busy = ARGV[1] == 'busy'
+  local rank, limit = whole(2, 'rank', 0), whole(3, 'limit', 0)
   local parent = KEY
-  local read = OPERATIONS[string.match(id_of(parent), '^%a+') .. '_read'] or OPERATIONS.permit_read
-  local chosen = key_lists.page(parent, of_busy, rank, math.min(limit, KEYS_AT_ONCE))
-  local newest = not of_busy and rank == 0 and #chosen > 0 and call('HGET', parent, 'newest')
-  local longest = call('HGET', parent, 'reach') or call('HGET', parent, 'ttl') or '0'
-  local reply, values = {'read', -1, text(NOW), 0, 0, longest, 0}, 0
-  ARGV = {unpack(ARGV, 4)}
-  local function append(key)
-    KEY, OBJECTS = parent .. '/' .. key, {}
-    local row = read()
-    for _, value in ipairs(row) do
-      values = values + (type(value) == 'table' and #value or 1)
-    end
-    if row[1] ~= 'read' then
-      key_lists.remove(parent, key)
-      return false
-    end
-    reply[#reply + 1], reply[#reply + 2] = key, row
-    reply[2] = earlier(reply[2], row[2])
-    return true
+  local kind_name = string.match(id_of(parent), '^%a+')
+  local read = OPERATIONS[kind_name .. '_read'] or OPERATIONS.permit_read
+  ARGV = {unpack(ARGV, 4)} -- the arguments for `read`
+  local listed_keys = key_lists.page(parent, of_busy, rank, math.min(limit, KEYS_AT_ONCE))
+  local is_first_of_latest = not of_busy and rank == 0 and #listed_keys > 0
+  local newest_key = is_first_of_latest and call('HGET', parent, 'newest')
+  local longest_ttl = call('HGET', parent, 'reach') or call('HGET', parent, 'ttl') or '0'
+  local page = {keys_and_replies = {}, value_count = 0, next_change = -1}
+  if newest_key then
+    add_key(page, read, parent, newest_key)
   end
-  if newest then
-    append(newest)
-  end
-  for _, key in ipairs(chosen) do
-    rank = rank + ((key == newest or append(key)) and 1 or 0)
-    if values > VALUES_AT_ONCE or not may_go_on() then
+  local next_rank = rank
+  for _, key in ipairs(listed_keys) do
+    local is_still_listed = key == newest_key or add_key(page, read, parent, key)
+    if is_still_listed then
+      next_rank = next_rank + 1
+    end
+    if page.value_count > VALUES_AT_ONCE or not may_go_on() then
       break
     end
   end
-  reply[4], reply[5] = key_lists.counts(parent)
-  reply[7] = rank
-  return reply
+  local key_count, busy_count = key_lists.counts(parent)
+  return {
+    'read', page.next_change, text(NOW), key_count, busy_count, longest_ttl, next_rank, unpack(page.keys_and_replies),
+  }
 end)
 end
 do

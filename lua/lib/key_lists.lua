@@ -8,8 +8,9 @@
 --   that is done or has failed. The parent's `token` is then at least that key's last token, and every new key
 --   continues above the parent's token. Keys of latches never make room.
 --
--- A *latch* is a barrier, wait group or gate.
--- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- A *latch* is a barrier, wait group or gate. A *successor* is a custom resource that replaces one of the same name.
+-- The parameters `parent` and `meta` are the Redis keys of the hashes of a parent and of a key. A *moment* is a time in
+-- milliseconds, or math.huge for never.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import journal: drop_past, set
@@ -21,34 +22,38 @@ local KEYS_LIMIT = 10000
 local RUNS_LIMIT = 20000
 local OPENS = {barrier = true, waitgroup = true, gate = true, once = true}
 local ENDLESS_BATCH = 100
+local SWEEP_BATCH = 500
+-- The endings of the Redis keys that a key with permits has.
 local PARTS = {'', ':leases', ':weights', ':queue', ':ageing', ':waiting', ':events', ':saved', ':wanted'}
 
 local key_lists = {}
 
--- All keys, with the moment at which each is forgotten.
+-- The zset of all keys, with the moment at which each is forgotten.
 local function keys_key(parent)
   return parent .. ':keys'
 end
 
--- The keys that are held, waited for or paused, with the number of their holders and waiters.
+-- The zset of the keys that are held, waited for or paused, with the number of their holders and waiters.
 local function busy_key(parent)
   return parent .. ':busy'
 end
 
--- Keys in use, with the moment at which that ends unless a call comes. Idle ones have the negative of the moment since
--- which they are idle.
+-- The zset of the keys that may make room. A key in use has the moment at which its use ends unless a call comes. An
+-- idle key has the negative of the moment since which it is idle.
 local function ends_key(parent)
   return parent .. ':ends'
 end
 
--- The requests for several objects that name a key, in whichever queue they stand, with the end of their heartbeat.
+-- The zset of the requests for several objects that name a key, in whichever queue they stand. Each has the moment at
+-- which its heartbeat is overdue.
 local function wanted_key(object)
   return object.meta .. ':wanted'
 end
 
 -- Returns the highest score of a sorted set, or 0 if it is empty.
 local function last_score(zset)
-  return score_of(call('ZRANGE', zset, '-1', '-1', 'WITHSCORES')[2] or '0')
+  local score = call('ZRANGE', zset, '-1', '-1', 'WITHSCORES')[2]
+  return score_of(score or '0')
 end
 
 -- Lets a Redis key expire at a moment, or never for math.huge.
@@ -60,17 +65,20 @@ local function end_at(key, moment)
   end
 end
 
+-- Lets the three lists of a parent expire at a moment.
 local function end_lists(parent, moment)
   end_at(keys_key(parent), moment)
   end_at(busy_key(parent), moment)
   end_at(ends_key(parent), moment)
 end
 
+-- Lets the three lists expire when the last key is forgotten.
 local function end_with_last_key(parent)
   end_lists(parent, last_score(keys_key(parent)))
 end
 
--- Keeps the lists of a deleted object for a successor. Its status needs them: a restore knows no other leases.
+-- Keeps the lists of a deleted object for a minute. A successor needs them to show the leases of the keys in its
+-- status, and only the leases in the status can be restored after a loss of data.
 function key_lists.leave(parent)
   end_lists(parent, NOW + MEMORY_TTL)
 end
@@ -89,7 +97,8 @@ function key_lists.remove(parent, key)
   end_with_last_key(parent)
 end
 
--- Lets the Redis keys `parts` of a key expire at a moment, and lists the key until then. `note_use` must follow.
+-- Lets the Redis keys `parts` of a key expire at a moment, and lists the key until then. `note_use` must follow: it
+-- finds `is_relisted`, and renews the TTLs of the lists.
 function key_lists.keep_until(object, moment, parts)
   for _, part in ipairs(parts) do
     end_at(part, moment)
@@ -98,74 +107,101 @@ function key_lists.keep_until(object, moment, parts)
   object.is_relisted = true
 end
 
--- Notes how many holders and waiters a key has, and until when it is in use. Without `ends` it never makes room.
+-- Notes the `count` of a key's holders and waiters, and the moment `ends` until which it is in use. A key without
+-- `ends` never makes room.
 function key_lists.note_use(object, count, ends)
-  local parent, key, is_new = object.parent, object.key, false
+  local parent, key = object.parent, object.key
+  local has_new_entry = false
   if count > 0 then
-    is_new = try('ZADD', busy_key(parent), text(count), key) == 1
+    has_new_entry = try('ZADD', busy_key(parent), text(count), key) == 1
   else
     try('ZREM', busy_key(parent), key)
   end
   if ends then
-    local score = (ends > NOW or count > 0) and end_of(ends) or text(-NOW)
-    is_new = try('ZADD', ends_key(parent), score, key) == 1 or is_new
+    local score
+    if ends > NOW or count > 0 then
+      score = end_of(ends)
+    else
+      score = text(-NOW) -- idle from now on
+    end
+    if try('ZADD', ends_key(parent), score, key) == 1 then
+      has_new_entry = true
+    end
   else
     try('ZREM', ends_key(parent), key)
   end
-  if is_new or object.is_relisted then
+  -- A new entry may have created its list, which then has no TTL yet.
+  if has_new_entry or object.is_relisted then
     end_with_last_key(parent)
   end
 end
 
+-- Stores in the field `wanted` until when any request for several objects needs the key.
 local function note_wanted(object)
   object.wanted = last_score(wanted_key(object))
   set(object, 'wanted', text(object.wanted))
 end
 
--- Keeps a key for a request that names it, until its next heartbeat is overdue.
-function key_lists.want(object, request)
-  if object.parent and object.epoch then
-    drop_past(wanted_key(object))
-    call('ZADD', wanted_key(object), text(NOW + WAITER_TTL), request)
+-- Keeps a key for a request that names it, until its next heartbeat is overdue. Does nothing for any other object.
+function key_lists.want(object, request_id)
+  local is_existing_key = object.parent and object.epoch
+  if is_existing_key then
+    drop_past(wanted_key(object)) -- removes the requests whose heartbeat is overdue
+    call('ZADD', wanted_key(object), text(NOW + WAITER_TTL), request_id)
     call('PEXPIRE', wanted_key(object), WAITER_TTL)
-    object.used = true
+    object.used = true -- so that the call renews the key's TTL
     note_wanted(object)
   end
 end
 
 -- Undoes `want`.
-function key_lists.unwant(object, request)
-  if object.wanted > NOW and call('ZREM', wanted_key(object), request) == 1 then
+function key_lists.unwant(object, request_id)
+  if object.wanted > NOW and call('ZREM', wanted_key(object), request_id) == 1 then
     object.changed = true
     note_wanted(object)
   end
 end
 
--- Takes the keys whose use has ended by itself off the busy ones, a batch in each call. Returns false if more are left.
+-- Marks the keys whose use has ended without a call as idle, a batch at a time. Returns false if more may be left.
 local function sweep(parent)
-  local ended = members_between(ends_key(parent), '0', text(NOW), 500, 'WITHSCORES')
-  local names, idle = {}, {}
-  for i = 1, #ended, 2 do
-    names[#names + 1] = ended[i]
-    idle[i], idle[i + 1] = '-' .. ended[i + 1], ended[i]
+  local rows = members_between(ends_key(parent), '0', text(NOW), SWEEP_BATCH, 'WITHSCORES')
+  local idle_keys, zadd_args = {}, {}
+  for i = 1, #rows, 2 do
+    local key, idle_since = rows[i], rows[i + 1]
+    idle_keys[#idle_keys + 1] = key
+    zadd_args[i], zadd_args[i + 1] = '-' .. idle_since, key
   end
-  if #names > 0 then
-    call('ZREM', busy_key(parent), unpack(names))
-    call('ZADD', ends_key(parent), unpack(idle))
+  if #idle_keys > 0 then
+    call('ZREM', busy_key(parent), unpack(idle_keys))
+    call('ZADD', ends_key(parent), unpack(zadd_args))
   end
-  return #names < 500
+  return #idle_keys < SWEEP_BATCH
 end
 
--- Removes a key if it is idle and remembers nothing: no lease or start, no waiter, no pause, no run of a once. The
--- parent keeps its last token, so that a later key of that name continues above it.
+-- Returns the moment at which a pause ends, or nil without one. The field `paused` begins with that moment.
+local function end_of_pause(paused)
+  return score_of(string.match(paused or '', '^%S*'))
+end
+
+-- True if a key has a live lease or a waiter, or if the moment `needed_until` is still ahead.
+local function is_in_use(meta, needed_until)
+  local last_expiry = last_score(meta .. ':leases')
+  return math.max(needed_until, last_expiry) > NOW
+    or call('HLEN', meta .. ':waiting') > 0
+    or last_score(waiters_key(meta)) > NOW -- those who wait until a Once is done
+end
+
+-- Removes `key`, a sibling of the key `object`, if nothing would be lost: no lease, no grant that a rate limit still
+-- counts, no waiter, no pause, no run of a Once. Returns whether it was removed.
 local function evict(object, key)
   local id = object.parent_id .. '/' .. key
   local meta = meta_of(id)
-  local m = call('HMGET', meta, 'token', 'wanted', 'done', 'failures', 'paused')
-  -- The field `paused` begins with the end of the pause.
-  local used_until = math.max(tonumber(m[2]) or 0, score_of(string.match(m[5] or '', '^%S*')) or 0)
-  if OBJECTS[id] or m[3] or m[4] or math.max(used_until, last_score(meta .. ':leases')) > NOW
-    or call('HLEN', meta .. ':waiting') > 0 or last_score(waiters_key(meta)) > NOW then
+  local token, wanted_until, done_at, failures, paused =
+    unpack(call('HMGET', meta, 'token', 'wanted', 'done', 'failures', 'paused'), 1, 5)
+  local is_opened_by_call = OBJECTS[id]
+  local has_run_once = done_at or failures
+  local needed_until = math.max(tonumber(wanted_until) or 0, end_of_pause(paused) or 0)
+  if is_opened_by_call or has_run_once or is_in_use(meta, needed_until) then
     return false
   end
   local parts = {}
@@ -174,26 +210,30 @@ local function evict(object, key)
   end
   call('UNLINK', unpack(parts))
   key_lists.remove(object.parent, key)
-  if (tonumber(m[1]) or 0) > (tonumber(call('HGET', object.parent, 'token')) or 0) then
-    call('HSET', object.parent, 'token', m[1])
+  -- The parent keeps the key's last fencing token, so that a later key of that name continues above it.
+  local parent_token = tonumber(call('HGET', object.parent, 'token')) or 0
+  if (tonumber(token) or 0) > parent_token then
+    call('HSET', object.parent, 'token', token)
   end
   return true
 end
 
--- Removes the key that has been idle for longest; false if none is. Keys that an earlier release has used last are only
--- in the list of all.
+-- Removes the sibling of a key that has been idle for longest; false if none is idle.
 local function evict_one(object)
-  local ends = ends_key(object.parent)
+  local ends_list = ends_key(object.parent)
   sweep(object.parent)
   while may_go_on() do
-    local key = call('ZRANGE', ends, '(0', '-inf', 'BYSCORE', 'REV', 'LIMIT', 0, 1)[1]
+    -- The negative score that is closest to 0 is that of the key that became idle first.
+    local key = call('ZRANGE', ends_list, '(0', '-inf', 'BYSCORE', 'REV', 'LIMIT', 0, 1)[1]
     if not key then
       break
-    elseif evict(object, key) then
+    end
+    if evict(object, key) then
       return true
     end
-    call('ZREM', ends, key)
+    call('ZREM', ends_list, key)
   end
+  -- Keys that an earlier release has used last are only in the list of all keys.
   for _, key in ipairs(members(keys_key(object.parent), 0, PAGE)) do
     if evict(object, key) then
       return true
@@ -202,39 +242,50 @@ local function evict_one(object)
   return false
 end
 
--- Finds room for a new key; false if there is none. Keys of latches remember arrivals and verdicts, so only those with
--- permits are removed. A full server refuses the HSET, unless a key has made room.
+-- Removes the keys that Redis has expired from the three lists, as far as the call's steps allow.
+local function unlist_expired(parent)
+  repeat
+    local expired_keys = drop_past(keys_key(parent))
+    if #expired_keys > 0 then
+      call('ZREM', busy_key(parent), unpack(expired_keys))
+      call('ZREM', ends_key(parent), unpack(expired_keys))
+    end
+    STEPS = STEPS - #expired_keys
+  until #expired_keys == 0 or STEPS < 0
+end
+
+-- Finds room for the new key `object`; false if there is none.
 function key_lists.make_room(object)
   local parent = object.parent
-  local limit = KEYS_LIMIT
-  if OPENS[string.match(object.id, '^%a+')] then
-    limit = RUNS_LIMIT
-  end
+  local kind_name = string.match(object.id, '^%a+')
+  local limit = OPENS[kind_name] and RUNS_LIMIT or KEYS_LIMIT
   local is_full = call('ZCOUNT', keys_key(parent), text(NOW), '+inf') >= limit
-  if is_full and not (object.leases and evict_one(object)) then
-    return false
-  end
-  call('HSET', parent, 'newest', object.key)
-  repeat
-    local past = drop_past(keys_key(parent))
-    if #past > 0 then
-      call('ZREM', busy_key(parent), unpack(past))
-      call('ZREM', ends_key(parent), unpack(past))
+  if is_full then
+    -- Keys of latches remember arrivals and verdicts, so only keys with leases are removed.
+    local has_made_room = object.leases and evict_one(object)
+    if not has_made_room then
+      return false
     end
-    STEPS = STEPS - #past
-  until #past == 0 or STEPS < 0
-  object.token = object.token and math.max(object.token, tonumber(call('HGET', parent, 'token')) or 0)
+  end
+  call('HSET', parent, 'newest', object.key) -- a server at maxmemory refuses this, unless a key has made room
+  unlist_expired(parent)
+  if object.token then
+    -- An evicted key of the same name may have handed out tokens up to the parent's.
+    local parent_token = tonumber(call('HGET', parent, 'token')) or 0
+    object.token = math.max(object.token, parent_token)
+  end
   return true
 end
 
--- Returns up to `limit` keys from a rank on: the busiest, or those that were used last. Returns none while the list of
--- busy keys is not up to date.
+-- Returns up to `limit` keys from a rank on: with `of_busy` the busiest, and otherwise those that were used last.
+-- Returns none while the list of busy keys is not up to date.
 function key_lists.page(parent, of_busy, rank, limit)
   if not sweep(parent) then
     return {}
   end
   end_with_last_key(parent)
-  return members(of_busy and busy_key(parent) or keys_key(parent), rank, limit, 'REV')
+  local list = of_busy and busy_key(parent) or keys_key(parent)
+  return members(list, rank, limit, 'REV')
 end
 
 -- Returns how many keys an object has, and how many are busy.
@@ -252,25 +303,24 @@ end
 function key_lists.keep_paused(object)
   for _, key in ipairs(members_between(ends_key(object.meta), '+inf', '+inf', KEYS_LIMIT)) do
     local meta = meta_of(object.id .. '/' .. key)
-    -- The field `paused` begins with the end of the pause.
-    local pause_end = score_of(string.match(call('HGET', meta, 'paused') or '', '^%S*'))
-    if pause_end == math.huge then
+    if end_of_pause(call('HGET', meta, 'paused')) == math.huge then
       -- The hash has the sum of the weights, so the leases and their weights must last as long as the hash.
       for _, part in ipairs({'', ':leases', ':weights', ':events'}) do
         call('PERSIST', meta .. part)
       end
-      call('HSET', meta, 'kept', '+inf')
+      call('HSET', meta, 'kept', '+inf') -- the moment at which Redis forgets the key
       call('ZADD', keys_key(object.meta), '+inf', key)
     end
   end
 end
 
--- Ends some leases of the key at `meta` that have no end.
+-- Ends the leases of some `holders` of a key. These leases had no end.
 local function end_leases(meta, holders)
   for _, holder in ipairs(holders) do
-    -- A lease that is bound to its pod stays for a minute, for a resource that replaces the object.
-    local is_bound = call('HGET', meta .. ':lease:' .. holder, 'grace')
-    call('ZADD', meta .. ':leases', text(is_bound and NOW + WAITER_TTL or NOW), holder)
+    -- A lease with the field `grace` lasts as long as its pod. It stays for a minute, for a successor.
+    local is_bound_to_pod = call('HGET', meta .. ':lease:' .. holder, 'grace')
+    local expiry = is_bound_to_pod and NOW + WAITER_TTL or NOW
+    call('ZADD', meta .. ':leases', text(expiry), holder)
     call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
     call('UNLINK', acquire_keys(meta, holder))
   end
@@ -278,8 +328,8 @@ local function end_leases(meta, holders)
   call('HDEL', meta, 'calm')
 end
 
--- Gives an end to a key that had none. Its other leases may go on under a resource that replaces the object, so the key
--- lasts, and stays listed, until they have expired.
+-- Gives a TTL to a key that had none. Its leases may go on under a successor, so the key lasts, and stays listed, until
+-- they have expired.
 local function end_key(parent, key, meta)
   local last_expiry = math.max(NOW, last_score(meta .. ':leases'))
   for _, part in ipairs(PARTS) do
@@ -292,8 +342,9 @@ end
 -- there are more than one call may end.
 function key_lists.end_endless(object)
   repeat
-    local list = endless(keys_key(object.meta))
-    for _, key in ipairs(list) do
+    -- A key stays among these until it has no lease without an end left, and `end_key` has given it a TTL.
+    local endless_keys = endless(keys_key(object.meta))
+    for _, key in ipairs(endless_keys) do
       local meta = meta_of(object.id .. '/' .. key)
       local holders = endless(meta .. ':leases')
       if #holders > 0 then
@@ -306,6 +357,6 @@ function key_lists.end_endless(object)
         return false
       end
     end
-  until #list == 0
+  until #endless_keys == 0
   return true
 end

@@ -23,200 +23,258 @@ local MAKES, USES, MENTIONS = 'makes', 'uses', 'mentions'
 
 local keys = {}
 
-do
-  local FIRST_WAITERS = 3
+local FIRST_WAITERS = 3
+local NO_VERSION = '0'
 
-  -- Refuses a call, with a word that clients translate. Opening the object may have ended expired leases, whose permits
-  -- would stay counted unless the object is saved.
-  local function refuse(object, word, id)
-    if object.changed then
-      save(object)
-    end
-    error('KONDUCTOR ' .. word .. ' ' .. id)
+-- Refuses a call, with a word that clients translate. Opening the object may have ended expired leases, whose permits
+-- would stay counted unless the object is saved.
+local function refuse(object, word, id)
+  if object.changed then
+    save(object)
   end
+  error('KONDUCTOR ' .. word .. ' ' .. id)
+end
 
-  -- Notes in an opened object which key of which parent it is, if it is one.
-  function keys.note_parent(object)
-    local id, key = split_id(object.id)
-    if id then
-      object.parent_id, object.key, object.parent = id, key, meta_of(id)
-    end
+-- Sets `parent_id`, `key` and `parent`, the Redis key of the parent's hash, if an opened object is a key.
+function keys.note_parent(object)
+  local parent_id, key = split_id(object.id)
+  if parent_id then
+    object.parent_id, object.key, object.parent = parent_id, key, meta_of(parent_id)
   end
+end
 
-  -- Gives a keyed object a new version.
-  function keys.renew_version(object)
-    -- '1700000000000000.3' is the third version of the spec in that epoch.
-    local epoch, version = string.match(object.keyed or '', '^(%d+)%.(%d+)$')
-    object.keyed = (object.epoch or '0') .. '.' .. (epoch == object.epoch and text(tonumber(version) + 1) or '1')
-    set(object, 'keyed', object.keyed)
+-- Gives a keyed object the next version, which outdates the copies of its keys. Each epoch begins with version 1.
+function keys.renew_version(object)
+  -- '1700000000000000.3' is the third version of the spec in that epoch.
+  local epoch, version = string.match(object.keyed or '', '^(%d+)%.(%d+)$')
+  local next_version = 1
+  if epoch == object.epoch then
+    next_version = tonumber(version) + 1
   end
+  object.keyed = (object.epoch or '0') .. '.' .. text(next_version)
+  set(object, 'keyed', object.keyed)
+end
 
-  -- Returns the value of `keyed` for a copy that the next use of a key replaces.
-  local function no_version(keyed)
-    return (string.gsub(keyed, '%d+$', '0'))
-  end
+-- Ends all keys of a keyed object that begins a new epoch. Each of them notices at its next use.
+function keys.end_all(object)
+  key_lists.clear(object.meta)
+  call('HDEL', object.meta, 'newest', 'reach', 'resumes')
+  keys.renew_version(object)
+end
 
-  -- Ends all keys of a keyed object that begins a new epoch. Each of them notices at its next use.
-  function keys.end_all(object)
-    key_lists.clear(object.meta)
-    call('HDEL', object.meta, 'newest', 'reach', 'resumes')
+-- True if a spec would give keys to an object without them, or the reverse. Such a change takes a new object.
+-- Only the spec of a keyed object has `keyttl`, the time for which an unused key lasts.
+function keys.changes_keyed(object, spec)
+  local is_unkeyed, would_be_unkeyed = not object.keyed, not spec.keyttl
+  return is_unkeyed ~= would_be_unkeyed
+end
+
+-- Prepares an object for a new spec of its own. A keyed spec gets a new version. Any other spec ends all keys.
+function keys.adapt(object, spec)
+  if spec.keyttl then
     keys.renew_version(object)
+  elseif object.keyed then
+    keys.end_all(object)
+    call('HDEL', object.meta, 'keyed', 'keyttl')
+    object.keyed, object.fields.keyed = false, nil
   end
+end
 
-  -- True if the spec would make an object keyed, or plain again. That takes a new object.
-  function keys.changes_keyed(object, spec)
-    return not object.keyed ~= not spec.keyttl
+-- Counts a new key. Refuses the call if the parent has as many keys as it may, and none of them is idle.
+local function count_key(object)
+  if not key_lists.make_room(object) then
+    refuse(object, 'KEYLIMIT', object.parent_id)
   end
+end
 
-  -- Prepares an object for a new spec of its own: a keyed one gets a new version. If the spec is not keyed, but
-  -- replaces one that was, all keys end.
-  function keys.adapt(object, spec)
-    if spec.keyttl then
-      keys.renew_version(object)
-    elseif object.keyed then
-      keys.end_all(object)
-      call('HDEL', object.meta, 'keyed', 'keyttl')
-      object.keyed, object.fields.keyed = false, nil
+-- Returns the spec that a key gets from its parent, with its version. `fields` are the names of the spec's fields.
+-- While grants are suspended because Redis has lost leases, the copy has no permits. It has no version either, so that
+-- the next use replaces it.
+local function inherited_spec(object, fields)
+  local spec = records.load(object.parent, {'owner', 'labels', 'keyed', unpack(fields)})
+  -- Only some kinds have permits. Their parent may give this key a number of its own.
+  spec.permits = spec.permits and object.inherited.permits
+  local are_grants_suspended = spec.permits and object.resumes
+  if are_grants_suspended then
+    spec.permits = '0'
+    spec.keyed = string.gsub(spec.keyed, '%d+$', NO_VERSION)
+  end
+  return spec
+end
+
+-- True unless a key with permits lacks a part of its parent's spec. Earlier releases copy only the fields they know.
+-- `object.inherited` is what the call has read of the parent, and `features` has the spec's optional fields.
+local function has_whole_spec(object, fields)
+  local parent = object.inherited
+  if not parent then
+    return true
+  end
+  for i = 1, #fields do
+    local field = fields[i]
+    if parent.features[field] ~= object.features[field] then
+      return false
     end
   end
+  return tonumber(parent.permits) == object.permits
+end
 
-  -- Counts a new key, unless its parent has as many as it may and none is idle.
-  local function count_key(object)
-    if not key_lists.make_room(object) then
-      refuse(object, 'KEYLIMIT', object.parent_id)
-    end
+-- Returns the field `keyed` of a key's parent, or false. It asks Redis only if the call has not read the field yet.
+local function parent_version(object)
+  if object.inherited and object.inherited.version then
+    return object.inherited.version
   end
+  return call('HGET', object.parent, 'keyed')
+end
 
-  -- Returns the spec that a key gets from its parent, with its version. While nothing is granted, because Redis has
-  -- lost leases, the copy belongs to no version.
-  local function inherited_spec(object, fields)
-    local spec = records.load(object.parent, {'owner', 'labels', 'keyed', unpack(fields)})
-    spec.permits = spec.permits and object.inherited.permits
-    if spec.permits and object.resumes then
-      spec.permits, spec.keyed = '0', no_version(spec.keyed)
-    end
-    return spec
+-- True if a parent still counts the leases of an earlier epoch. `first_kept_epoch` is the parent's field `former`.
+local function is_taken_over(epoch, first_kept_epoch)
+  return epoch and first_kept_epoch and tonumber(first_kept_epoch) <= tonumber(epoch)
+end
+
+-- Returns a stored moment as a number if it is still ahead, and otherwise false.
+local function moment_if_ahead(stored)
+  local moment = tonumber(stored) or 0
+  return moment > NOW and moment
+end
+
+-- Gives an existing key the present spec of its parent. `has_new_parent` is true if the parent has replaced another.
+local function update_key(object, kind, has_new_parent)
+  if has_new_parent or not object.kept then
+    object.kept = 0 -- when Redis forgets the key: with 0, this call renews the TTLs and lists the key in the parent
   end
+  kind.update(object, inherited_spec(object, kind.fields))
+end
 
-  -- True if a key with permits has all of its parent's spec. Earlier releases copy only the fields that they know.
-  local function has_whole_spec(object, fields)
-    local parent = object.inherited
-    if not parent then
-      return true
-    end
-    for i = 1, #fields do
-      if parent.features[fields[i]] ~= object.features[fields[i]] then
-        return false
-      end
-    end
-    return tonumber(parent.permits) == object.permits
-  end
+-- Updates, creates or ends a key that is new, or whose copy of the spec is not of its parent's `version`.
+-- `keys.follow` describes `use` and `kind`.
+local function catch_up(object, use, kind, version)
+  local parent_epoch, grants_resume_at, newest_key, first_kept_epoch =
+    unpack(call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former'), 1, 4)
+  local copied_epoch = string.match(object.keyed or '', '^%d+')
+  local is_of_this_epoch = copied_epoch == parent_epoch
+  local keeps_state = is_of_this_epoch or is_taken_over(copied_epoch, first_kept_epoch)
 
-  -- Brings an object up to date for a call. A key gets its parent's spec if that has changed, and ends with its
-  -- parent's epoch. `use` is MAKES, USES, MENTIONS or nil. With MAKES or USES, a keyed object must be named with a key.
-  -- `kind` has the `fields` of the spec, and the functions `create`, `update` and `clear`.
-  function keys.follow(object, use, kind)
-    if not object.parent then
-      if use and use ~= MENTIONS and object.keyed then
-        refuse(object, 'KEYED', object.id)
-      end
-      return
-    elseif use ~= MENTIONS then
-      object.used = use == MAKES
-    end
-    local version = object.inherited and object.inherited.version or call('HGET', object.parent, 'keyed')
-    if version and version == object.keyed and has_whole_spec(object, kind.fields) then
-      return
-    end
-    -- The key is new, or its copy is outdated. `within` is the parent's epoch that the copy is from. The key's state
-    -- `is_kept` if that is the present epoch, or one whose leases the parent has taken over.
-    local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')
-    local within = string.match(object.keyed or '', '^%d+')
-    local is_kept = within == p[1] or p[4] and within and tonumber(p[4]) <= tonumber(within)
-    if p[1] and not version and use ~= MENTIONS then
+  if parent_epoch then
+    if not version and use ~= MENTIONS then -- the parent exists, but is not keyed
       refuse(object, 'NOTKEYED', object.id)
-    elseif not p[1] and is_kept then
-      -- The parent was deleted, and may be created again: its leases live on, and no new ones begin.
-      object.permits, object.is_orphan = 0, true
-      return
-    elseif p[3] and not p[1] then
-      return -- the parent is being restored
     end
-    local resumes = tonumber(p[2] or '') or 0
-    object.resumes = resumes > NOW and resumes
-    if object.epoch and version and p[1] and is_kept then
-      object.kept = within == p[1] and object.kept or 0 -- to be listed again
-      kind.update(object, inherited_spec(object, kind.fields))
-    elseif p[1] and object.used then
-      count_key(object)
-      kind.create(object, inherited_spec(object, kind.fields))
-    elseif object.epoch then
-      kind.clear(object)
-    end
+  elseif keeps_state then
+    -- The parent was deleted, and may be created again: the key's leases live on, and no new ones begin.
+    object.permits, object.is_orphan = 0, true
+    return
+  elseif newest_key then
+    return -- the parent is being restored, and its keys come first
   end
 
-  -- Notes the longest TTL that a lease of any key has had, if it is longer than that of the spec.
-  function keys.note_longest(object, span)
-    if span > object.ttl and span > score_of(call('HGET', object.parent, 'reach') or '0') then
-      try('HSET', object.parent, 'reach', end_of(span))
+  object.resumes = moment_if_ahead(grants_resume_at)
+  local lives_on = object.epoch and parent_epoch and version and keeps_state
+  if lives_on then
+    update_key(object, kind, not is_of_this_epoch)
+  elseif parent_epoch and object.used then
+    count_key(object)
+    kind.create(object, inherited_spec(object, kind.fields))
+  elseif object.epoch then
+    kind.clear(object)
+  end
+end
+
+-- Brings an object up to date for a call. A key gets its parent's spec if that has changed, and ends with its parent's
+-- epoch. `use` is MAKES, USES, MENTIONS or nil. With MAKES or USES, a keyed object must be named with a key.
+-- `kind` has the `fields` of the spec, and the functions `create`, `update` and `clear`.
+function keys.follow(object, use, kind)
+  if not object.parent then
+    local needs_key = object.keyed and (use == MAKES or use == USES)
+    if needs_key then
+      refuse(object, 'KEYED', object.id)
+    end
+    return
+  end
+  if use ~= MENTIONS then
+    object.used = use == MAKES -- the call may create the key, and renews its TTL
+  end
+  local version = parent_version(object)
+  local is_up_to_date = version and version == object.keyed and has_whole_spec(object, kind.fields)
+  if not is_up_to_date then
+    catch_up(object, use, kind, version)
+  end
+end
+
+-- Raises the parent's `reach` to `span`, the TTL of a lease of a key, if that is longer than the TTL of the spec.
+function keys.note_longest(object, span)
+  local exceeds_spec = span > object.ttl
+  if not exceeds_spec then
+    return
+  end
+  local reach = score_of(call('HGET', object.parent, 'reach') or '0')
+  if span > reach then
+    try('HSET', object.parent, 'reach', end_of(span))
+  end
+end
+
+-- Lists an object that is restored after a loss of data. A key is restored before its parent, so it gets the spec again
+-- at its next use.
+function keys.list_restored(object, spec, parent_epoch)
+  if object.parent then
+    count_key(object)
+    set(object, 'keyed', parent_epoch .. '.' .. NO_VERSION)
+  else
+    keys.adapt(object, spec)
+    call('SADD', index_key(), object.id)
+  end
+end
+
+-- Removes a key from its parent's lists, or any other object from the index of its namespace.
+function keys.unlist(object)
+  if object.parent then
+    key_lists.remove(object.parent, object.key)
+  else
+    call('SREM', index_key(), object.id)
+    key_lists.clear(object.meta)
+  end
+end
+
+-- Lets the first `count` waiters of an object or key ask again. `meta` is the Redis key of its hash.
+local function wake_queue(meta, count)
+  for _, holder in ipairs(members(meta .. ':queue', 0, count)) do
+    local request_id = may_go_on() and call('HGET', meta .. ':waiting', holder)
+    if request_id then
+      wake(request_id, 'look')
     end
   end
+end
 
-  -- Lists an object that is restored. A key, which is restored before its parent, gets the spec again at its next use.
-  function keys.list_restored(object, spec, within)
-    if object.parent then
-      count_key(object)
-      set(object, 'keyed', within .. '.0')
-    else
-      keys.adapt(object, spec)
-      call('SADD', index_key(), object.id)
-    end
+-- Lets the first few waiters of an object or key ask again.
+function keys.wake_first(meta)
+  if may_go_on() then
+    wake_queue(meta, FIRST_WAITERS)
   end
+end
 
-  -- Removes an object from the lists that have it.
-  function keys.unlist(object)
-    if object.parent then
-      key_lists.remove(object.parent, object.key)
-    else
-      call('SREM', index_key(), object.id)
-      key_lists.clear(object.meta)
-    end
+-- Lets the first waiters of each busy key of a keyed object ask again. If the call runs out of steps, the remaining
+-- waiters ask at their next heartbeat.
+function keys.wake_waiters(object)
+  local has_keys = object.keyed and not object.parent
+  if not has_keys then
+    return
   end
-
-  -- Lets the first waiters of an object or key ask again.
-  function keys.wake_first(meta)
-    for _, holder in ipairs(may_go_on() and members(meta .. ':queue', 0, FIRST_WAITERS) or {}) do
-      local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
-      if request then
-        wake(request, 'look')
-      end
-    end
+  local busy_keys = key_lists.page(object.meta, true, 0, LONGEST_ARGS)
+  for _, key in ipairs(busy_keys) do
+    keys.wake_first(object.meta .. '/' .. key)
   end
+end
 
-  -- Lets the first waiters of each busy key of a keyed object ask again. Beyond the steps of a call, waiters ask at
-  -- their heartbeat.
-  function keys.wake_waiters(object)
-    if object.keyed and not object.parent then
-      for _, key in ipairs(key_lists.page(object.meta, true, 0, LONGEST_ARGS)) do
-        keys.wake_first(object.meta .. '/' .. key)
-      end
-    end
+-- Tells the waiters of a new object that it exists, and also those who wait for one of its keys.
+function keys.announce_creation(object)
+  local message = 'defined ' .. object.epoch
+  broadcast(object, message)
+  if not object.keyed then
+    return
   end
-
-  -- Tells the waiters of a new object that it exists. Some may wait for keys of it.
-  function keys.announce_creation(object)
-    broadcast(object, 'defined ' .. object.epoch)
-    for _, id in ipairs(object.keyed and members(awaited_key(), 0, LONGEST_ARGS) or {}) do
-      if may_go_on() and split_id(id) == object.id then
-        local meta = meta_of(id)
-        for _, holder in ipairs(members(meta .. ':queue', 0, LONGEST_ARGS)) do
-          local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
-          if request then
-            wake(request, 'look')
-          end
-        end
-        broadcast({meta = meta}, 'defined ' .. object.epoch)
-      end
+  for _, awaited_id in ipairs(members(awaited_key(), 0, LONGEST_ARGS)) do
+    if may_go_on() and split_id(awaited_id) == object.id then
+      local key_meta = meta_of(awaited_id)
+      wake_queue(key_meta, LONGEST_ARGS)
+      broadcast({meta = key_meta}, message)
     end
   end
 end
