@@ -17,50 +17,53 @@
 --@import permits: lifecycle, object_for
 --@import retries: memory_key, recall, remember
 
--- The runner may repeat its completion; any other caller is too late. The reply writes a field again, because the
--- caller may wait for replicas.
-local function repeated(object, holder, token)
-  local t = call('HMGET', object.meta, 'executor', 'sealed')
-  if t[1] ~= holder or (token ~= '' and token ~= t[2]) then
-    return DONE, t[1]
+-- Answers a caller of a Once that is done: ALREADY for the runner that has completed it, and DONE for any other caller,
+-- which is too late. The second result is the executor. An empty `token` matches any run of the holder.
+local function answer_when_done(object, holder, token)
+  local executor, executor_token = unpack(call('HMGET', object.meta, 'executor', 'sealed'), 1, 2)
+  local is_same_run = executor == holder and (token == '' or token == executor_token)
+  if not is_same_run then
+    return DONE, executor
   end
-  try('HSET', object.meta, 'executor', holder)
+  try('HSET', object.meta, 'executor', holder) -- changes nothing, but is a write, for callers that wait for replicas
   return ALREADY, holder
 end
 
--- Ends the run and stores its result. Returns the code of the reply, and the executor.
+-- Ends the run and stores its result, if the caller still has the lease. Returns the code of the reply, and the
+-- executor.
 local function complete(object, request, holder, token, result)
-  local current, refusal = lease_to_run(object, holder, token)
-  if not current then
+  local lease_token, refusal = lease_to_run(object, holder, token)
+  if not lease_token then
     return refusal, ''
   end
   stop_running(object, holder)
-  lifecycle.dismiss_queue(object, 'look')
-  end_waits(object)
+  lifecycle.dismiss_queue(object, 'look') -- those who are queued to run ask again, and find the Once done
+  end_waits(object) -- of those who only wait for the result
   object.done = text(NOW)
-  call('HSET', object.meta, 'done', object.done, 'executor', holder, 'sealed', current, 'result', result)
-  remember(object, request, holder)
-  record(object, 'completed', holder, current, '', result)
+  call('HSET', object.meta, 'done', object.done, 'executor', holder, 'sealed', lease_token, 'result', result)
+  remember(object, request, holder) -- for a retry
+  record(object, 'completed', holder, lease_token, '', result)
   return COMPLETED, holder
 end
 
 -- Returns the code of the reply, and the executor. `recall` finds a retry of a request that has completed the Once.
 local function decide(object, request, holder, token, result)
-  local before = recall(object, request)
-  if before then
+  local remembered_executor = recall(object, request)
+  if remembered_executor then
     call('PEXPIRE', memory_key(object, request), MEMORY_TTL) -- a write, for callers that wait for replicas
-    return COMPLETED, before
+    return COMPLETED, remembered_executor
   elseif not object.epoch then
     return ABSENT, ''
   elseif object.done then
-    return repeated(object, holder, token)
+    return answer_when_done(object, holder, token)
   end
   return complete(object, request, holder, token, result)
 end
 
 operation('once_complete', FREES, function()
+  local request, holder, token, result = unpack(ARGV, 1, 4)
   local object = object_for(USES)
-  local code, executor = decide(object, ARGV[1], ARGV[2], ARGV[3], ARGV[4])
+  local code, executor = decide(object, request, holder, token, result)
   finish()
   if code == COMPLETED then
     -- The message is 'open <epoch> <cycle> <count> <target> <executor>', as for a barrier with one arrival.

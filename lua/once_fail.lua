@@ -18,27 +18,30 @@
 local function decide(object, request, holder, token, reason)
   if recall(object, request) then
     return FAILED
-  elseif not object.epoch then
+  elseif not object.epoch then -- only an object that exists has an epoch
     return ABSENT
   elseif object.done then
     return DONE
   end
-  local current, refusal = lease_to_run(object, holder, token)
-  if not current then
+  local lease_token, refusal = lease_to_run(object, holder, token)
+  if not lease_token then
     return refusal
   end
   stop_running(object, holder)
   call('HINCRBY', object.meta, 'failures', 1)
   call('HSET', object.meta, 'failed', text(NOW), 'failer', holder, 'reason', reason)
   remember(object, request, FAILED)
-  record(object, 'failed', holder, current, '', reason)
+  record(object, 'failed', holder, lease_token, '', reason)
   return FAILED
 end
 
 operation('once_fail', FREES, function()
+  local request, holder, token, reason = unpack(ARGV, 1, 4)
   local object = object_for(USES)
-  local code = decide(object, ARGV[1], ARGV[2], ARGV[3], ARGV[4])
+  local code = decide(object, request, holder, token, reason)
   -- Grants the freed permit to the next request, and saves the object.
   finish()
-  return {code, until_moment(next_moment(object)), call('HGET', object.meta, 'executor') or ''}
+  local next_change = until_moment(next_moment(object))
+  local executor = call('HGET', object.meta, 'executor') or ''
+  return {code, next_change, executor}
 end)

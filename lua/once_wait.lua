@@ -14,10 +14,15 @@
 --@import listeners: keep_listener
 --@import permits: object_for
 
+-- The reply has the form of barrier_wait's, but a Once has one cycle and no deadline.
+local ONLY_CYCLE = 1
+local NEVER = -1
+
 operation('once_wait', GROWS, function()
+  local request = ARGV[1] -- `keep_listener` reads `who`
   local object = object_for(MAKES)
   -- Register the request as a waiter, which the status shows. `is_new` is true if it was not registered before.
-  local is_new = not object.done and keep_listener(object.meta, ARGV[1])
+  local is_new = not object.done and keep_listener(object.meta, request)
   if is_new and object.epoch then
     object.changed = true
   end
@@ -26,12 +31,13 @@ operation('once_wait', GROWS, function()
   if not object.epoch then
     -- Record that somebody waits for the missing object, so that this wait can be diagnosed.
     note_awaited(object, is_new)
-    return {ABSENT, -1, '', 0, 0, 0, -1, ''}
+    return {ABSENT, NEVER, '', 0, 0, 0, NEVER, ''}
   end
   local failures = tonumber(call('HGET', object.meta, 'failures') or '0')
   if object.done then
-    return {OPEN, -1, object.epoch, 1, 1, failures, -1, call('HGET', object.meta, 'executor')}
+    local executor = call('HGET', object.meta, 'executor')
+    return {OPEN, NEVER, object.epoch, ONLY_CYCLE, 1, failures, NEVER, executor}
   end
   local runner = call('ZRANGE', object.leases, 0, 0)[1] or ''
-  return {WAITING, -1, object.epoch, 1, 0, failures, -1, runner}
+  return {WAITING, NEVER, object.epoch, ONLY_CYCLE, 0, failures, NEVER, runner}
 end)

@@ -1,5 +1,5 @@
-#!lua name=konductor_d862f39896
-local LIBRARY = 'konductor_d862f39896'
+#!lua name=konductor_5e925c5a2a
+local LIBRARY = 'konductor_5e925c5a2a'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -7244,18 +7244,29 @@ local lease_key = lib[15]
 local return_lease = lib[101]
 local forget_waiter = lib[121]
 local recall = lib[43]
-local function lease_to_run(object, holder, token)
-  local ends = call('ZSCORE', object.leases, holder)
-  local t = ends and call('HMGET', lease_key(object, holder), 'token', 'claim')
-  if t and t[1] and not t[2] and score_of(ends) > NOW and (token == '' or token == t[1]) then
-    return t[1]
+local function token_of_live_lease(object, holder)
+  local expiry = call('ZSCORE', object.leases, holder)
+  if not expiry then
+    return nil
   end
-  local is_late = token ~= '' or recall(object, 'expired/' .. holder) == object.epoch
-  return nil, is_late and 'lost' or 'not-held'
+  local lease_token, is_unconfirmed = unpack(call('HMGET', lease_key(object, holder), 'token', 'claim'), 1, 2)
+  if lease_token and not is_unconfirmed and score_of(expiry) > NOW then
+    return lease_token
+  end
+  return nil
+end
+local function lease_to_run(object, holder, token)
+  local lease_token = token_of_live_lease(object, holder)
+  if lease_token and (token == '' or token == lease_token) then
+    return lease_token
+  end
+  local has_had_lease = token ~= '' or recall(object, 'expired/' .. holder) == object.epoch
+  return nil, has_had_lease and 'lost' or 'not-held'
 end
 local function stop_running(object, holder)
   return_lease(object, holder)
-  if not call('ZSCORE', object.queue, holder) then
+  local is_queued_again = call('ZSCORE', object.queue, holder)
+  if not is_queued_again then
     forget_waiter(object, holder)
   end
 end
@@ -7270,43 +7281,45 @@ local end_waits = lib[52]
 local lease_to_run, stop_running = lib[176], lib[177]
 local lifecycle, object_for = lib[96], lib[98]
 local memory_key, recall, remember = lib[41], lib[43], lib[44]
-local function repeated(object, holder, token)
-  local t = call('HMGET', object.meta, 'executor', 'sealed')
-  if t[1] ~= holder or (token ~= '' and token ~= t[2]) then
-    return 'done', t[1]
+local function answer_when_done(object, holder, token)
+  local executor, executor_token = unpack(call('HMGET', object.meta, 'executor', 'sealed'), 1, 2)
+  local is_same_run = executor == holder and (token == '' or token == executor_token)
+  if not is_same_run then
+    return 'done', executor
   end
-  try('HSET', object.meta, 'executor', holder)
+  try('HSET', object.meta, 'executor', holder) -- changes nothing, but is a write, for callers that wait for replicas
   return 'already', holder
 end
 local function complete(object, request, holder, token, result)
-  local current, refusal = lease_to_run(object, holder, token)
-  if not current then
+  local lease_token, refusal = lease_to_run(object, holder, token)
+  if not lease_token then
     return refusal, ''
   end
   stop_running(object, holder)
-  lifecycle.dismiss_queue(object, 'look')
-  end_waits(object)
+  lifecycle.dismiss_queue(object, 'look') -- those who are queued to run ask again, and find the Once done
+  end_waits(object) -- of those who only wait for the result
   object.done = text(NOW)
-  call('HSET', object.meta, 'done', object.done, 'executor', holder, 'sealed', current, 'result', result)
-  remember(object, request, holder)
-  record(object, 'completed', holder, current, '', result)
+  call('HSET', object.meta, 'done', object.done, 'executor', holder, 'sealed', lease_token, 'result', result)
+  remember(object, request, holder) -- for a retry
+  record(object, 'completed', holder, lease_token, '', result)
   return 'completed', holder
 end
 local function decide(object, request, holder, token, result)
-  local before = recall(object, request)
-  if before then
+  local remembered_executor = recall(object, request)
+  if remembered_executor then
     call('PEXPIRE', memory_key(object, request), MEMORY_TTL) -- a write, for callers that wait for replicas
-    return 'completed', before
+    return 'completed', remembered_executor
   elseif not object.epoch then
     return 'absent', ''
   elseif object.done then
-    return repeated(object, holder, token)
+    return answer_when_done(object, holder, token)
   end
   return complete(object, request, holder, token, result)
 end
 operation('once_complete', FREES, function()
+  local request, holder, token, result = unpack(ARGV, 1, 4)
   local object = object_for(USES)
-  local code, executor = decide(object, ARGV[1], ARGV[2], ARGV[3], ARGV[4])
+  local code, executor = decide(object, request, holder, token, result)
   finish()
   if code == 'completed' then
     broadcast(object, 'open ' .. object.epoch .. ' 1 1 1 ' .. executor)
@@ -7324,27 +7337,30 @@ local recall, remember = lib[43], lib[44]
 local function decide(object, request, holder, token, reason)
   if recall(object, request) then
     return 'failed'
-  elseif not object.epoch then
+  elseif not object.epoch then -- only an object that exists has an epoch
     return 'absent'
   elseif object.done then
     return 'done'
   end
-  local current, refusal = lease_to_run(object, holder, token)
-  if not current then
+  local lease_token, refusal = lease_to_run(object, holder, token)
+  if not lease_token then
     return refusal
   end
   stop_running(object, holder)
   call('HINCRBY', object.meta, 'failures', 1)
   call('HSET', object.meta, 'failed', text(NOW), 'failer', holder, 'reason', reason)
   remember(object, request, 'failed')
-  record(object, 'failed', holder, current, '', reason)
+  record(object, 'failed', holder, lease_token, '', reason)
   return 'failed'
 end
 operation('once_fail', FREES, function()
+  local request, holder, token, reason = unpack(ARGV, 1, 4)
   local object = object_for(USES)
-  local code = decide(object, ARGV[1], ARGV[2], ARGV[3], ARGV[4])
+  local code = decide(object, request, holder, token, reason)
   finish()
-  return {code, until_moment(next_moment(object)), call('HGET', object.meta, 'executor') or ''}
+  local next_change = until_moment(next_moment(object))
+  local executor = call('HGET', object.meta, 'executor') or ''
+  return {code, next_change, executor}
 end)
 end
 do
@@ -7353,23 +7369,27 @@ local note_awaited = lib[34]
 local MAKES = lib[46]
 local keep_listener = lib[53]
 local object_for = lib[98]
+local ONLY_CYCLE = 1
+local NEVER = -1
 operation('once_wait', GROWS, function()
+  local request = ARGV[1] -- `keep_listener` reads `who`
   local object = object_for(MAKES)
-  local is_new = not object.done and keep_listener(object.meta, ARGV[1])
+  local is_new = not object.done and keep_listener(object.meta, request)
   if is_new and object.epoch then
     object.changed = true
   end
   finish()
   if not object.epoch then
     note_awaited(object, is_new)
-    return {'absent', -1, '', 0, 0, 0, -1, ''}
+    return {'absent', NEVER, '', 0, 0, 0, NEVER, ''}
   end
   local failures = tonumber(call('HGET', object.meta, 'failures') or '0')
   if object.done then
-    return {'open', -1, object.epoch, 1, 1, failures, -1, call('HGET', object.meta, 'executor')}
+    local executor = call('HGET', object.meta, 'executor')
+    return {'open', NEVER, object.epoch, ONLY_CYCLE, 1, failures, NEVER, executor}
   end
   local runner = call('ZRANGE', object.leases, 0, 0)[1] or ''
-  return {'waiting', -1, object.epoch, 1, 0, failures, -1, runner}
+  return {'waiting', NEVER, object.epoch, ONLY_CYCLE, 0, failures, NEVER, runner}
 end)
 end
 do

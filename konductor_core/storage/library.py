@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_d862f39896"
+NAME: Final = "konductor_5e925c5a2a"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

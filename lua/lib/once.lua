@@ -1,7 +1,7 @@
 -- Checks that the *runner* of a Once, the holder of its one permit, may end its run: it must still have the lease under
 -- which it began. A runner whose lease has expired may have been replaced. This file keeps no Redis key of its own.
 --
--- A *claim* is a grant that its waiter has not confirmed yet.
+-- A lease that was granted to a waiter has the field `claim` until the waiter has confirmed it.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
 --@import names: lease_key
@@ -10,21 +10,36 @@
 --@import retries: recall
 --@export lease_to_run, stop_running
 
--- Returns the token of the runner's lease, or nil and the code that says why there is none.
-local function lease_to_run(object, holder, token)
-  local ends = call('ZSCORE', object.leases, holder)
-  local t = ends and call('HMGET', lease_key(object, holder), 'token', 'claim')
-  if t and t[1] and not t[2] and score_of(ends) > NOW and (token == '' or token == t[1]) then
-    return t[1]
+-- Returns the fencing token of a holder's lease, or nil unless that lease is confirmed and has not expired.
+local function token_of_live_lease(object, holder)
+  local expiry = call('ZSCORE', object.leases, holder)
+  if not expiry then
+    return nil
   end
-  local is_late = token ~= '' or recall(object, 'expired/' .. holder) == object.epoch
-  return nil, is_late and LOST or NOT_HELD
+  local lease_token, is_unconfirmed = unpack(call('HMGET', lease_key(object, holder), 'token', 'claim'), 1, 2)
+  if lease_token and not is_unconfirmed and score_of(expiry) > NOW then
+    return lease_token
+  end
+  return nil
 end
 
--- Ends the lease. finish() serves the requests that wait to run.
+-- Returns the token of the runner's lease, or nil and the code that says why there is none. `token` is the one that the
+-- caller names; if it is empty, any lease of the holder will do.
+local function lease_to_run(object, holder, token)
+  local lease_token = token_of_live_lease(object, holder)
+  if lease_token and (token == '' or token == lease_token) then
+    return lease_token
+  end
+  -- For a minute after a lease has expired, `recall` finds the epoch in which it did.
+  local has_had_lease = token ~= '' or recall(object, 'expired/' .. holder) == object.epoch
+  return nil, has_had_lease and LOST or NOT_HELD
+end
+
+-- Ends the runner's lease. The caller must end with `finish`, which grants the permit to the next request.
 local function stop_running(object, holder)
   return_lease(object, holder)
-  if not call('ZSCORE', object.queue, holder) then
+  local is_queued_again = call('ZSCORE', object.queue, holder)
+  if not is_queued_again then
     forget_waiter(object, holder)
   end
 end
