@@ -8,10 +8,10 @@
 
 operation('dirty_clean', FREES, function()
   for i = 1, #ARGV, 2 do
-    local looked_at = whole(i + 1, 'looked_at_ms', 0)
-    local changed = tonumber(call('ZSCORE', KEY, ARGV[i]) or '')
-    if changed and changed < looked_at then
-      call('ZREM', KEY, ARGV[i])
+    local object_id, looked_at = ARGV[i], whole(i + 1, 'looked_at_ms', 0)
+    local changed_at = tonumber(call('ZSCORE', KEY, object_id) or '')
+    if changed_at and changed_at < looked_at then
+      call('ZREM', KEY, object_id)
     end
   end
   return {CLEANED, -1, text(NOW)}

@@ -1,5 +1,5 @@
-#!lua name=konductor_5e925c5a2a
-local LIBRARY = 'konductor_5e925c5a2a'
+#!lua name=konductor_aa773f5a3a
+local LIBRARY = 'konductor_aa773f5a3a'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -197,11 +197,15 @@ function records.read(first, numbers)
   for i = first + 1, #ARGV, 2 do
     local name, value = ARGV[i - 1], ARGV[i]
     if name == '+' then
+      local list_name = value
       record = {}
-      lists[value] = lists[value] or {}
-      table.insert(lists[value], record)
+      lists[list_name] = lists[list_name] or {}
+      table.insert(lists[list_name], record)
     elseif value ~= '' then
-      record[name] = numbers[name] and text(whole(i, name, 0)) or value
+      if numbers[name] then
+        value = text(whole(i, name, 0)) -- `whole` fails unless ARGV[i] is a whole number of at least 0
+      end
+      record[name] = value
     end
   end
   return head, lists
@@ -223,7 +227,8 @@ function records.write(key, record)
   call('HSET', key, unpack(records.append({}, record)))
 end
 function records.load(key, names)
-  local record, values = {}, weigh(call('HMGET', key, unpack(names)))
+  local values = weigh(call('HMGET', key, unpack(names)))
+  local record = {}
   for i = 1, #names do
     if values[i] then
       record[names[i]] = values[i]
@@ -235,7 +240,8 @@ function records.tabulate(rows, columns)
   if #rows == 0 then
     return nil
   end
-  local values, count = {table.concat(columns, ' ')}, 1
+  local values = {table.concat(columns, ' ')}
+  local count = 1
   for _, row in ipairs(rows) do
     for i = 1, #columns do
       values[count + i] = row[columns[i]] or ''
@@ -250,6 +256,7 @@ end
 do
 local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
 local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
+local GENERATED_SUFFIX = '^%-[bcdfghj-np-tvwxz24-9]+$' -- the characters that Kubernetes uses there
 local legacy = {}
 function legacy.deferred_stop(token)
   return '0' .. token
@@ -273,16 +280,24 @@ function legacy.is_uid(id)
   return string.match(id, UID)
 end
 function legacy.work_of(uid, name)
-  local index = string.match(uid, UID .. '(/%d+)$')
-  return index and string.sub(name, 1, -#index - 1) .. index or name
+  local index_suffix = string.match(uid, UID .. '(/%d+)$')
+  if not index_suffix then
+    return name
+  end
+  local job_name = string.sub(name, 1, -#index_suffix - 1)
+  return job_name .. index_suffix
 end
 function legacy.pool_of(name)
-  local is_generated = string.match(string.sub(name, -SUFFIX_LENGTH), '^%-[bcdfghj-np-tvwxz24-9]+$')
-  return is_generated and string.sub(name, 1, -SUFFIX_LENGTH - 1) or ''
+  local suffix = string.sub(name, -SUFFIX_LENGTH)
+  if not string.match(suffix, GENERATED_SUFFIX) then
+    return ''
+  end
+  return string.sub(name, 1, -SUFFIX_LENGTH - 1)
 end
 lib[3] = legacy
 end
 do
+local LONGEST_NAMESPACE = 63 -- characters, as in Kubernetes
 local function index_key()
   return PREFIX .. 'index'
 end
@@ -322,7 +337,10 @@ end
 local function namespace_of(holder)
   if holder ~= LAST_HOLDER then
     local namespace = string.match(holder, '^@([-a-z0-9]+)/')
-    LAST_HOLDER, LAST_NAMESPACE = holder, namespace and #namespace <= 63 and namespace or NAMESPACE
+    if not namespace or #namespace > LONGEST_NAMESPACE then
+      namespace = NAMESPACE
+    end
+    LAST_HOLDER, LAST_NAMESPACE = holder, namespace
   end
   return LAST_NAMESPACE
 end
@@ -383,10 +401,11 @@ lib[26] = wake_key
 end
 do
 local BATCH = 100
-local FLOWING = 75 -- with so many grants in a batch, it is leases that push older leases out
+local GRANTS_OF_FLOWING_QUEUE = 75 -- with so many grants in a batch, it is leases that push older leases out
 local LENGTH = '500'
 local EVENTS_READ = 1000 -- more than `o:events` has
 local WEEK = 604800000
+local TYPE_INDEX, HOLDER_INDEX, TOKEN_INDEX = 2, 4, 6
 local OF_REQUESTS = {
   queued = true, timeout = true, cancelled = true, abandoned = true, ejected = true, moved = true, replaced = true,
   superseded = true, joined = true,
@@ -398,39 +417,40 @@ end
 local function still_has(stream, id)
   return id and try('XRANGE', stream, id, id)[1]
 end
-local function copy_since(object, last)
-  local saved = object.meta .. ':saved'
-  if not still_has(object.events, last) then
-    try('UNLINK', saved)
-    last = '0-0'
+local function copy_since(object, last_id)
+  local saved_key = object.meta .. ':saved'
+  if not still_has(object.events, last_id) then
+    try('UNLINK', saved_key)
+    last_id = '0-0'
   end
   for _ = 1, EVENTS_READ, PAGE do
-    local page = call('XRANGE', object.events, '(' .. last, '+', 'COUNT', PAGE)
-    for _, row in ipairs(page) do
-      local fields = weigh(row[2]) -- all events begin with type, holder and token
-      if not saved_events.is_of_request(fields[2], fields[4], fields[6]) then
-        try('XADD', saved, 'MAXLEN', '~', LENGTH, row[1], unpack(fields))
+    local page = call('XRANGE', object.events, '(' .. last_id, '+', 'COUNT', PAGE)
+    for _, event in ipairs(page) do
+      local id, fields = event[1], weigh(event[2])
+      if not saved_events.is_of_request(fields[TYPE_INDEX], fields[HOLDER_INDEX], fields[TOKEN_INDEX]) then
+        try('XADD', saved_key, 'MAXLEN', '~', LENGTH, id, unpack(fields))
       end
-      last = row[1]
+      last_id = id
     end
     if #page < PAGE then
       break
     end
   end
-  try('HSET', object.meta, 'saveduntil', last)
-  local left = call('PTTL', object.events)
-  try('PEXPIRE', saved, text(left > 0 and left or WEEK))
+  try('HSET', object.meta, 'saveduntil', last_id)
+  local history_ttl = call('PTTL', object.events)
+  try('PEXPIRE', saved_key, text(history_ttl > 0 and history_ttl or WEEK))
 end
 function saved_events.note_request(object, kind)
-  local count = tonumber(try('HINCRBY', object.meta, 'unsaved', 1))
+  local count = tonumber(try('HINCRBY', object.meta, 'unsaved', 1)) -- nil if the server refuses, as at maxmemory
   if not count or count < BATCH then
     return
   end
-  local grants, grants_before, last = unpack(call('HMGET', object.meta, 'grants', 'savedgrants', 'saveduntil'))
+  local grants, grants_before, last_id = unpack(call('HMGET', object.meta, 'grants', 'savedgrants', 'saveduntil'), 1, 3)
   try('HSET', object.meta, 'unsaved', '0', 'savedgrants', grants or '0')
-  local is_flowing = kind == 'queued' and (tonumber(grants) or 0) - (tonumber(grants_before) or 0) >= FLOWING
+  local grants_in_batch = (tonumber(grants) or 0) - (tonumber(grants_before) or 0)
+  local is_flowing = kind == 'queued' and grants_in_batch >= GRANTS_OF_FLOWING_QUEUE
   if not is_flowing then
-    copy_since(object, last)
+    copy_since(object, last_id)
   end
 end
 lib[27] = saved_events
@@ -439,8 +459,11 @@ do
 local awaited_key, dirty_key, is_parked, wake_key = lib[6], lib[7], lib[14], lib[26]
 local saved_events = lib[27]
 local HISTORY_LENGTH = '500'
-local KEYED_HISTORY_LENGTH, KEYED_HISTORY_TTL = '2000', '604800000'
+local KEYED_HISTORY_LENGTH = '2000'
+local KEYED_HISTORY_TTL = '604800000' -- a week
 local DIRTY_LIMIT = 10000
+local MOST_FIELDS = 200 -- in the hash of an object
+local DROPPED_AT_ONCE = 1000
 local NOTHING = {}
 local REPORTED = {
   opened = true, failed = true, closed = true, expired = true, lost = true, reclaimed = true, ['force-released'] = true,
@@ -479,42 +502,59 @@ local function check_types(object, types)
   check_type(dirty_key(), 'zset')
 end
 local function read_fields(meta)
-  if call('HLEN', meta) > 200 then
+  if call('HLEN', meta) > MOST_FIELDS then
     error('WRONGTYPE ' .. meta .. ' has more fields than an object', 0)
   end
-  return weigh(call('HGETALL', meta))
+  return weigh(call('HGETALL', meta)) -- `weigh` fails a call that has read too much text in all
+end
+local function record_in_keyed_history(object, kind, holder, token, permits, detail, more)
+  local keyed_meta = object.parent or object.meta
+  local history = keyed_meta .. ':history'
+  local limit, ttl = '', KEYED_HISTORY_TTL
+  if kind == 'granted' then -- only an object that exists grants
+    limit = text(object.permits)
+  elseif not call('HGET', keyed_meta, 'epoch') then
+    ttl = WAITER_TTL
+  end
+  if kind == 'completed' then
+    detail = '' -- this is the result of a Once, which says nothing about its lease
+  end
+  try('XADD', history, 'MAXLEN', '~', KEYED_HISTORY_LENGTH, '*', 'type', kind, 'holder', holder, 'token', token,
+    'permits', permits, 'detail', detail, 'key', object.key or '', 'limit', limit, unpack(more))
+  try('PEXPIRE', history, ttl)
 end
 local function record(object, kind, holder, token, permits, detail, name, slots, more)
+  detail, name, more = detail or '', name or '', more or NOTHING
   if slots then
-    more = {'slots', slots, unpack(more or NOTHING)}
+    more = {'slots', slots, unpack(more)}
   end
   call('XADD', object.events, 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind, 'holder', holder,
-    'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '', unpack(more or NOTHING))
-  if object.leases and saved_events.is_of_request(kind, holder, token) then
-    if object.epoch then
-      saved_events.note_request(object, kind)
+    'token', token, 'permits', permits, 'detail', detail, 'name', name, unpack(more))
+  if object.leases then
+    if saved_events.is_of_request(kind, holder, token) then
+      if object.epoch then
+        saved_events.note_request(object, kind) -- copies the events of leases before requests push them out
+      end
+    elseif object.parent then
+      if ABOUT_LEASES[kind] then
+        record_in_keyed_history(object, kind, holder, token, permits, detail, more)
+      end
+    elseif object.keyed then
+      record_in_keyed_history(object, kind, holder, token, permits, detail, more)
     end
-  elseif object.leases and (object.parent and ABOUT_LEASES[kind] or object.keyed and not object.parent) then
-    local whole_object = object.parent or object.meta
-    local history = whole_object .. ':history'
-    local exists = kind == 'granted' or call('HGET', whole_object, 'epoch')
-    try('XADD', history, 'MAXLEN', '~', KEYED_HISTORY_LENGTH, '*', 'type', kind, 'holder', holder, 'token', token,
-      'permits', permits, 'detail', kind ~= 'completed' and detail or '', 'key', object.key or '',
-      'limit', kind == 'granted' and text(object.permits) or '', unpack(more or NOTHING))
-    try('PEXPIRE', history, exists and KEYED_HISTORY_TTL or WAITER_TTL)
   end
   if not object.epoch then
-    call('PEXPIRE', object.events, WAITER_TTL)
+    call('PEXPIRE', object.events, WAITER_TTL) -- nothing else would remove the history of a missing object
   end
   if object.parent and REPORTED[kind] then
-    try('XADD', object.parent .. ':events', 'NOMKSTREAM', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind, 'holder',
-      holder, 'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '', 'key', object.key)
+    try('XADD', object.parent .. ':events', 'NOMKSTREAM', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind,
+      'holder', holder, 'token', token, 'permits', permits, 'detail', detail, 'name', name, 'key', object.key)
   end
   object.changed = true
 end
 local function announce_at(prefix, id, now)
   local dirty = prefix .. 'dirty'
-  if call('ZADD', dirty, now, id) == 1 then
+  if call('ZADD', dirty, now, id) == 1 then -- the object was not in the set
     call('PEXPIRE', dirty, DIRTY_TTL)
     if call('ZCARD', dirty) > DIRTY_LIMIT then
       call('ZREMRANGEBYRANK', dirty, 0, 0)
@@ -526,7 +566,7 @@ local function announce(object)
   announce_at(PREFIX, object.parent_id or object.id, text(NOW))
 end
 local function drop_past(key)
-  local past = members_between(key, '-inf', text(NOW), 1000)
+  local past = members_between(key, '-inf', text(NOW), DROPPED_AT_ONCE)
   if #past > 0 then
     call('ZREM', key, unpack(past))
   end
@@ -549,7 +589,7 @@ local function wake(id, message)
     return
   end
   WOKEN = WOKEN or {}
-  WOKEN[id] = true
+  WOKEN[id] = true -- lib/requests must not take this unread message for a sign that the waiter is dead
   call('RPUSH', wake_key(id), message)
   call('PEXPIRE', wake_key(id), WAITER_TTL)
 end
@@ -580,8 +620,8 @@ local function forget(object, what)
   call('UNLINK', memory_key(object, what))
 end
 local function next_epoch(object)
-  local before = object.epoch or recall(object, 'last-epoch') or '0'
-  return text(math.max(NOW_US, tonumber(before) + 1))
+  local last_epoch = object.epoch or recall(object, 'last-epoch') or '0'
+  return text(math.max(NOW_US, tonumber(last_epoch) + 1))
 end
 lib[40] = forget
 lib[41] = memory_key
@@ -1068,17 +1108,18 @@ local names_key, waiters_key = lib[17], lib[25]
 local ENDED_READ = 200
 local ENDED_RECORDED = 50
 local function forget_dead(waiters, names)
-  local dead = drop_past(waiters)
-  if #dead > 0 then
-    call('HDEL', names, unpack(dead))
+  local dead_ids = drop_past(waiters)
+  if #dead_ids > 0 then
+    call('HDEL', names, unpack(dead_ids))
   end
 end
 local function keep_listener(meta, request)
-  local waiters, names, who = waiters_key(meta), names_key(meta), ARGV[#ARGV]
+  local waiters, names = waiters_key(meta), names_key(meta)
+  local pod_and_holder = ARGV[#ARGV] -- the last argument of every function that waits is '<pod> <holder>', or empty
   forget_dead(waiters, names)
   local is_new = call('ZADD', waiters, text(NOW + WAITER_TTL), request) == 1
-  if is_new and who ~= '' then
-    call('HSET', names, request, text(NOW) .. ' ' .. who)
+  if is_new and pod_and_holder ~= '' then
+    call('HSET', names, request, text(NOW) .. ' ' .. pod_and_holder)
   end
   call('PEXPIRE', waiters, WAITER_TTL)
   call('PEXPIRE', names, WAITER_TTL)
@@ -1095,21 +1136,25 @@ local function listening(meta)
   return call('ZCOUNT', waiters_key(meta), '(' .. text(NOW), '+inf')
 end
 local function listeners_of(meta, limit)
-  local ids, rows = members_between(waiters_key(meta), '(' .. text(NOW), '+inf', limit), {}
+  local ids = members_between(waiters_key(meta), '(' .. text(NOW), '+inf', limit)
+  local listeners = {}
   for first = 1, #ids, PAGE do
-    local names = weigh(call('HMGET', names_key(meta), unpack(ids, first, math.min(#ids, first + PAGE - 1))))
+    local last = math.min(#ids, first + PAGE - 1)
+    local names = weigh(call('HMGET', names_key(meta), unpack(ids, first, last)))
     for i, name in ipairs(names) do
-      rows[#rows + 1] = {request = ids[first + i - 1], who = name}
+      listeners[#listeners + 1] = {request = ids[first + i - 1], who = name}
     end
   end
-  return rows
+  return listeners
 end
 local function longest_waits(meta)
   local names = {}
   for _, listener in ipairs(listeners_of(meta, ENDED_READ)) do
-    names[#names + 1] = listener.who or nil
+    if listener.who then
+      names[#names + 1] = listener.who
+    end
   end
-  table.sort(names) -- each begins with its start, in as many digits
+  table.sort(names) -- each begins with `since`, which always has the same number of digits
   return names
 end
 local function end_waits(object)
@@ -1118,8 +1163,9 @@ local function end_waits(object)
   for i = 1, math.min(#names, ENDED_RECORDED) do
     local since, pod, holder = string.match(names[i], '^(%d+) (%S+) (.+)$')
     if since then
-      local is_other = pod ~= holder and pod ~= '-' and string.sub(pod, 1, 1) ~= '/'
-      record(object, 'waited', holder, '', '', since, is_other and pod)
+      local is_in_pod = pod ~= '-' and string.sub(pod, 1, 1) ~= '/' -- a waiter outside pods has one of these forms
+      local shows_pod = is_in_pod and pod ~= holder
+      record(object, 'waited', holder, '', '', since, shows_pod and pod or '')
     end
   end
 end
@@ -1132,15 +1178,17 @@ lib[55] = listening
 end
 do
 local INHERITED = 'cr/inherited'
+local function is_custom_resource(owner)
+  return string.sub(owner, 1, 3) == 'cr/'
+end
 local function is_foreign(current, owner)
-  return owner == 'cli' and string.sub(current, 1, 3) == 'cr/'
+  return owner == 'cli' and is_custom_resource(current)
 end
 local function is_successor(current, owner)
-  return current ~= owner and current ~= INHERITED and string.sub(current, 1, 3) == 'cr/'
-    and string.sub(owner, 1, 3) == 'cr/'
+  return current ~= owner and current ~= INHERITED and is_custom_resource(current) and is_custom_resource(owner)
 end
 local function may_delete(current, owner)
-  return current == owner or current == INHERITED and owner == 'cli'
+  return current == owner or (current == INHERITED and owner == 'cli')
 end
 lib[56] = INHERITED
 lib[57] = is_foreign
@@ -1152,25 +1200,27 @@ local broadcast = lib[31]
 local records = lib[2]
 local recall = lib[43]
 local function read_lost()
+  local owner, labels, parent_epoch = unpack(ARGV, 1, 3)
   local spec, lists = records.read(5)
-  spec.owner, spec.labels = ARGV[1], ARGV[2]
+  spec.owner, spec.labels = owner, labels
   local state = lists.state[1]
   if not string.match(state.epoch, '^%d+$') then
     error('KONDUCTOR argument epoch must be a whole number, got ' .. state.epoch)
   end
-  return {spec = spec, within = ARGV[3], delay = whole(4, 'delay', 0), state = state, lists = lists}
+  local delay = whole(4, 'delay', 0)
+  return {spec = spec, within = parent_epoch, delay = delay, state = state, lists = lists}
 end
 local function restore(object, lost, revive, conclude)
-  local ended = tonumber(recall(object, 'last-epoch') or '') or 0
-  local is_lost = not object.epoch and ended < tonumber(lost.state.epoch)
-  if is_lost then
-    revive(object, lost)
+  local deleted_epoch = tonumber(recall(object, 'last-epoch') or '') or 0
+  local is_lost = not object.epoch and deleted_epoch < tonumber(lost.state.epoch)
+  if not is_lost then
+    conclude(object)
+    return 'unchanged'
   end
+  revive(object, lost)
   conclude(object)
-  if is_lost then
-    broadcast(object, 'defined ' .. object.epoch)
-  end
-  return is_lost and 'restored' or 'unchanged'
+  broadcast(object, 'defined ' .. object.epoch) -- waiters that found the object missing ask again
+  return 'restored'
 end
 lib[60] = read_lost
 lib[61] = restore
@@ -1178,10 +1228,10 @@ end
 do
 operation('dirty_clean', FREES, function()
   for i = 1, #ARGV, 2 do
-    local looked_at = whole(i + 1, 'looked_at_ms', 0)
-    local changed = tonumber(call('ZSCORE', KEY, ARGV[i]) or '')
-    if changed and changed < looked_at then
-      call('ZREM', KEY, ARGV[i])
+    local object_id, looked_at = ARGV[i], whole(i + 1, 'looked_at_ms', 0)
+    local changed_at = tonumber(call('ZSCORE', KEY, object_id) or '')
+    if changed_at and changed_at < looked_at then
+      call('ZREM', KEY, object_id)
     end
   end
   return {'cleaned', -1, text(NOW)}

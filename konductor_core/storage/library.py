@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_5e925c5a2a"
+NAME: Final = "konductor_aa773f5a3a"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -8,9 +8,9 @@
 -- It publishes on the channels `<namespace>:nudge` and `<object>:state`. No call fails because it may not publish.
 --
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
--- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
--- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
+-- `object.meta` is the Redis key of the object's hash, and `object.parent` that of its parent's. `try` is `call`, but
+-- returns an error instead of raising it.
 
 --@import names: awaited_key, dirty_key, is_parked, wake_key
 --@import saved_events: saved_events
@@ -18,8 +18,11 @@
 --@export save, set, wake
 
 local HISTORY_LENGTH = '500'
-local KEYED_HISTORY_LENGTH, KEYED_HISTORY_TTL = '2000', '604800000'
+local KEYED_HISTORY_LENGTH = '2000'
+local KEYED_HISTORY_TTL = '604800000' -- a week
 local DIRTY_LIMIT = 10000
+local MOST_FIELDS = 200 -- in the hash of an object
+local DROPPED_AT_ONCE = 1000
 local NOTHING = {}
 
 -- Events of a key that its parent's history has too. The controller reports them.
@@ -49,7 +52,8 @@ local function save(object)
     list[#list + 1] = value
   end
   if #list > 0 and (object.epoch or call('HLEN', object.meta) > 0) then
-    -- Without a change this only notes when to look again, which may fail at maxmemory.
+    -- Unless the object has changed, the fields only say when to check it again. At maxmemory, failing to write those
+    -- must not fail the call.
     local write = object.changed and call or redis.pcall
     write('HSET', object.meta, unpack(list))
     object.fields = {}
@@ -63,7 +67,8 @@ local function check_type(key, wanted)
   end
 end
 
--- Fails before the first write if one of the object's Redis keys has the wrong type. `types` maps parts to types.
+-- Fails before the first write if one of the object's Redis keys has the wrong type. `types` maps the fields of
+-- `object` that name Redis keys to their types, as in `{events = 'stream'}`.
 local function check_types(object, types)
   for part, wanted in pairs(types) do
     check_type(object[part], wanted)
@@ -73,52 +78,78 @@ end
 
 -- Returns all fields of an object's hash, as a flat list. Fails if it is something much larger.
 local function read_fields(meta)
-  if call('HLEN', meta) > 200 then
+  if call('HLEN', meta) > MOST_FIELDS then
     error('WRONGTYPE ' .. meta .. ' has more fields than an object', 0)
   end
-  return weigh(call('HGETALL', meta))
+  return weigh(call('HGETALL', meta)) -- `weigh` fails a call that has read too much text in all
 end
 
--- Appends an event of the type `kind` to the object's history, and marks the object as changed. All events have the
--- same fields in the same order, so a stream node stores the names only once. Only some have `slots`, or `more`: a list
--- of names and values.
--- A keyed object with permits has a second stream, in which the leases of its keys outlive the keys. That has a TTL,
--- because earlier releases leave it behind when they delete the object.
+-- Appends an event to the second stream of a keyed object, in which the leases of its keys outlive the keys. `object`
+-- is the keyed object or one of its keys; `record` describes the other parameters. The stream has a TTL, because
+-- earlier releases leave it behind when they delete the object.
+local function record_in_keyed_history(object, kind, holder, token, permits, detail, more)
+  local keyed_meta = object.parent or object.meta
+  local history = keyed_meta .. ':history'
+  local limit, ttl = '', KEYED_HISTORY_TTL
+  if kind == 'granted' then -- only an object that exists grants
+    limit = text(object.permits)
+  elseif not call('HGET', keyed_meta, 'epoch') then
+    ttl = WAITER_TTL
+  end
+  if kind == 'completed' then
+    detail = '' -- this is the result of a Once, which says nothing about its lease
+  end
+  try('XADD', history, 'MAXLEN', '~', KEYED_HISTORY_LENGTH, '*', 'type', kind, 'holder', holder, 'token', token,
+    'permits', permits, 'detail', detail, 'key', object.key or '', 'limit', limit, unpack(more))
+  try('PEXPIRE', history, ttl)
+end
+
+-- Appends an event to the object's history, and marks the object as changed. `kind` is its type, such as 'granted'.
+-- `holder`, `token` and `permits` are text, and empty where they do not apply. The other parameters are optional:
+--   detail   text whose meaning depends on the type: see docs/redis.md
+--   name     the name by which people know the holder, such as that of its Job
+--   slots    the names of the permits that were granted
+--   more     a list of further names and values
+-- All events begin with the same fields in the same order, so a stream node stores the names only once.
 local function record(object, kind, holder, token, permits, detail, name, slots, more)
+  detail, name, more = detail or '', name or '', more or NOTHING
   if slots then
-    more = {'slots', slots, unpack(more or NOTHING)}
+    more = {'slots', slots, unpack(more)}
   end
   call('XADD', object.events, 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind, 'holder', holder,
-    'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '', unpack(more or NOTHING))
-  if object.leases and saved_events.is_of_request(kind, holder, token) then
-    if object.epoch then
-      saved_events.note_request(object, kind)
+    'token', token, 'permits', permits, 'detail', detail, 'name', name, unpack(more))
+
+  -- An object that grants permits has further streams, which keep the events of its leases for longer.
+  if object.leases then
+    if saved_events.is_of_request(kind, holder, token) then
+      if object.epoch then
+        saved_events.note_request(object, kind) -- copies the events of leases before requests push them out
+      end
+    elseif object.parent then
+      if ABOUT_LEASES[kind] then
+        record_in_keyed_history(object, kind, holder, token, permits, detail, more)
+      end
+    elseif object.keyed then
+      record_in_keyed_history(object, kind, holder, token, permits, detail, more)
     end
-  elseif object.leases and (object.parent and ABOUT_LEASES[kind] or object.keyed and not object.parent) then
-    local whole_object = object.parent or object.meta
-    local history = whole_object .. ':history'
-    local exists = kind == 'granted' or call('HGET', whole_object, 'epoch')
-    try('XADD', history, 'MAXLEN', '~', KEYED_HISTORY_LENGTH, '*', 'type', kind, 'holder', holder, 'token', token,
-      'permits', permits, 'detail', kind ~= 'completed' and detail or '', 'key', object.key or '',
-      'limit', kind == 'granted' and text(object.permits) or '', unpack(more or NOTHING))
-    try('PEXPIRE', history, exists and KEYED_HISTORY_TTL or WAITER_TTL)
   end
+
   if not object.epoch then
-    call('PEXPIRE', object.events, WAITER_TTL)
+    call('PEXPIRE', object.events, WAITER_TTL) -- nothing else would remove the history of a missing object
   end
   if object.parent and REPORTED[kind] then
-    -- A history that has vanished with its object must not return.
-    try('XADD', object.parent .. ':events', 'NOMKSTREAM', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind, 'holder',
-      holder, 'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '', 'key', object.key)
+    -- NOMKSTREAM: a history that has vanished with its object must not return.
+    try('XADD', object.parent .. ':events', 'NOMKSTREAM', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind,
+      'holder', holder, 'token', token, 'permits', permits, 'detail', detail, 'name', name, 'key', object.key)
   end
   object.changed = true
 end
 
--- Announces the change of an object, given the beginning of the namespace's Redis keys. A PUBLISH that an ACL forbids
--- must not leave work half done.
+-- Tells the controller that the object `id` has changed. `prefix` is the beginning of the namespace's Redis keys, and
+-- `now` the time as text. A PUBLISH that an ACL forbids must not leave work half done.
 local function announce_at(prefix, id, now)
   local dirty = prefix .. 'dirty'
-  if call('ZADD', dirty, now, id) == 1 then
+  if call('ZADD', dirty, now, id) == 1 then -- the object was not in the set
     call('PEXPIRE', dirty, DIRTY_TTL)
     if call('ZCARD', dirty) > DIRTY_LIMIT then
       call('ZREMRANGEBYRANK', dirty, 0, 0)
@@ -132,9 +163,9 @@ local function announce(object)
   announce_at(PREFIX, object.parent_id or object.id, text(NOW))
 end
 
--- Removes the members of a sorted set whose score is a moment that has come, at most 1,000, and returns them.
+-- Removes a batch of the members of a sorted set whose score is a time up to now, and returns them.
 local function drop_past(key)
-  local past = members_between(key, '-inf', text(NOW), 1000)
+  local past = members_between(key, '-inf', text(NOW), DROPPED_AT_ONCE)
   if #past > 0 then
     call('ZREM', key, unpack(past))
   end
@@ -152,19 +183,20 @@ local function note_awaited(object, is_new)
   end
 end
 
--- Publishes a change to the waiters that listen, with everything they need.
+-- Publishes a message to the waiters that subscribe to the object's channel.
 local function broadcast(object, message)
   try('PUBLISH', object.meta .. ':state', message)
 end
 
--- Sends a message to the waiter of one queued request. For a parked one the controller is told to look.
+-- Sends a message to the waiter of the queued request `id`. A *parked* request has no waiter: the controller has made
+-- it for a pod that is not scheduled yet, and is told instead.
 local function wake(id, message)
   if is_parked(id) then
     try('PUBLISH', PREFIX .. 'nudge', id)
     return
   end
   WOKEN = WOKEN or {}
-  WOKEN[id] = true
+  WOKEN[id] = true -- lib/requests must not take this unread message for a sign that the waiter is dead
   call('RPUSH', wake_key(id), message)
   call('PEXPIRE', wake_key(id), WAITER_TTL)
 end

@@ -8,6 +8,8 @@
 --@export evaluated_key, split_id
 --@export waiters_key, wake_key
 
+local LONGEST_NAMESPACE = 63 -- characters, as in Kubernetes
+
 -- All objects of the namespace.
 local function index_key()
   return PREFIX .. 'index'
@@ -69,11 +71,15 @@ local function guests_key()
   return PREFIX .. 'guests'
 end
 
--- Returns the namespace of a holder: 'team-a' for '@team-a/load', and that of the object for any other name.
+-- Returns the namespace of a holder: 'team-a' for '@team-a/load', and that of the object for any other name. A call
+-- often asks for the same holder again, so the last answer is cached.
 local function namespace_of(holder)
   if holder ~= LAST_HOLDER then
     local namespace = string.match(holder, '^@([-a-z0-9]+)/')
-    LAST_HOLDER, LAST_NAMESPACE = holder, namespace and #namespace <= 63 and namespace or NAMESPACE
+    if not namespace or #namespace > LONGEST_NAMESPACE then
+      namespace = NAMESPACE
+    end
+    LAST_HOLDER, LAST_NAMESPACE = holder, namespace
   end
   return LAST_NAMESPACE
 end
@@ -89,7 +95,7 @@ local function waiters_key(meta)
   return meta .. ':waiters'
 end
 
--- The start, the pod and the holder of each waiter of a latch.
+-- The hash that has, for each waiter of a latch, when it began to wait, its pod and its holder.
 local function names_key(meta)
   return meta .. ':names'
 end
@@ -99,17 +105,17 @@ local function lease_key(object, holder)
   return object.meta .. ':lease:' .. holder
 end
 
--- The acquires of a lease: by their ends, and by their clients.
+-- Two zsets of the pods and clients that share one lease: by their expiries, and by their clients.
 local function acquire_keys(meta, holder)
   return meta .. ':acquires:' .. holder, meta .. ':clients:' .. holder
 end
 
--- The record of a hold.
+-- The hash that describes one hold, a lease that outlasts its pods.
 local function hold_key(object, holder)
   return object.meta .. ':hold:' .. holder
 end
 
--- The copy of a lease's hash that outlasts the lease's expiry: see lib/grace.
+-- The copy of a lease's hash from which an expired lease is extended after an outage: see lib/grace.
 local function spare_key(object, holder)
   return object.meta .. ':spare:' .. holder
 end

@@ -3,8 +3,9 @@
 -- A *record* is a table of text values by name. In ARGV, names and values alternate, and the pair `+ <list>` begins the
 -- next record of that list: `permits 2 + holders holder a + holders holder b`.
 --
--- The build takes the names from the models. FIELDS has lists: `permit_spec`, `barrier_spec` and so on for specs;
--- `permit_state` and so on, `holder` and `arrival` for what is restored. IS_NUMBER has the names of whole numbers.
+-- The build defines FIELDS and IS_NUMBER below, with the names from the Python models. FIELDS has lists: `permit_spec`,
+-- `barrier_spec` and so on for specs; `permit_state` and so on, `holder` and `arrival` for what is restored. IS_NUMBER
+-- has the names of whole numbers.
 --
 -- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
@@ -17,8 +18,8 @@ local MOST_ROWS = 1500
 local records = {}
 
 -- Returns the record in the arguments from ARGV[first] on, and the lists of records that follow it, by their names.
--- Empty fields are left out. Fails for a wrong number, so call it before the first write. For a record that is no
--- model, `numbers` is the set of the fields that must be whole numbers.
+-- Empty fields are left out. `numbers` is the set of the fields that must be whole numbers, by default IS_NUMBER. It
+-- fails for a wrong number, so call it before the first write.
 function records.read(first, numbers)
   numbers = numbers or IS_NUMBER
   local head, lists = {}, {}
@@ -26,17 +27,21 @@ function records.read(first, numbers)
   for i = first + 1, #ARGV, 2 do
     local name, value = ARGV[i - 1], ARGV[i]
     if name == '+' then
+      local list_name = value
       record = {}
-      lists[value] = lists[value] or {}
-      table.insert(lists[value], record)
+      lists[list_name] = lists[list_name] or {}
+      table.insert(lists[list_name], record)
     elseif value ~= '' then
-      record[name] = numbers[name] and text(whole(i, name, 0)) or value
+      if numbers[name] then
+        value = text(whole(i, name, 0)) -- `whole` fails unless ARGV[i] is a whole number of at least 0
+      end
+      record[name] = value
     end
   end
   return head, lists
 end
 
--- Returns the first MOST_ROWS records of the list `name` in the arguments.
+-- Returns the first MOST_ROWS records of the list `name` in the arguments. `records.read` describes the parameters.
 function records.rows(first, name, numbers)
   local _, lists = records.read(first, numbers)
   local rows = lists[name] or {}
@@ -60,7 +65,8 @@ end
 
 -- Returns some fields of a hash as a record.
 function records.load(key, names)
-  local record, values = {}, weigh(call('HMGET', key, unpack(names)))
+  local values = weigh(call('HMGET', key, unpack(names)))
+  local record = {}
   for i = 1, #names do
     if values[i] then
       record[names[i]] = values[i]
@@ -69,12 +75,14 @@ function records.load(key, names)
   return record
 end
 
--- Returns rows as a table for a reply, or nil if there are none: the names of the columns, and then all values.
+-- Returns a list of records as one flat list for a reply, or nil if there are none. The names of the columns come
+-- first, and then all values: {'id name', 'a', 'extract', 'b', 'load'}.
 function records.tabulate(rows, columns)
   if #rows == 0 then
     return nil
   end
-  local values, count = {table.concat(columns, ' ')}, 1
+  local values = {table.concat(columns, ' ')}
+  local count = 1
   for _, row in ipairs(rows) do
     for i = 1, #columns do
       values[count + i] = row[columns[i]] or ''

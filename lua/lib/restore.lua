@@ -11,36 +11,41 @@
 --@export read_lost, restore
 
 -- Returns the arguments of an operation that restores an object, such as permit_import. All are checked before the
--- first write. The result has the `spec` with owner and labels, the fields of the object's hash as `state`, and the
--- `lists` of further records by name, such as `holders`. If the object is a key, `within` is the epoch of its parent.
--- `delay` is the time in ms for which no key and no slot is granted, because holders that the status lacks may be at
--- work.
+-- first write. The result has:
+--   spec     the fields of the spec, with `owner` and `labels`
+--   state    the other fields of the object's hash
+--   lists    lists of further records by name, such as `holders`
+--   within   the epoch of the parent, if the object is a key
+--   delay    the ms for which no key and no named permit is granted: holders that the status lacks may be at work
 local function read_lost()
+  local owner, labels, parent_epoch = unpack(ARGV, 1, 3)
   -- From ARGV[5] on, names and values alternate: `permits 2 + state epoch 17 + holders holder a`. The spec comes first,
   -- and each `+ <list>` begins a record of that list.
   local spec, lists = records.read(5)
-  spec.owner, spec.labels = ARGV[1], ARGV[2]
+  spec.owner, spec.labels = owner, labels
   local state = lists.state[1]
   if not string.match(state.epoch, '^%d+$') then
     error('KONDUCTOR argument epoch must be a whole number, got ' .. state.epoch)
   end
-  return {spec = spec, within = ARGV[3], delay = whole(4, 'delay', 0), state = state, lists = lists}
+  local delay = whole(4, 'delay', 0)
+  return {spec = spec, within = parent_epoch, delay = delay, state = state, lists = lists}
 end
 
--- Calls `revive` to write the object from `lost`, the result of `read_lost`, unless the object exists or that epoch has
--- ended. Returns RESTORED or UNCHANGED. `conclude` saves and announces what the call has changed. It runs even if
--- nothing is restored, because opening the object may have changed it, for example by ending expired leases.
+-- Restores an object from `lost`, the result of `read_lost`, unless the object exists or that epoch has ended. Returns
+-- RESTORED or UNCHANGED. The caller gives two functions:
+--   revive(object, lost)   writes the object
+--   conclude(object)       saves and announces what the call has changed. It runs even if nothing is restored, because
+--                          opening the object may have changed it, for example by ending expired leases.
 local function restore(object, lost, revive, conclude)
   -- A deletion leaves the object's last epoch here for a minute. Epochs only grow.
-  local ended = tonumber(recall(object, 'last-epoch') or '') or 0
-  local is_lost = not object.epoch and ended < tonumber(lost.state.epoch)
-  if is_lost then
-    revive(object, lost)
+  local deleted_epoch = tonumber(recall(object, 'last-epoch') or '') or 0
+  local is_lost = not object.epoch and deleted_epoch < tonumber(lost.state.epoch)
+  if not is_lost then
+    conclude(object)
+    return UNCHANGED
   end
+  revive(object, lost)
   conclude(object)
-  if is_lost then
-    -- Waiters that found the object missing ask again.
-    broadcast(object, 'defined ' .. object.epoch)
-  end
-  return is_lost and RESTORED or UNCHANGED
+  broadcast(object, 'defined ' .. object.epoch) -- waiters that found the object missing ask again
+  return RESTORED
 end

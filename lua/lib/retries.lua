@@ -30,6 +30,6 @@ end
 -- Returns the next epoch of an object: the time in microseconds, but greater than the present epoch even if the clock
 -- has gone back. The epoch of a deleted object counts for as long as it is remembered.
 local function next_epoch(object)
-  local before = object.epoch or recall(object, 'last-epoch') or '0'
-  return text(math.max(NOW_US, tonumber(before) + 1))
+  local last_epoch = object.epoch or recall(object, 'last-epoch') or '0'
+  return text(math.max(NOW_US, tonumber(last_epoch) + 1))
 end

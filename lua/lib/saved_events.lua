@@ -12,10 +12,12 @@
 --@export saved_events
 
 local BATCH = 100
-local FLOWING = 75 -- with so many grants in a batch, it is leases that push older leases out
+local GRANTS_OF_FLOWING_QUEUE = 75 -- with so many grants in a batch, it is leases that push older leases out
 local LENGTH = '500'
 local EVENTS_READ = 1000 -- more than `o:events` has
 local WEEK = 604800000
+-- The indexes of the values in an event, which begins 'type', <type>, 'holder', <holder>, 'token', <token>.
+local TYPE_INDEX, HOLDER_INDEX, TOKEN_INDEX = 2, 4, 6
 
 local OF_REQUESTS = {
   queued = true, timeout = true, cancelled = true, abandoned = true, ejected = true, moved = true, replaced = true,
@@ -29,48 +31,52 @@ function saved_events.is_of_request(kind, holder, token)
   return OF_REQUESTS[kind] and holder ~= '' and token == ''
 end
 
+-- True if a stream has not dropped the event `id` yet; false without an `id`.
 local function still_has(stream, id)
   return id and try('XRANGE', stream, id, id)[1]
 end
 
--- Copies the events after the ID `last`, except those of requests.
-local function copy_since(object, last)
-  local saved = object.meta .. ':saved'
-  if not still_has(object.events, last) then
+-- Copies the events after `last_id`, except those of requests.
+local function copy_since(object, last_id)
+  local saved_key = object.meta .. ':saved'
+  if not still_has(object.events, last_id) then
     -- Newer leases have pushed out events that were never copied. A history with a gap would mislead.
-    try('UNLINK', saved)
-    last = '0-0'
+    try('UNLINK', saved_key)
+    last_id = '0-0'
   end
   for _ = 1, EVENTS_READ, PAGE do
-    local page = call('XRANGE', object.events, '(' .. last, '+', 'COUNT', PAGE)
-    for _, row in ipairs(page) do
-      local fields = weigh(row[2]) -- all events begin with type, holder and token
-      if not saved_events.is_of_request(fields[2], fields[4], fields[6]) then
-        try('XADD', saved, 'MAXLEN', '~', LENGTH, row[1], unpack(fields))
+    local page = call('XRANGE', object.events, '(' .. last_id, '+', 'COUNT', PAGE)
+    for _, event in ipairs(page) do
+      local id, fields = event[1], weigh(event[2])
+      if not saved_events.is_of_request(fields[TYPE_INDEX], fields[HOLDER_INDEX], fields[TOKEN_INDEX]) then
+        try('XADD', saved_key, 'MAXLEN', '~', LENGTH, id, unpack(fields))
       end
-      last = row[1]
+      last_id = id
     end
     if #page < PAGE then
       break
     end
   end
-  try('HSET', object.meta, 'saveduntil', last)
-  -- The copy ends with its key. Otherwise it needs a TTL, because earlier releases do not delete it with the object.
-  local left = call('PTTL', object.events)
-  try('PEXPIRE', saved, text(left > 0 and left or WEEK))
+  try('HSET', object.meta, 'saveduntil', last_id)
+  -- The history of a key has a TTL, and the copy ends with it. Any other copy needs a TTL too, because earlier releases
+  -- do not delete it with the object.
+  local history_ttl = call('PTTL', object.events)
+  try('PEXPIRE', saved_key, text(history_ttl > 0 and history_ttl or WEEK))
 end
 
 -- Counts the event of a request for an existing object with permits, and copies events if that completes a batch.
+-- `kind` is the type of the event.
 function saved_events.note_request(object, kind)
-  local count = tonumber(try('HINCRBY', object.meta, 'unsaved', 1))
+  local count = tonumber(try('HINCRBY', object.meta, 'unsaved', 1)) -- nil if the server refuses, as at maxmemory
   if not count or count < BATCH then
     return
   end
-  local grants, grants_before, last = unpack(call('HMGET', object.meta, 'grants', 'savedgrants', 'saveduntil'))
+  local grants, grants_before, last_id = unpack(call('HMGET', object.meta, 'grants', 'savedgrants', 'saveduntil'), 1, 3)
   try('HSET', object.meta, 'unsaved', '0', 'savedgrants', grants or '0')
   -- Copying would slow down a busy queue whose waiters all get their turn.
-  local is_flowing = kind == 'queued' and (tonumber(grants) or 0) - (tonumber(grants_before) or 0) >= FLOWING
+  local grants_in_batch = (tonumber(grants) or 0) - (tonumber(grants_before) or 0)
+  local is_flowing = kind == 'queued' and grants_in_batch >= GRANTS_OF_FLOWING_QUEUE
   if not is_flowing then
-    copy_since(object, last)
+    copy_since(object, last_id)
   end
 end
