@@ -1,5 +1,5 @@
--- Counts a distinct arrival, and opens the barrier if it was the last one needed. With `pod`, the arrival stands
--- while that pod does. The work of a pod that has `ended` also counts at a failed barrier, for its reopening.
+-- Counts a distinct arrival, and opens the barrier if it was the last one needed. A failed barrier counts only
+-- the work of pods that have `ended`: they cannot arrive again if it is reopened.
 -- KEY: object
 -- ARGV: request arrival (name|attempt|pool|pod|ended value)*
 -- REPLY: code next_change_ms epoch cycle arrived expected target phase reason
@@ -7,68 +7,97 @@
 --
 -- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
 -- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
--- `change` sets a field of the object's hash. `finish` ends the call: it saves and announces what has changed.
+-- `change` sets a field of the object's hash, which `object.state` has.
 -- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
---@import barrier: BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target
+--@import barrier: BARRIER, add_arrival, arrival_count, deadline, fail_if_overdue, open_if_complete, progress, target
 --@import coming: coming
 --@import keys: MAKES
---@import latch: answered, change, finish, note_name, number, tell_progress
---@import latch_lifecycle: latch_for
+--@import latch: change, number, publish_progress, save_and_announce, store_name, stored_reply
+--@import latch_lifecycle: load_latch
 --@import notes: notes
 --@import participants: participants
 --@import retries: remember
 
--- If `ended` is 'rename', moves an arrival that is stored under the uid of its Job or pod to the id of its work.
--- Earlier releases compare only that id.
-local function rename(object, who)
-  local at = who.ended == 'rename' and call('ZSCORE', object.arrivals, who.uid)
-  if at and call('ZADD', object.arrivals, 'NX', at, who.id) == 1 then
-    call('ZREM', object.arrivals, who.uid)
-    note_name(object, who.id, who.name)
+-- A `participant` has these fields from the arguments:
+--   id        the id of its work, under which it is counted
+--   name      the name that people see, or ''
+--   attempt   the uid of its Job or pod, or '' for any other caller
+--   uid       the id of this one attempt
+--   pod       the uid of a running pod, which takes the arrival back if it leaves; or nil
+--   ended     'keep' or 'rename' if the call reports a pod that has ended; or nil
+
+-- Moves an arrival that is stored under the uid of its Job or pod to the id of its work. Earlier releases compare only
+-- that id.
+local function rename_arrival(object, participant)
+  local arrived_at = call('ZSCORE', object.arrivals, participant.uid)
+  if arrived_at and call('ZADD', object.arrivals, 'NX', arrived_at, participant.id) == 1 then
+    call('ZREM', object.arrivals, participant.uid)
+    store_name(object, participant.id, participant.name)
   end
+end
+
+-- True if a pod that has ended was counted before: it counts in only one cycle, however often it is reported. The zset
+-- `cycles` has that cycle. If an earlier release has counted the pod in the current one, it lacks the note `tried`, and
+-- the result is false, so that its work gets noted.
+local function was_reported_before(object, participant)
+  local counted_cycle = tonumber(call('ZSCORE', object.cycles, participant.uid) or '')
+  if not counted_cycle then
+    return false
+  end
+  return counted_cycle ~= number(object, 'cycle') or notes.get(object, 'tried', participant.uid)
 end
 
 -- Returns ARRIVED if the participant is counted now, ALREADY if its work counts, and OPEN if the barrier no longer
 -- waits and has all its `expected` arrivals.
-local function count_arrival(object, who)
-  -- A pod that has ended counts in one cycle. If an earlier release has counted it in this one, its work is noted.
-  local counted_in = who.ended and tonumber(call('ZSCORE', object.cycles, who.uid) or '')
-  if counted_in and (counted_in ~= number(object, 'cycle') or notes.get(object, 'tried', who.uid)) then
+local function count_arrival(object, participant)
+  if participant.ended and was_reported_before(object, participant) then
     return ALREADY
   end
-  local is_new = participants.is_new(object, object.arrivals, who)
-  if is_new and object.state.phase ~= 'Waiting' and arrived(object) >= number(object, 'expected') then
+  local is_new = participants.is_new(object, object.arrivals, participant) -- no attempt at its work counts yet
+  local is_late = is_new and object.state.phase ~= 'Waiting'
+  if is_late and arrival_count(object) >= number(object, 'expected') then
     return OPEN
   end
-  participants.note(object, who, is_new)
-  if who.attempt ~= '' then
-    call('ZADD', object.cycles, object.state.cycle, who.uid) -- there the controller of any release looks for a pod
+
+  -- Remember the attempt, also if its work counts already.
+  participants.note(object, participant, is_new)
+  if participant.attempt ~= '' then
+    -- The controller of any release looks there to see whether a pod has arrived.
+    call('ZADD', object.cycles, object.state.cycle, participant.uid)
   end
-  if who.pod then
-    notes.put(object, 'present', who.id, who.pod)
+  if participant.pod then
+    notes.put(object, 'present', participant.id, participant.pod) -- for barrier_withdraw
   end
+
   if not is_new then
-    rename(object, who)
+    if participant.ended == 'rename' then
+      rename_arrival(object, participant)
+    end
     change(object, 'repeats', text(number(object, 'repeats') + 1))
     return ALREADY
   end
-  add_arrival(object, participants.unused(object.arrivals, who.id), coming.name(object, who.id, who.name))
+  local arrival_id = participants.unused_row(object.arrivals, participant.id) -- the id, made unique if it is taken
+  add_arrival(object, arrival_id, coming.display_name(object, participant.id, participant.name))
   return ARRIVED
 end
 
--- Counts the arrival and returns the reply without its last item, the reason.
-local function arrive(object, request, who)
+-- Counts the arrival, and returns the reply without its last item, the reason. Stores that reply for a retry.
+local function arrive(object, request, participant)
+  local code = FAILED
+  if object.state.phase ~= 'Failed' or participant.ended then
+    code = count_arrival(object, participant)
+  end
+  -- The reply is about the cycle of the arrival, so read these before a cyclic barrier opens and begins the next one.
   local cycle = object.state.cycle
-  local is_refused = object.state.phase == 'Failed' and not who.ended
-  local code = is_refused and FAILED or count_arrival(object, who)
-  local count, expected, needed = arrived(object), number(object, 'expected'), target(object)
+  local count, expected, needed = arrival_count(object), number(object, 'expected'), target(object)
   local next_change = until_moment(deadline(object))
   if code == ARRIVED then
     open_if_complete(object)
-    tell_progress(object, progress(object))
+    publish_progress(object, progress(object))
   end
-  local phase = tonumber(object.state.lastcycle or '0') >= tonumber(cycle) and 'Open' or object.state.phase
+  local has_cycle_opened = tonumber(object.state.lastcycle or '0') >= tonumber(cycle)
+  local phase = has_cycle_opened and 'Open' or object.state.phase
   local reply = {code, next_change, object.epoch, cycle, count, expected, needed, phase}
   if code ~= FAILED then
     remember(object, request, table.concat(reply, ' '))
@@ -77,17 +106,20 @@ local function arrive(object, request, who)
 end
 
 operation('barrier_arrive', GROWS, function()
-  local request, who = ARGV[1], participants.of(ARGV[2], 3)
-  local object = latch_for(MAKES, BARRIER)
-  -- Fails the barrier if its deadline has passed.
-  advance(object)
-  if not object.epoch then
+  local request, arrival_id = unpack(ARGV, 1, 2)
+  local participant = participants.read(arrival_id, 3) -- its other fields begin at ARGV[3]
+  local object = load_latch(BARRIER, MAKES)
+  fail_if_overdue(object)
+  if not object.epoch then -- the barrier does not exist
     return {ABSENT, -1, '', '0', 0, 0, 0, '', ''}
   end
-  -- A retry gets the reply that `arrive` has stored for its request.
-  local before = answered(object, request)
-  local reply = before or arrive(object, request, who)
-  finish(object)
-  reply[#reply + 1] = before and '' or object.state.reason or ''
+  local reply = stored_reply(object, request)
+  local reason = ''
+  if not reply then -- the call is no retry
+    reply = arrive(object, request, participant)
+    reason = object.state.reason or ''
+  end
+  save_and_announce(object)
+  reply[#reply + 1] = reason
   return reply
 end)

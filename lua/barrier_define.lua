@@ -10,5 +10,6 @@
 --@import latch_lifecycle: define
 
 operation('barrier_define', GROWS, function()
+  -- `define` is the same for barriers, wait groups and gates: it reads the arguments, and builds the reply.
   return define(BARRIER)
 end)

@@ -10,5 +10,6 @@
 --@import latch_lifecycle: reset
 
 operation('barrier_reset', FREES, function()
-  return reset(ARGV[1], ARGV[2], BARRIER)
+  -- `reset` is the same for barriers, wait groups and gates: it reads the arguments, and builds the reply.
+  return reset(BARRIER)
 end)

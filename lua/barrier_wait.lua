@@ -2,75 +2,91 @@
 -- KEY: object
 -- ARGV: request holder cycle epoch who
 -- REPLY: code next_change_ms epoch cycle arrived target deadline_ms|open_for_ms reason
--- GUARANTEE: a waiter that subscribed before misses nothing; one bound to an epoch repeats an arrival that was lost.
+-- GUARANTEE: a waiter that subscribed before misses nothing; one that names an epoch repeats an arrival that was lost.
 --
 -- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
--- `finish` ends the call: it saves and announces what has changed.
 -- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
---@import barrier: BARRIER, add_arrival, advance, deadline, is_cyclic, open_if_complete, progress, resume_deadline
+--@import barrier: BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress
+--@import barrier: resume_deadline
 --@import keys: MAKES
---@import latch: await_creation, finish, look_again, number, open_for, register, tell_progress, unregister
---@import latch_lifecycle: latch_for
+--@import latch: await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter
+--@import latch: save_and_announce, unregister_waiter
+--@import latch_lifecycle: load_latch
 --@import participants: participants
 
--- Returns the cycle asked for, else the last one the holder arrived in, else the current one.
-local function awaited(object, holder, cycle)
+-- Returns the cycle to wait for: `asked_cycle` unless that is 0, else the last one in which the holder has arrived,
+-- else the current one.
+local function cycle_to_await(object, holder, asked_cycle)
   if not is_cyclic(object) then
     return 1
-  elseif cycle > 0 then
-    return cycle
+  elseif asked_cycle > 0 then
+    return asked_cycle
   end
   return tonumber(call('ZSCORE', object.cycles, holder) or object.state.cycle)
 end
 
--- Counts an arrival again that a failover has lost. Returns the cycle to wait for.
-local function arrive_again(object, holder, wanted)
-  local current = tonumber(object.state.cycle)
-  if object.state.phase ~= 'Waiting' or wanted < current or participants.has(object, object.arrivals, holder) then
-    return wanted
+-- Counts the holder's arrival in `cycle` again if a failover of Redis has lost it. Returns the cycle to wait for: the
+-- failover may also have taken the barrier back to an earlier one.
+local function arrive_again_if_lost(object, holder, cycle)
+  local current_cycle = tonumber(object.state.cycle)
+  local is_cycle_over = object.state.phase ~= 'Waiting' or cycle < current_cycle
+  if is_cycle_over or participants.is_counted(object, object.arrivals, holder) then
+    return cycle
   end
   add_arrival(object, holder, '')
   open_if_complete(object)
-  return current
+  return current_cycle
 end
 
-local function state_of(object, wanted)
-  if number(object, 'lastcycle') >= wanted then
-    return OPEN
+-- Returns the code of the reply, and the cycle that it is about. A waiter that names an `epoch` has arrived in it.
+local function decide(object, holder, asked_cycle, epoch)
+  local cycle = cycle_to_await(object, holder, asked_cycle)
+  if epoch ~= '' then
+    if epoch ~= object.epoch then
+      return RESET, cycle
+    end
+    cycle = arrive_again_if_lost(object, holder, cycle)
   end
-  return object.state.phase == 'Failed' and FAILED or WAITING
+  if number(object, 'lastcycle') >= cycle then -- the last cycle that has opened
+    return OPEN, cycle
+  elseif object.state.phase == 'Failed' then
+    return FAILED, cycle
+  end
+  return WAITING, cycle
 end
 
 operation('barrier_wait', GROWS, function()
-  local request, holder, cycle, epoch = ARGV[1], ARGV[2], whole(3, 'cycle', 0), ARGV[4]
-  local object = latch_for(MAKES, BARRIER)
+  local request, holder, _, epoch = unpack(ARGV, 1, 4) -- `register_waiter` reads `who`
+  local asked_cycle = whole(3, 'cycle', 0)
+  local object = load_latch(BARRIER, MAKES)
   if not object.epoch then
     await_creation(object, request)
     return {ABSENT, -1, '', 0, 0, 0, -1, ''}
   end
-  -- Fails the barrier if its deadline has passed.
-  advance(object)
-  local wanted, code = awaited(object, holder, cycle), RESET
-  -- A waiter that names an epoch has arrived in it. If the barrier has another epoch now, the code stays RESET.
-  if epoch == '' or epoch == object.epoch then
-    wanted = epoch ~= '' and arrive_again(object, holder, wanted) or wanted
-    code = state_of(object, wanted)
-  end
+  fail_if_overdue(object)
+  local code, cycle = decide(object, holder, asked_cycle, epoch)
   if code == WAITING then
-    register(object, request)
-    resume_deadline(object)
+    register_waiter(object, request)
+    resume_deadline(object) -- starts a timeout that was suspended while nobody waited
   else
-    unregister(object, request)
+    unregister_waiter(object, request)
   end
-  local present, needed, missing = progress(object)
-  tell_progress(object, present, needed, missing)
-  finish(object)
-  local count = code == OPEN and is_cyclic(object) and needed or present
-  return {
-    code, code == WAITING and look_again(object, deadline(object), request) or -1, object.epoch, wanted, count,
-    needed, code == OPEN and open_for(object, 'opened') or until_moment(deadline(object)),
-    object.state.reason or missing or '',
-  }
+  local count, needed, missing_note = progress(object)
+  publish_progress(object, count, needed, missing_note)
+  save_and_announce(object)
+
+  local next_change = -1
+  local deadline_or_open_ms = until_moment(deadline(object))
+  if code == WAITING then
+    next_change = ms_until_next_poll(object, deadline(object), request)
+  elseif code == OPEN then
+    deadline_or_open_ms = ms_since_opening(object, 'opened')
+    if is_cyclic(object) then
+      count = needed -- the arrivals that the barrier has now are those of a later cycle
+    end
+  end
+  local reason = object.state.reason or missing_note or ''
+  return {code, next_change, object.epoch, cycle, count, needed, deadline_or_open_ms, reason}
 end)

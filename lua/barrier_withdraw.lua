@@ -7,55 +7,77 @@
 -- `request` does not count if it is still on its way.
 --
 -- A *gang* is a group of pods that wait for each other at a barrier, to start together.
--- `change` sets a field of the object's hash. `finish` ends the call: it saves and announces what has changed.
+-- `change` sets a field of the object's hash, which `object.state` has.
 -- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
---@import barrier: BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target
+--@import barrier: BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target
 --@import journal: record
 --@import keys: USES
---@import latch: change, clear_fields, finish, tell_progress
---@import latch_lifecycle: latch_for
+--@import latch: change, clear_fields, publish_progress, save_and_announce
+--@import latch_lifecycle: load_latch
 --@import notes: notes
 --@import participants: participants
 --@import retries: memory_key
 
--- Removes the arrival of the participant `who`. An open barrier that is below its target then waits again.
-local function withdraw(object, who)
-  local was_counted = call('ZREM', object.arrivals, who.id) == 1
-  call('ZREM', object.cycles, who.id, who.uid)
-  call('HDEL', object.called, who.id)
-  notes.drop(object, 'present', who.id)
-  participants.forget(object, who, was_counted)
-  record(object, 'withdrawn', who.id, '', text(arrived(object)), 'cycle=' .. object.state.cycle, who.name)
-  if object.state.phase == 'Open' and arrived(object) < target(object) then
-    clear_fields(object, {'lastcycle', 'opened', 'deadline'})
+-- A `participant` has these fields from the arguments:
+--   id        the id under which it has arrived
+--   name      the name that people see, or ''
+--   uid       the uid of its Job or pod, or else its id
+--   pod       the uid of the gang's worker that has left, or nil
+--   request   the id of a call of barrier_arrive that got no reply, or nil
+
+-- A reply of barrier_arrive, as it is stored for retries, that says that nothing was counted.
+local REPLY_WITHOUT_ARRIVAL = ABSENT .. ' -1 0 0 0 0 0 -'
+
+-- True if the participant has an arrival that it may take back. A pod takes back only one that is noted as its own, and
+-- not that of a pod that has replaced it. Any other caller takes one back only before the opening.
+local function may_withdraw(object, participant)
+  if participant.pod then
+    return notes.get(object, 'present', participant.id) == participant.pod
+  end
+  return object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, participant.id)
+end
+
+-- Removes the participant's arrival. An open barrier that is below its target then waits again.
+local function withdraw(object, participant)
+  local id = participant.id
+  local was_counted = call('ZREM', object.arrivals, id) == 1
+  -- Remove what else is stored about it: its last cycle, its name, its pod, and the notes on its Job.
+  call('ZREM', object.cycles, id, participant.uid)
+  call('HDEL', object.called, id)
+  notes.drop(object, 'present', id)
+  participants.forget(object, participant, was_counted)
+  record(object, 'withdrawn', id, '', text(arrival_count(object)), 'cycle=' .. object.state.cycle, participant.name)
+
+  if object.state.phase == 'Open' and arrival_count(object) < target(object) then
+    clear_fields(object, {'lastcycle', 'opened', 'deadline'}) -- the timeout starts again with the next waiter
     change(object, 'phase', 'Waiting')
     change(object, 'reopened', text(NOW))
-    record(object, 'reopened', '', '', '', 'without ' .. who.name)
-  elseif is_cyclic(object) and arrived(object) == 0 then
-    set_deadline(object)
+    record(object, 'reopened', '', '', '', 'without ' .. participant.name)
+  elseif is_cyclic(object) and arrival_count(object) == 0 then
+    set_deadline(object) -- a cycle without arrivals has none
   end
-  tell_progress(object, progress(object))
+  publish_progress(object, progress(object))
 end
 
 operation('barrier_withdraw', FREES, function()
-  local who = participants.of(ARGV[1], 2)
-  local object = latch_for(USES, BARRIER)
-  if not object.epoch then
+  local arrival_id = ARGV[1]
+  local participant = participants.read(arrival_id, 2) -- its other fields begin at ARGV[2]
+  local object = load_latch(BARRIER, USES)
+  if not object.epoch then -- the barrier does not exist
     return {ABSENT, -1}
   end
-  advance(object)
-  -- A pod takes back only an arrival that is noted as its own. Any other caller takes one back only before the opening.
-  local is_present = who.pod and notes.get(object, 'present', who.id) == who.pod
-    or not who.pod and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
-  if is_present then
-    withdraw(object, who)
+  fail_if_overdue(object)
+  local code = UNCHANGED
+  if may_withdraw(object, participant) then
+    withdraw(object, participant)
+    code = LEFT
   end
-  if who.request then
+  if participant.request then
     -- Stores a reply for that request, unless it has one. If its barrier_arrive comes late, it is taken for a retry,
     -- and counts nothing.
-    try('SET', memory_key(object, who.request), ABSENT .. ' -1 0 0 0 0 0 -', 'NX', 'PX', MEMORY_TTL)
+    try('SET', memory_key(object, participant.request), REPLY_WITHOUT_ARRIVAL, 'NX', 'PX', MEMORY_TTL)
   end
-  finish(object)
-  return {is_present and LEFT or UNCHANGED, until_moment(deadline(object))}
+  save_and_announce(object)
+  return {code, until_moment(deadline(object))}
 end)

@@ -13,5 +13,6 @@
 --@import latch_lifecycle: define
 
 operation('gate_define', GROWS, function()
+  -- `define` is the same for barriers, wait groups and gates: it reads the arguments, and builds the reply.
   return define(GATE)
 end)

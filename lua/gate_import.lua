@@ -10,9 +10,13 @@
 --@import gate: GATE, set_deadline
 --@import latch_lifecycle: import
 
+-- Sets the deadline from the restored fields. Returns the count for the history, which a gate does not have.
+local function revive(object)
+  set_deadline(object)
+  return ''
+end
+
 operation('gate_import', GROWS, function()
-  return import(GATE, function(object)
-    set_deadline(object)
-    return ''
-  end)
+  -- `import` reads the arguments. If the gate is missing, it writes the spec and the state, and calls `revive`.
+  return import(GATE, revive)
 end)

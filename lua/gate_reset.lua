@@ -11,5 +11,6 @@
 --@import latch_lifecycle: reset
 
 operation('gate_reset', FREES, function()
-  return reset(ARGV[1], ARGV[2], GATE)
+  -- `reset` is the same for barriers, wait groups and gates: it reads the arguments, and builds the reply.
+  return reset(GATE)
 end)

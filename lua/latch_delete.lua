@@ -9,33 +9,36 @@
 
 --@import journal: announce, broadcast, record
 --@import keys: keys
---@import latch: latch
+--@import latch: read_latch
 --@import listeners: drop_listeners
 --@import ownership: may_delete
 --@import retries: recall, remember
 
 operation('latch_delete', FREES, function()
-  local request, owner = ARGV[1], ARGV[2]
-  local object = latch()
-  local current = object.state.owner
+  local request, owner = unpack(ARGV, 1, 2)
+  local object = read_latch()
+  local current_owner = object.state.owner
   -- A retry finds the owner that `remember` has stored below, and deletes nothing.
-  local before = recall(object, request)
-  if before then
-    return {DELETED, -1, before}
-  elseif not object.epoch then
-    return {ABSENT, -1, ''}
-  elseif not may_delete(current, owner) and not object.parent then
-    return {OWNED, -1, current}
+  local remembered_owner = recall(object, request)
+  if remembered_owner then
+    return {DELETED, -1, remembered_owner}
   end
-  call('UNLINK', object.meta, unpack(object.parts))
+  if not object.epoch then
+    return {ABSENT, -1, ''}
+  end
+  -- Anybody may delete one key of a keyed latch, such as `barrier/etl/monday`. Only such a key has a `parent`.
+  if not may_delete(current_owner, owner) and not object.parent then
+    return {OWNED, -1, current_owner}
+  end
+  call('UNLINK', object.meta, unpack(object.parts)) -- the hash, and the arrivals or members
   drop_listeners(object.meta)
-  keys.unlist(object)
-  remember(object, request, current)
+  keys.unlist(object) -- from the namespace's index, or from the lists of its parent
+  remember(object, request, current_owner)
   -- So that the next epoch is greater, and no restore brings this one back.
   remember(object, 'last-epoch', object.epoch)
   record(object, 'deleted', '', '', '', 'by ' .. owner)
   call('PEXPIRE', object.events, WAITER_TTL)
   announce(object)
   broadcast(object, 'deleted ' .. object.epoch)
-  return {DELETED, -1, current}
+  return {DELETED, -1, current_owner}
 end)

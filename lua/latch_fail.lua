@@ -13,18 +13,22 @@
 --@import latch: change
 
 operation('latch_fail', GROWS, function()
-  -- `failing.once` opens the latch, runs the function unless the call is a retry, and builds the reply.
-  return failing.once(MAKES, function(object, kind)
+  local request, reason = unpack(ARGV, 1, 2)
+  -- `failing.run_once` loads the latch, runs the function unless the call is a retry, and builds the reply.
+  return failing.run_once(request, MAKES, function(object, kind)
     local phase = object.state.phase
     if phase == 'Open' or phase == 'Done' then
       return OPEN
     elseif phase == 'Failed' then
       return UNCHANGED
     end
-    if object.state.superseded ~= '1' then -- else the user only ends the waits for superseded work
+    -- `aborted` marks a failure as a user's. If superseded work already kept the latch from opening, that stays the
+    -- cause, and the user only ends the waits.
+    if object.state.superseded ~= '1' then
       change(object, 'aborted', '1')
     end
-    failing.fail(object, text(NOW), ARGV[2] or '', kind.progress(object))
+    local count, target = kind.progress(object) -- such as 2 of 3 arrivals
+    failing.fail(object, text(NOW), reason or '', count, target)
     return UPDATED
   end)
 end)

@@ -8,14 +8,16 @@
 -- A *key* is one independent copy of a keyed object: `barrier/etl/monday` is a key of `barrier/etl`.
 
 --@import keys: MENTIONS
---@import latch: finish
+--@import latch: save_and_announce
 --@import latch_kinds: kind_of_latch
---@import latch_lifecycle: latch_for
+--@import latch_lifecycle: load_latch
 
 operation('latch_keep', FREES, function()
-  local object = latch_for(MENTIONS, kind_of_latch())
-  -- `finish` renews the TTLs of a key that is `used`.
+  -- With MENTIONS, a missing key is not created, and no call is refused.
+  local object = load_latch(kind_of_latch(), MENTIONS)
+  -- `save_and_announce` renews the TTLs of a key that is `used`.
   object.used = true
-  finish(object)
-  return {object.epoch and UPDATED or ABSENT, -1}
+  save_and_announce(object)
+  local exists = object.epoch
+  return {exists and UPDATED or ABSENT, -1}
 end)

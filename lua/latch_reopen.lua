@@ -14,20 +14,24 @@
 --@import latch: change, clear_fields
 
 operation('latch_reopen', GROWS, function()
-  local timeout = whole(2, 'timeout', 0)
-  -- `failing.once` opens the latch, runs the function unless the call is a retry, and builds the reply.
-  return failing.once(USES, function(object, kind)
+  local request, _, detail = unpack(ARGV, 1, 3) -- `detail` is for the history
+  local timeout = whole(2, 'timeout', 0) -- 0 for that of the spec
+  -- `failing.run_once` loads the latch, runs the function unless the call is a retry, and builds the reply.
+  return failing.run_once(request, USES, function(object, kind)
     local phase = object.state.phase
-    if phase == 'Failed' or phase == 'Waiting' and timeout > 0 then
-      record(object, 'reopened', '', '', '', ARGV[3])
+    local moves_deadline = phase == 'Waiting' and timeout > 0
+    if phase == 'Failed' or moves_deadline then
+      record(object, 'reopened', '', '', '', detail)
       clear_fields(object, {'failed', 'reason', 'aborted', 'superseded', 'holdsuperseded'})
       change(object, 'phase', 'Waiting')
       change(object, 'reopened', text(NOW))
-      kind.resume(object, timeout)
+      kind.after_reopening(object, timeout) -- sets a barrier's deadline, and opens the latch if all work is done
       return UPDATED
-    elseif phase == 'Waiting' and failing.is_eager(object) then
-      -- The latch has `onFailure: Fail`. No participant that has failed before this moment makes it fail.
-      change(object, 'reopened', text(NOW)) -- the controller may not have reported the failure yet
+    end
+    if phase == 'Waiting' and failing.has_fail_policy(object) then
+      -- The latch has `onFailure: Fail`, and the controller may be about to report a failure that the user has already
+      -- seen. No participant that has failed before `reopened` makes the latch fail.
+      change(object, 'reopened', text(NOW))
     end
     return UNCHANGED
   end)

@@ -13,37 +13,52 @@
 
 --@import journal: record
 --@import keys: MAKES
---@import latch: change, note_name, number
+--@import latch: change, number, store_name
 --@import notes: notes
---@import waitgroup: begin_round, change_counter, counter, repeated
+--@import waitgroup: begin_round, change_counter, count_repeat, counter
 
--- True if a member is done, or is being done again, and so cannot be added.
--- A new attempt at its work can, in a later round.
-local function is_done(object, who)
-  return call('ZSCORE', object.finished, who.uid)
-    or object.state.phase ~= 'Done'
-      and (notes.get(object, 'counted', who.id) or notes.get(object, 'withdrawn', who.id))
+-- A `participant` has these fields from the arguments:
+--   id        the member, which is the id of its work; or '' for unnamed members
+--   name      the name that people see, or ''
+--   attempt   the uid of its Job or pod, or '' for any other caller
+--   pool      the name of its pool, or ''
+--   uid       the id of this one attempt, under which the zset `finished` lists it
+
+-- True if a member cannot be added, because this attempt has finished it, or because its work has counted in a round
+-- that has not ended. A new attempt can add the member again for a later round.
+local function was_finished(object, participant)
+  if call('ZSCORE', object.finished, participant.uid) then
+    return true
+  end
+  if object.state.phase == 'Done' then
+    return false
+  end
+  -- The note `withdrawn` marks work that had counted, and is being done again.
+  return notes.get(object, 'counted', participant.id) or notes.get(object, 'withdrawn', participant.id)
 end
 
--- Adds the member `who`, or `count` unnamed ones if its id is empty. Returns the code of the reply.
-local function add(object, who, count)
-  local member = who.id
-  if member == '' then
+-- Adds the participant's member, or `count` unnamed ones if its id is empty. Returns the code of the reply.
+local function add(object, participant, count)
+  local member = participant.id
+  local is_unnamed = member == ''
+  if is_unnamed then
     change(object, 'anonymous', text(number(object, 'anonymous') + count))
-  elseif call('ZSCORE', object.members, member) or is_done(object, who) then
-    return repeated(object)
+  elseif call('ZSCORE', object.members, member) or was_finished(object, participant) then
+    count_repeat(object)
+    return ALREADY
   else
     call('ZADD', object.members, text(NOW), member)
-    note_name(object, member, who.name)
+    store_name(object, member, participant.name)
   end
   change(object, 'added', text(number(object, 'added') + count))
   if object.state.phase == 'Idle' or object.state.phase == 'Done' then
     begin_round(object)
   end
-  if member == '' and who.pool ~= '' then
-    notes.add(object, 'added', who.attempt, count)
+  if is_unnamed and participant.pool ~= '' then
+    -- So that waitgroup_done lets this Job finish what it has added, even if it repeats an earlier Job.
+    notes.add(object, 'added', participant.attempt, count)
   end
-  record(object, 'added', member, '', text(count), 'counter=' .. text(counter(object)), who.name)
+  record(object, 'added', member, '', text(count), 'counter=' .. text(counter(object)), participant.name)
   return ADDED
 end
 

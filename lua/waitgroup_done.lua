@@ -14,70 +14,95 @@
 --@import coming: coming
 --@import journal: record
 --@import keys: USES
---@import latch: change, note_name, number
+--@import latch: change, number, store_name
 --@import notes: notes
 --@import participants: participants
---@import waitgroup: change_counter, counter, end_round, repeated
+--@import waitgroup: change_counter, count_repeat, counter, end_round
+
+-- A `participant` has these fields from the arguments:
+--   id        the member, which is the id of its work; or '' for unnamed members
+--   name      the name that people see, or ''
+--   attempt   the uid of its Job or pod, or '' for any other caller
+--   pool      the name of its pool, or ''
+--   uid       the id of this one attempt, under which the zset `finished` lists it
 
 -- Subtracts from the unnamed members. Returns false, and changes nothing, if there are too few.
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
-  if left >= 0 then
+  local has_enough = left >= 0
+  if has_enough then
     change(object, 'anonymous', text(left))
   end
-  return left >= 0
+  return has_enough
 end
 
--- Returns how many unnamed members are done, or nil if there are too few. Of a repeated Job, those count that it has
--- added itself, and those beyond its earlier attempts.
-local function finish_unnamed(object, who, count)
-  if who.pool == '' then
+-- Finishes `count` unnamed members. Returns how many of them count, or nil if the group has too few.
+-- A Job that is repeated must not count its work twice. So in a pool, only those members count that this attempt has
+-- added itself, and those that go beyond what earlier attempts have finished.
+local function finish_unnamed(object, participant, count)
+  if participant.pool == '' then
     return take_unnamed(object, count) and count or nil
   end
-  local own = math.min(count, notes.count(object, 'added', who.attempt))
-  local new = participants.beyond(object, who, count - own)
-  if not take_unnamed(object, own + new) then
+  local own_count = math.min(count, notes.count(object, 'added', participant.attempt))
+  local other_count = count - own_count
+  local new_count = participants.new_pieces(object, participant, other_count)
+  if not take_unnamed(object, own_count + new_count) then
     return nil
   end
-  notes.add(object, 'added', who.attempt, -own)
-  participants.tally(object, who, count - own, new)
-  return own + new
+  notes.add(object, 'added', participant.attempt, -own_count)
+  participants.add_pieces(object, participant, other_count, new_count)
+  return own_count + new_count
 end
 
 -- Returns 1 if a named member is done now, and 0 if it was done before. A name that was never added counts for one of
 -- the unnamed members; the result is nil if there is none.
-local function finish_named(object, who)
-  local is_member = call('ZREM', object.members, who.id, who.uid) > 0
-  local at = tonumber(call('ZSCORE', object.finished, who.uid) or '') or math.huge
-  if not is_member and (at <= number(object, 'done') or notes.last(object, 'tried', who.uid)) then
+local function finish_named(object, participant)
+  local was_pending = call('ZREM', object.members, participant.id, participant.uid) > 0
+  local finished_at = tonumber(call('ZSCORE', object.finished, participant.uid) or '') or math.huge
+  local is_new = true
+  if not was_pending then
+    -- An attempt counts once in all rounds. `done` is the end of the last round, and `tried` marks a reported attempt.
+    local was_reported = finished_at <= number(object, 'done') or notes.last(object, 'tried', participant.uid)
+    if was_reported then
+      return 0
+    end
+    is_new = participants.is_new(object, object.finished, participant) -- no attempt at its work counts yet
+    if is_new and not take_unnamed(object, 1) then
+      return nil
+    end
+  end
+  participants.note(object, participant, is_new) -- remembers the attempt, also if its work counts already
+  if not is_new then
     return 0
   end
-  local is_new = is_member or participants.is_new(object, object.finished, who)
-  if is_new and not is_member and not take_unnamed(object, 1) then
-    return nil
-  end
-  participants.note(object, who, is_new)
-  if is_new then
-    call('ZADD', object.finished, text(NOW), participants.unused(object.finished, who.uid))
-    note_name(object, who.uid, who.name)
-  end
-  return is_new and 1 or 0
+  local row = participants.unused_row(object.finished, participant.uid) -- the uid, made unique if it is taken
+  call('ZADD', object.finished, text(NOW), row)
+  store_name(object, participant.uid, participant.name)
+  return 1
 end
 
--- Marks the member `who` done, or `count` unnamed ones if its id is empty. Returns the code of the reply.
-local function finish_members(object, who, count)
-  local done = (who.id == '' and finish_unnamed or finish_named)(object, who, count)
-  if not done then
-    return BELOW
-  elseif done == 0 then
-    if who.id ~= '' and who.attempt ~= '' then
-      -- The score 0 lists the attempt without counting it.
-      call('ZADD', object.finished, 'NX', 0, who.uid)
-    end
-    return repeated(object)
+-- Marks the participant's member done, or `count` unnamed ones if its id is empty. Returns the code of the reply.
+local function finish_members(object, participant, count)
+  local is_named = participant.id ~= ''
+  local finished_count
+  if is_named then
+    finished_count = finish_named(object, participant)
+  else
+    finished_count = finish_unnamed(object, participant, count)
   end
-  local name = coming.name(object, who.id, who.name)
-  record(object, 'finished', who.id, '', text(done), 'counter=' .. text(counter(object)), name)
+  if not finished_count then
+    return BELOW
+  end
+  if finished_count == 0 then
+    if is_named and participant.attempt ~= '' then
+      -- The score 0 lists the attempt without counting it.
+      call('ZADD', object.finished, 'NX', 0, participant.uid)
+    end
+    count_repeat(object)
+    return ALREADY
+  end
+  local name = coming.display_name(object, participant.id, participant.name)
+  record(object, 'finished', participant.id, '', text(finished_count), 'counter=' .. text(counter(object)), name)
   if counter(object) == 0 and object.state.phase ~= 'Failed' then
     end_round(object)
   end

@@ -8,29 +8,31 @@
 -- A *round*, stored as `cycle`, lasts until all members are done.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
---@import latch: change, note_name, number
+--@import latch: change, number, store_name
 --@import latch_lifecycle: import
 --@import waitgroup: WAITGROUP, counter
 
--- Writes the members, the phase and the last ended round from `lost`, the arguments. Returns the counter, for the
--- history.
+-- Writes the members, the phase and the last ended round. `lost` has the arguments: the fields of the hash as `state`,
+-- and the pending and the finished members in `lists`. Returns the number of pending members, for the history.
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
       call('ZADD', object[part], member.at, member.id)
-      note_name(object, member.id, member.name)
+      store_name(object, member.id, member.name)
     end
   end
   if lost.state.failed then
     change(object, 'phase', 'Failed')
-  elseif number(object, 'added') > 0 then
+  elseif number(object, 'added') > 0 then -- otherwise the group stays Idle
     change(object, 'phase', counter(object) == 0 and 'Done' or 'Waiting')
   end
   local round = number(object, 'cycle')
-  change(object, 'lastcycle', text(object.state.phase == 'Done' and round or round - 1))
+  local last_ended_round = object.state.phase == 'Done' and round or round - 1
+  change(object, 'lastcycle', text(last_ended_round))
   return text(counter(object))
 end
 
 operation('waitgroup_import', GROWS, function()
+  -- `import` reads the arguments. If the group is missing, it writes the spec and the state, and calls `revive`.
   return import(WAITGROUP, revive)
 end)

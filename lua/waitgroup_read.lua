@@ -6,22 +6,25 @@
 --
 -- A *member* is a task that the wait group counts.
 
---@import latch_lifecycle: latch_for
+--@import latch_lifecycle: load_latch
 --@import snapshot: named_rows, snapshot
 --@import waitgroup: WAITGROUP, counter
 
 operation('waitgroup_read', FREES, function()
-  local limit, waiters_limit = whole(1, 'members_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
-  local object = latch_for(nil, WAITGROUP)
-  if not object.epoch then
+  local members_limit = whole(1, 'members_limit', 0, LONGEST_LIST)
+  local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
+  local object = load_latch(WAITGROUP)
+  if not object.epoch then -- the wait group does not exist
     return {ABSENT, -1}
   end
-  -- Attempts at work that was done before have the score 0, and do not count.
+  -- A Job that has only repeated finished work is in `finished` with the score 0. Those come first, and are left out.
   local uncounted = call('ZCOUNT', object.finished, 0, 0)
+  -- `snapshot` adds the hash, the waiters and the expected participants. `named_rows` lists ids, times and names.
   return snapshot(object, WAITGROUP, waiters_limit, {
     counter = counter(object),
-    members = named_rows(object, object.members, limit), memberstotal = call('ZCARD', object.members),
-    finished = named_rows(object, object.finished, limit, uncounted),
+    members = named_rows(object, object.members, members_limit),
+    memberstotal = call('ZCARD', object.members),
+    finished = named_rows(object, object.finished, members_limit, uncounted),
     finishedtotal = call('ZCARD', object.finished) - uncounted,
   })
 end)

@@ -11,5 +11,6 @@
 --@import waitgroup: WAITGROUP
 
 operation('waitgroup_reset', FREES, function()
-  return reset(ARGV[1], ARGV[2], WAITGROUP)
+  -- `reset` is the same for barriers, wait groups and gates: it reads the arguments, and builds the reply.
+  return reset(WAITGROUP)
 end)

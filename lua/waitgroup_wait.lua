@@ -6,37 +6,54 @@
 --
 -- A *member* is a task that the wait group counts.
 -- A *round*, stored as `cycle`, lasts until all members are done.
--- `finish` ends the call: it saves and announces what has changed.
 -- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
 --@import keys: MAKES
---@import latch: await_creation, finish, number, open_for, register, tell_progress, unregister
---@import latch_lifecycle: latch_for
+--@import latch: await_creation, ms_since_opening, number, publish_progress, register_waiter, save_and_announce
+--@import latch: unregister_waiter
+--@import latch_lifecycle: load_latch
 --@import waitgroup: WAITGROUP, progress
 
+-- Returns the code of the reply for a waiter of `round`. A group is Idle until its first member is added, and that ends
+-- a wait only with `allow_idle`.
+local function code_for(object, round, allow_idle)
+  local phase = object.state.phase
+  local has_round_ended = phase == 'Done' or number(object, 'lastcycle') >= round
+  if has_round_ended or (phase == 'Idle' and allow_idle) then
+    return OPEN
+  elseif phase == 'Failed' then
+    return FAILED
+  end
+  return WAITING
+end
+
 operation('waitgroup_wait', GROWS, function()
-  local request, cycle, allow_idle = ARGV[1], whole(2, 'cycle', 0), ARGV[3] == '1'
-  local object = latch_for(MAKES, WAITGROUP)
-  if not object.epoch then
+  local request = ARGV[1] -- `register_waiter` reads `who`
+  local asked_round = whole(2, 'cycle', 0) -- 0 for the current one
+  local allow_idle = ARGV[3] == '1'
+  local object = load_latch(WAITGROUP, MAKES)
+  if not object.epoch then -- the wait group does not exist
     await_creation(object, request)
     return {ABSENT, -1, '', 0, 0, 0, -1, ''}
   end
-  local phase = object.state.phase
-  local wanted = cycle > 0 and cycle or number(object, 'cycle')
-  local code = WAITING
-  if phase == 'Done' or number(object, 'lastcycle') >= wanted or (phase == 'Idle' and allow_idle) then
-    code = OPEN
-    unregister(object, request)
-  elseif phase == 'Failed' then
-    code = FAILED
-  else
-    register(object, request)
+  local round = asked_round > 0 and asked_round or number(object, 'cycle')
+  local code = code_for(object, round, allow_idle)
+  if code == OPEN then
+    unregister_waiter(object, request)
+  elseif code == WAITING then
+    register_waiter(object, request)
   end
-  -- `trouble` is a sentence on the first member that has failed, or nil.
-  local left, added, trouble = progress(object)
-  tell_progress(object, left, added, trouble)
-  finish(object)
-  local open_ms = code == OPEN and open_for(object, 'done') or -1
-  local reason = code == FAILED and object.state.reason or trouble or ''
-  return {code, -1, object.epoch, wanted, left, added, open_ms, reason}
+  -- `failure_sentence` is about the first member that has failed, or nil.
+  local pending_count, added_count, failure_sentence = progress(object)
+  publish_progress(object, pending_count, added_count, failure_sentence)
+  save_and_announce(object)
+
+  local open_ms = -1
+  local reason = failure_sentence or ''
+  if code == OPEN then
+    open_ms = ms_since_opening(object, 'done')
+  elseif code == FAILED then
+    reason = object.state.reason or reason
+  end
+  return {code, -1, object.epoch, round, pending_count, added_count, open_ms, reason}
 end)

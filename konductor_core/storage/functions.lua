@@ -1,5 +1,5 @@
-#!lua name=konductor_aa773f5a3a
-local LIBRARY = 'konductor_aa773f5a3a'
+#!lua name=konductor_5ff72e7f60
+local LIBRARY = 'konductor_5ff72e7f60'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -7450,39 +7450,46 @@ local keys = lib[49]
 local drop_listener, keep_listener, listening = lib[50], lib[53], lib[55]
 local id_of, waiters_key = lib[12], lib[25]
 local memory_key, next_epoch, recall = lib[41], lib[42], lib[43]
-local function is_whole(object)
-  return object.keyed and not object.parent
-end
-local WATCHERS = 6
-local PROGRESS_INTERVAL = 1000
+local PROGRESS_INTERVAL = 1000 -- ms
+local LONGEST_STORED_REPLY = 1000 -- characters
+local LAST_PROMPT_RANK = 6
+local PROMPT_GAP = 25
+local LATE_DELAY = 250
+local LATE_GAP = 10
 local PARTS = {
   barrier = {'arrivals', 'cycles', 'coming', 'called'}, waitgroup = {'members', 'finished', 'coming', 'called'},
   gate = {},
 }
-local function latch()
+local function read_latch()
   local id = id_of(KEY)
   local object = {
     id = id, meta = KEY, waiters_key = waiters_key(KEY), events = KEY .. ':events', parts = {}, fields = {},
     changed = false,
   }
+  local kind_name = string.match(id, '^%a+')
   local types = {waiters_key = 'zset', events = 'stream'}
-  for i, part in ipairs(PARTS[string.match(id, '^%a+')] or {}) do
+  for i, part in ipairs(PARTS[kind_name] or {}) do
     object.parts[i] = KEY .. ':' .. part
     object[part] = object.parts[i]
     types[part] = part == 'called' and 'hash' or 'zset'
   end
-  local flat = read_fields(object.meta)
-  local fields = {}
-  for i = 1, #flat, 2 do
-    fields[flat[i]] = flat[i + 1]
+  local names_and_values = read_fields(object.meta)
+  local state = {}
+  for i = 1, #names_and_values, 2 do
+    local name, value = names_and_values[i], names_and_values[i + 1]
+    state[name] = value
   end
-  object.state = fields
-  object.epoch, object.keyed = fields.epoch or false, fields.keyed or false
+  object.state = state
+  object.epoch = state.epoch or false
+  object.keyed = state.keyed or false
   keys.note_parent(object)
   if not object.epoch then
-    check_types(object, types)
+    check_types(object, types) -- the call may create the latch, and must not fail halfway
   end
   return object
+end
+local function is_parent(object)
+  return object.keyed and not object.parent
 end
 local function number(object, field)
   return tonumber(object.state[field] or '') or 0
@@ -7499,7 +7506,7 @@ local function clear_fields(object, fields)
     call('HDEL', object.meta, field)
   end
 end
-local function begin_life(object, phase, fields)
+local function start_epoch(object, phase, fields)
   for _, part in ipairs(object.parts) do
     call('UNLINK', part)
   end
@@ -7509,122 +7516,147 @@ local function begin_life(object, phase, fields)
   change(object, 'phase', phase)
   clear_fields(object, fields)
   clear_fields(object, {'began'})
-  if is_whole(object) then
+  if is_parent(object) then
     keys.end_all(object)
   end
 end
-local function note_name(object, id, name)
+local function store_name(object, id, name)
   if name and name ~= '' and name ~= id then
     call('HSET', object.called, id, name)
   end
 end
-local function register(object, request)
-  if keep_listener(object.meta, request) then
+local function register_waiter(object, request)
+  local is_new = keep_listener(object.meta, request)
+  if is_new then
     object.changed = true
   end
 end
 local function await_creation(object, request)
-  note_awaited(object, keep_listener(object.meta, request))
+  local is_new = keep_listener(object.meta, request)
+  note_awaited(object, is_new)
 end
-local function unregister(object, request)
-  if drop_listener(object.meta, request) and object.epoch then
+local function unregister_waiter(object, request)
+  local was_counted = drop_listener(object.meta, request)
+  if was_counted and object.epoch then
     object.changed = true
   end
 end
-local function open_for(object, field)
-  local opened = number(object, field)
-  return opened > 0 and math.max(0, NOW - opened) or 0
+local function ms_since_opening(object, field)
+  local opened_at = number(object, field)
+  return opened_at > 0 and math.max(0, NOW - opened_at) or 0
 end
-local function look_again(object, moment, request)
-  local left = until_moment(moment)
-  if left < 0 then
+local function ms_until_next_poll(object, deadline, request)
+  local ms_left = until_moment(deadline)
+  if ms_left < 0 then
     return -1
   end
   local rank = call('ZRANK', object.waiters_key, request) or 0
-  return rank <= WATCHERS and left + 25 * rank or left + 250 + 10 * rank
-end
-local function tell(object, word, cycle, count, target, reason)
-  local message = table.concat({word, object.epoch, cycle, text(count), text(target)}, ' ')
-  broadcast(object, reason and message .. ' ' .. reason or message)
-end
-local function tell_progress(object, count, target, note)
-  local shown = text(count) .. (note and ' ' .. note or '')
-  if object.state.phase == 'Waiting' and shown ~= (object.state.shown or '0')
-    and NOW - number(object, 'progress') >= PROGRESS_INTERVAL then
-    change(object, 'progress', text(NOW))
-    change(object, 'shown', shown)
-    local first = call('ZRANGE', object.waiters_key, 0, 0)[1]
-    tell(object, 'progress', object.state.cycle, count, target, note and (first or '-') .. ' ' .. note or first)
+  if rank <= LAST_PROMPT_RANK then
+    return ms_left + PROMPT_GAP * rank
   end
+  return ms_left + LATE_DELAY + LATE_GAP * rank
 end
-local function answered(object, request)
-  local before = recall(object, request)
-  if not before then
+local function publish_state(object, word, cycle, count, target, remark)
+  local message = table.concat({word, object.epoch, cycle, text(count), text(target)}, ' ')
+  if remark then
+    message = message .. ' ' .. remark
+  end
+  broadcast(object, message)
+end
+local function publish_progress(object, count, target, note)
+  local note_suffix = note and ' ' .. note or ''
+  local shown = text(count) .. note_suffix
+  local has_news = object.state.phase == 'Waiting' and shown ~= (object.state.shown or '0')
+  local is_due = has_news and NOW - number(object, 'progress') >= PROGRESS_INTERVAL
+  if not is_due then
+    return
+  end
+  change(object, 'progress', text(NOW))
+  change(object, 'shown', shown)
+  local first_waiter = call('ZRANGE', object.waiters_key, 0, 0)[1]
+  local remark = first_waiter
+  if note then
+    remark = (first_waiter or '-') .. note_suffix
+  end
+  publish_state(object, 'progress', object.state.cycle, count, target, remark)
+end
+local function stored_reply(object, request)
+  local stored = recall(object, request)
+  if not stored then
     return nil
   end
   call('PEXPIRE', memory_key(object, request), MEMORY_TTL) -- a write, for callers that wait for replicas
   local reply = {}
-  for word in string.gmatch(string.sub(before, 1, 1000), '%S+') do
+  for word in string.gmatch(string.sub(stored, 1, LONGEST_STORED_REPLY), '%S+') do
     reply[#reply + 1] = word
   end
   return reply
 end
-local function keep(object)
-  local count = listening(object.meta)
-  local moment = NOW + math.max(number(object, 'keyttl'), count > 0 and WAITER_TTL or 0)
-  moment = math.max(moment, number(object, 'deadline'))
-  key_lists.keep_until(object, moment, {object.meta, object.events, unpack(object.parts)})
-  key_lists.note_use(object, count, count > 0 and moment)
+local function renew_key(object)
+  local waiter_count = listening(object.meta)
+  local has_waiters = waiter_count > 0
+  local ttl = math.max(number(object, 'keyttl'), has_waiters and WAITER_TTL or 0)
+  local expiry = math.max(NOW + ttl, number(object, 'deadline'))
+  key_lists.keep_until(object, expiry, {object.meta, object.events, unpack(object.parts)})
+  local in_use_until = has_waiters and expiry
+  key_lists.note_use(object, waiter_count, in_use_until)
+end
+local function parent_number(object, field)
+  return tonumber(call('HGET', object.parent, field)) or 0
 end
 local function note_success(object)
   local has_opened = object.state.phase == 'Open' or number(object, 'lastcycle') > 0
-  if has_opened and number(object, 'epoch') > (tonumber(call('HGET', object.parent, 'succeeded')) or 0) then
+  if not has_opened then
+    return
+  end
+  if number(object, 'epoch') > parent_number(object, 'succeeded') then
     try('HSET', object.parent, 'succeeded', object.epoch)
   end
-  local began = has_opened and number(object, 'began') or 0
-  if began > 0 and began > (tonumber(call('HGET', object.parent, 'succeededbegan')) or 0) then
+  local began = number(object, 'began')
+  if began > 0 and began > parent_number(object, 'succeededbegan') then
     try('HSET', object.parent, 'succeededbegan', object.state.began)
   end
 end
-local function finish(object)
+local function save_and_announce(object)
   save(object)
-  if object.parent and object.epoch then
+  local is_existing_key = object.parent and object.epoch
+  if is_existing_key then
     note_success(object)
-  end
-  if object.parent and object.epoch and (object.changed or object.used) then
-    keep(object)
+    if object.changed or object.used then
+      renew_key(object)
+    end
   end
   if object.changed then
     announce(object)
   end
 end
-lib[178] = answered
-lib[179] = await_creation
-lib[180] = begin_life
-lib[181] = change
-lib[182] = clear_fields
-lib[183] = finish
-lib[184] = latch
-lib[185] = look_again
-lib[186] = note_name
-lib[187] = number
-lib[188] = open_for
-lib[189] = register
-lib[190] = tell
-lib[191] = tell_progress
-lib[192] = unregister
-lib[193] = is_whole
+lib[178] = await_creation
+lib[179] = change
+lib[180] = clear_fields
+lib[181] = is_parent
+lib[182] = ms_since_opening
+lib[183] = ms_until_next_poll
+lib[184] = number
+lib[185] = publish_progress
+lib[186] = publish_state
+lib[187] = read_latch
+lib[188] = register_waiter
+lib[189] = save_and_announce
+lib[190] = start_epoch
+lib[191] = store_name
+lib[192] = stored_reply
+lib[193] = unregister_waiter
 end
 do
 local broadcast, record = lib[31], lib[36]
 local keys = lib[49]
-local change, finish, latch = lib[181], lib[183], lib[184]
+local change, read_latch, save_and_announce = lib[179], lib[187], lib[189]
 local index_key = lib[13]
 local is_foreign, is_successor = lib[57], lib[58]
 local records = lib[2]
 local read_lost, restore = lib[60], lib[61]
 local recall, remember = lib[43], lib[44]
-local function complete(spec, kind)
+local function with_all_fields(spec, kind)
   for _, field in ipairs(kind.fields) do
     if field ~= 'keyttl' then
       spec[field] = spec[field] or ''
@@ -7643,281 +7675,375 @@ local function differs(object, spec)
   end
   return false
 end
-local function apply(object, spec, kind, event)
-  if kind.prepare then
-    kind.prepare(object, spec, event == 'created' or event == 'replaced')
+local function apply_spec(object, spec, kind, event)
+  local is_new = event == 'created' or event == 'replaced'
+  if kind.before_new_spec then
+    kind.before_new_spec(object, spec, is_new)
   end
   local former = {}
   for field, value in pairs(spec) do
     former[field] = object.state[field]
     change(object, field, value)
   end
-  if event == 'created' or event == 'replaced' or kind.restarts(former, spec) then
-    kind.begin(object)
+  if is_new or kind.needs_new_epoch(former, spec) then
+    kind.begin_epoch(object)
   end
   if event then
     record(object, event, '', '', spec.expected or '', 'by ' .. spec.owner)
   end
-  kind.settle(object, former)
+  kind.after_new_spec(object, former)
 end
 local function latch_kind(kind)
   function kind.create(object, spec)
-    apply(object, spec, kind, 'created')
+    apply_spec(object, spec, kind, 'created')
     broadcast(object, 'defined ' .. object.epoch)
   end
   function kind.update(object, spec)
-    apply(object, spec, kind)
+    apply_spec(object, spec, kind)
   end
   function kind.clear(object)
     call('UNLINK', object.meta, unpack(object.parts))
-    remember(object, 'last-epoch', object.epoch)
-    object.epoch, object.keyed, object.state, object.fields = false, false, {}, {}
+    remember(object, 'last-epoch', object.epoch) -- so that the next epoch is greater
+    object.epoch, object.keyed = false, false
+    object.state, object.fields = {}, {}
   end
   return kind
 end
-local function latch_for(use, kind)
-  local object = latch()
+local function load_latch(kind, use)
+  local object = read_latch()
   keys.follow(object, use, kind)
   return object
 end
+local function definition_outcome(object, spec, owner)
+  local current_owner = object.state.owner
+  if not object.epoch then
+    return 'created', 'created'
+  end
+  if is_successor(current_owner, owner) then -- a custom resource replaces another one of the same name
+    return 'created', 'replaced'
+  end
+  local is_same_spec = not differs(object, spec)
+  if is_foreign(current_owner, owner) then -- koncli or the library may not change what a custom resource owns
+    return is_same_spec and 'unchanged' or 'owned'
+  end
+  if is_same_spec and current_owner == owner then
+    return 'unchanged'
+  end
+  if keys.changes_keyed(object, spec) then -- only a new object may gain or lose its keys
+    return 'fixed'
+  end
+  return 'updated', 'updated'
+end
 local function define(kind)
-  local owner, spec = ARGV[1], complete(records.read(3), kind)
-  spec.labels = ARGV[2]
-  local object = latch()
-  kind.advance(object)
-  local current, epoch = object.state.owner, object.epoch
-  local code, event = 'updated', 'updated'
-  if not epoch then
-    code, event = 'created', 'created'
-    call('PERSIST', object.events)
+  local owner, labels = unpack(ARGV, 1, 2)
+  local spec = with_all_fields(records.read(3), kind) -- names and values alternate from ARGV[3] on
+  spec.labels = labels
+  local object = read_latch()
+  kind.fail_if_overdue(object)
+  local former_epoch = object.epoch
+  local code, event = definition_outcome(object, spec, owner)
+  if code == 'owned' then
+    owner = object.state.owner -- for the reply
+  end
+  if event == 'created' then
+    call('PERSIST', object.events) -- the history of a deleted latch has a TTL
     call('SADD', index_key(), object.id)
-  elseif is_successor(current, owner) then
-    code, event = 'created', 'replaced'
-  elseif not differs(object, spec) and (current == owner or is_foreign(current, owner)) then
-    code = 'unchanged'
-  elseif is_foreign(current, owner) then
-    code, owner = 'owned', current
-  elseif keys.changes_keyed(object, spec) then
-    code = 'fixed'
   end
-  if code == 'created' or code == 'updated' then
-    keys.adapt(object, spec)
+  if event then
+    keys.adapt(object, spec) -- the keys of a keyed latch get the spec at their next use
     spec.owner = owner
-    apply(object, spec, kind, event)
+    apply_spec(object, spec, kind, event)
   end
-  finish(object)
-  if object.epoch ~= epoch then
-    if epoch then broadcast(object, 'reset ' .. object.epoch) else keys.announce_creation(object) end
+  save_and_announce(object)
+  if object.epoch ~= former_epoch then
+    if former_epoch then
+      broadcast(object, 'reset ' .. object.epoch)
+    else
+      keys.announce_creation(object)
+    end
   end
   return {code, until_moment(kind.deadline(object)), object.epoch, owner}
 end
-local function import(kind, revive)
+local function import(kind, revive_kind)
   local lost = read_lost()
-  local object = latch_for(nil, kind)
-  local code = restore(object, lost, function()
+  local object = load_latch(kind)
+  local function revive()
     call('PERSIST', object.events)
-    for field, value in pairs(complete(lost.spec, kind)) do
+    for field, value in pairs(with_all_fields(lost.spec, kind)) do
       change(object, field, value)
     end
-    kind.begin(object)
+    kind.begin_epoch(object)
     object.epoch = lost.state.epoch
-    keys.list_restored(object, lost.spec, lost.within)
+    keys.list_restored(object, lost.spec, lost.within) -- `within` is the epoch of a key's parent
     for field, value in pairs(lost.state) do
       change(object, field, value)
     end
-    record(object, 'restored', '', '', revive(object, lost), 'for ' .. lost.spec.owner)
-    kind.settle(object, lost.spec)
-  end, finish)
+    local count = revive_kind(object, lost)
+    record(object, 'restored', '', '', count, 'for ' .. lost.spec.owner)
+    kind.after_new_spec(object, lost.spec)
+  end
+  local code = restore(object, lost, revive, save_and_announce)
   return {code, until_moment(kind.deadline(object))}
 end
-local function reset(request, detail, kind)
-  local object = latch_for(nil, kind)
-  local before = recall(object, request)
-  if before then
-    return {'reset', until_moment(kind.deadline(object)), before}
-  elseif not object.epoch then
+local function reset(kind)
+  local request, detail = unpack(ARGV, 1, 2)
+  local object = load_latch(kind)
+  local remembered_epoch = recall(object, request)
+  if remembered_epoch then -- a retry
+    return {'reset', until_moment(kind.deadline(object)), remembered_epoch}
+  end
+  if not object.epoch then
     return {'absent', -1, ''}
   end
-  kind.begin(object)
+  kind.begin_epoch(object)
   remember(object, request, object.epoch)
   record(object, 'reset', '', '', '', detail)
-  finish(object)
+  save_and_announce(object)
   broadcast(object, 'reset ' .. object.epoch)
   return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
 lib[194] = define
 lib[195] = import
-lib[196] = latch_for
-lib[197] = latch_kind
+lib[196] = latch_kind
+lib[197] = load_latch
 lib[198] = reset
 end
 do
 local notes = {}
-do
-  local function field(topic, id)
-    return ' ' .. topic .. ' ' .. id
+local function field(topic, id)
+  return ' ' .. topic .. ' ' .. id
+end
+function notes.last(object, topic, id)
+  local stored = call('HGET', object.called, field(topic, id))
+  weigh({stored})
+  local cycle, value = string.match(stored or '', '^(%d+) (.*)$')
+  return value, cycle
+end
+function notes.get(object, topic, id)
+  local value, cycle = notes.last(object, topic, id)
+  if cycle ~= object.state.cycle then
+    return nil
   end
-  function notes.last(object, topic, id)
-    local stored = weigh({call('HGET', object.called, field(topic, id))})[1]
-    local cycle, value = string.match(stored or '', '^(%d+) (.*)$')
-    return value, cycle
-  end
-  function notes.get(object, topic, id)
-    local value, cycle = notes.last(object, topic, id)
-    return cycle == object.state.cycle and value or nil
-  end
-  function notes.count(object, topic, id)
-    return tonumber(notes.get(object, topic, id) or '') or 0
-  end
-  function notes.put(object, topic, id, value)
-    call('HSET', object.called, field(topic, id), object.state.cycle .. ' ' .. value)
-  end
-  function notes.add(object, topic, id, count)
-    notes.put(object, topic, id, text(notes.count(object, topic, id) + count))
-  end
-  function notes.drop(object, topic, id)
-    call('HDEL', object.called, field(topic, id))
-  end
+  return value
+end
+function notes.count(object, topic, id)
+  return tonumber(notes.get(object, topic, id) or '') or 0
+end
+function notes.put(object, topic, id, value)
+  call('HSET', object.called, field(topic, id), object.state.cycle .. ' ' .. value)
+end
+function notes.add(object, topic, id, count)
+  notes.put(object, topic, id, text(notes.count(object, topic, id) + count))
+end
+function notes.drop(object, topic, id)
+  call('HDEL', object.called, field(topic, id))
 end
 lib[199] = notes
 end
 do
-local number = lib[187]
+local number = lib[184]
 local legacy = lib[3]
 local notes = lib[199]
 local records = lib[2]
+local HOLDER_INDEX, NAME_INDEX = 4, 12
 local participants = {}
-do
-  function participants.of(id, first)
-    local who = records.read(first, {})
-    who.id, who.name, who.attempt, who.pool = id, who.name or '', who.attempt or '', who.pool or ''
-    who.uid = (who.pool ~= '' or who.attempt == '') and id or who.attempt
-    return who
+function participants.read(id, first)
+  local participant = records.read(first, {})
+  participant.id = id
+  participant.name = participant.name or ''
+  participant.attempt = participant.attempt or ''
+  participant.pool = participant.pool or ''
+  local is_id_unique = participant.pool ~= '' or participant.attempt == ''
+  participant.uid = is_id_unique and id or participant.attempt
+  return participant
+end
+local function cycle_start(object)
+  return number(object, 'done')
+end
+local function counted_at(counted, row)
+  return tonumber(call('ZSCORE', counted, row) or '') or 0
+end
+local function stored_name(object, row)
+  local name = call('HGET', object.called, row)
+  weigh({name})
+  return name
+end
+local function find_name(object, row, at)
+  local name = stored_name(object, row)
+  if name then
+    return name
   end
-  local function name_of(object, id, at)
-    local name = weigh({call('HGET', object.called, id)})[1]
-    for _, event in ipairs(name and {} or call('XRANGE', object.events, text(at - 1), '+', 'COUNT', PAGE)) do
-      local fields = weigh(event[2])
-      name = fields[4] == id and fields[12] or name
+  for _, event in ipairs(call('XRANGE', object.events, text(at - 1), '+', 'COUNT', PAGE)) do
+    local _, fields = unpack(event, 1, 2)
+    weigh(fields)
+    if fields[HOLDER_INDEX] == row then
+      name = fields[NAME_INDEX] or name
     end
-    return name or ''
   end
-  local function adopt(object, counted)
-    local from = notes.get(object, 'adopted', 'until') or '(' .. text(number(object, 'done'))
-    local rows = members_between(counted, from, '+inf', LONGEST_ARGS, 'WITHSCORES')
-    for i = 1, #rows, 2 do
-      local id = rows[i]
-      local is_uid = legacy.is_uid(id) and may_go_on()
-      if is_uid and not (notes.get(object, 'tried', id) or notes.get(object, 'counted', id)) then
-        local name = name_of(object, id, tonumber(rows[i + 1]))
-        local pool = legacy.pool_of(name)
-        notes.put(object, 'counted', id, pool)
-        notes.put(object, 'counted', legacy.work_of(id, name), 'adopted')
+  return name or ''
+end
+local function adopt(object, counted)
+  local from = notes.get(object, 'adopted', 'until') or '(' .. text(cycle_start(object))
+  local rows_and_scores = members_between(counted, from, '+inf', LONGEST_ARGS, 'WITHSCORES')
+  for i = 1, #rows_and_scores, 2 do
+    local row, score = rows_and_scores[i], rows_and_scores[i + 1]
+    if legacy.is_uid(row) and may_go_on() then
+      local has_notes = notes.get(object, 'tried', row) or notes.get(object, 'counted', row)
+      if not has_notes then
+        local name = find_name(object, row, tonumber(score))
+        local pool = legacy.pool_of(name) -- 'extract-x7k2p' -> 'extract'
+        notes.put(object, 'counted', row, pool)
+        notes.put(object, 'counted', legacy.work_of(row, name), 'adopted')
         notes.add(object, 'pool', pool, 1)
       end
     end
-    if #rows > 0 then
-      notes.put(object, 'adopted', 'until', rows[#rows])
-    end
   end
-  local function rows_by_work(object, counted)
-    if not object.rows_by_work then
-      object.rows_by_work = {}
-      for _, row in ipairs(members_between(counted, '(' .. text(number(object, 'done')), '+inf', LONGEST_ARGS)) do
-        local id = string.match(row, '^%+?(.*)')
-        if legacy.is_uid(id) then
-          local pool = notes.get(object, 'counted', id) or ''
-          local work = pool ~= '' and pool or legacy.work_of(id, weigh({call('HGET', object.called, row)})[1] or '')
-          object.rows_by_work[work] = object.rows_by_work[work] or {}
-          table.insert(object.rows_by_work[work], row)
-        end
-      end
-    end
+  local last_score = rows_and_scores[#rows_and_scores]
+  if last_score then
+    notes.put(object, 'adopted', 'until', last_score)
+  end
+end
+local function id_in(row)
+  return string.match(row, '^%+?(.*)')
+end
+local function work_behind(object, row)
+  local uid = id_in(row)
+  local pool = notes.get(object, 'counted', uid) or ''
+  if pool ~= '' then
+    return pool
+  end
+  return legacy.work_of(uid, stored_name(object, row) or '')
+end
+local function uid_rows_by_work(object, counted)
+  if object.rows_by_work then
     return object.rows_by_work
   end
-  local function rows_of(object, counted, work)
-    local noted = notes.get(object, 'counted', work)
-    for _, row in ipairs({work, noted}) do
-      if (tonumber(call('ZSCORE', counted, row) or '') or 0) > number(object, 'done') then
-        return {row}
-      end
+  local rows_by_work = {}
+  for _, row in ipairs(members_between(counted, '(' .. text(cycle_start(object)), '+inf', LONGEST_ARGS)) do
+    if legacy.is_uid(id_in(row)) then
+      local work = work_behind(object, row)
+      rows_by_work[work] = rows_by_work[work] or {}
+      table.insert(rows_by_work[work], row)
     end
-    return (noted or notes.count(object, 'pool', work) > 0) and rows_by_work(object, counted)[work] or {}
   end
-  function participants.repeated(object, counted, who)
-    if notes.get(object, 'tried', who.attempt) then
-      return {}
-    elseif not object.has_adopted then
-      object.has_adopted = true
-      adopt(object, counted)
+  object.rows_by_work = rows_by_work
+  return rows_by_work
+end
+local function rows_of(object, counted, work)
+  local noted_uid = notes.get(object, 'counted', work)
+  for _, row in ipairs({work, noted_uid}) do
+    if counted_at(counted, row) > cycle_start(object) then
+      return {row}
     end
-    local rows, earlier = rows_of(object, counted, who.id), {}
-    for i = 1, #rows - notes.count(object, 'attempt', who.attempt) do
-      local at = tonumber(call('ZSCORE', counted, rows[i]) or '') or 0
-      earlier[#earlier + 1] = at > 0 and at < who.before and rows[i] or nil
-    end
-    return earlier
   end
-  function participants.forget_earlier(object, row, work)
-    if notes.get(object, 'counted', (string.gsub(row, '^%+', ''))) == work then
-      notes.add(object, 'pool', work, -1)
-    end
-    notes.drop(object, 'counted', work)
-    notes.put(object, 'withdrawn', work, '')
+  local has_rows = noted_uid or notes.count(object, 'pool', work) > 0
+  if not has_rows then
+    return {}
   end
-  function participants.has(object, counted, id)
-    return call('ZSCORE', counted, id) or notes.get(object, 'counted', id)
+  return uid_rows_by_work(object, counted)[work] or {}
+end
+function participants.rows_done_again(object, counted, retry)
+  if notes.get(object, 'tried', retry.attempt) then
+    return {} -- the new attempt has arrived already
   end
-  function participants.beyond(object, who, count)
-    local ahead = notes.count(object, 'attempt', who.attempt) + count - notes.count(object, 'pool', who.pool)
-    return math.max(0, math.min(count, ahead))
-  end
-  function participants.tally(object, who, count, new)
-    notes.add(object, 'attempt', who.attempt, count)
-    notes.add(object, 'pool', who.pool, new)
-  end
-  function participants.is_new(object, counted, who)
-    if who.attempt == '' then
-      return not participants.has(object, counted, who.id)
-    end
+  if not object.has_adopted then
+    object.has_adopted = true -- once in a call is enough
     adopt(object, counted)
-    if who.pool == '' then
-      local at = tonumber(call('ZSCORE', counted, who.id) or '') or 0
-      return not (at > number(object, 'done') or notes.get(object, 'counted', who.id)
-        or call('ZSCORE', counted, who.uid)
-        or notes.get(object, 'counted', legacy.work_of(who.uid, who.name)) == 'adopted'
-        or notes.count(object, 'attempt', who.attempt) == 0 and notes.count(object, 'pool', who.id) > 0
-          and #rows_of(object, counted, who.id) > 0) -- format 3 has a Job of one pod as a pool if it has no completions
-    elseif notes.get(object, 'tried', who.uid) then
-      return false
-    elseif call('ZSCORE', counted, who.id) and notes.get(object, 'counted', who.id) ~= who.pool then
-      notes.put(object, 'counted', who.id, who.pool) -- its name did not show its pool
-      notes.add(object, 'pool', who.pool, 1)
-    end
-    return participants.beyond(object, who, 1) > 0
   end
-  function participants.note(object, who, is_new)
-    if who.attempt == '' or notes.get(object, 'tried', who.uid) then
-      return
-    elseif who.pool ~= '' then
-      participants.tally(object, who, 1, is_new and 1 or 0)
+  local rows = rows_of(object, counted, retry.id)
+  local pieces_done = notes.count(object, 'attempt', retry.attempt)
+  local earlier_rows = {}
+  for i = 1, #rows - pieces_done do
+    local at = counted_at(counted, rows[i])
+    if at > 0 and at < retry.before then
+      earlier_rows[#earlier_rows + 1] = rows[i]
     end
-    notes.put(object, 'tried', who.uid, '')
-    if who.pool ~= '' or is_new or not notes.get(object, 'counted', who.id) then
-      notes.put(object, 'counted', who.id, who.pool ~= '' and who.pool or who.uid)
+  end
+  return earlier_rows
+end
+function participants.note_taken_back(object, row, work)
+  local is_piece_of_pool = notes.get(object, 'counted', id_in(row)) == work
+  if is_piece_of_pool then
+    notes.add(object, 'pool', work, -1)
+  end
+  notes.drop(object, 'counted', work)
+  notes.put(object, 'withdrawn', work, '')
+end
+function participants.is_counted(object, counted, id)
+  return call('ZSCORE', counted, id) or notes.get(object, 'counted', id)
+end
+function participants.new_pieces(object, participant, count)
+  local pieces_of_attempt = notes.count(object, 'attempt', participant.attempt) + count
+  local pieces_of_pool = notes.count(object, 'pool', participant.pool)
+  return math.max(0, math.min(count, pieces_of_attempt - pieces_of_pool))
+end
+function participants.add_pieces(object, participant, count, new_count)
+  notes.add(object, 'attempt', participant.attempt, count)
+  notes.add(object, 'pool', participant.pool, new_count)
+end
+local function is_work_counted(object, counted, participant)
+  local work = participant.id
+  if counted_at(counted, work) > cycle_start(object) or notes.get(object, 'counted', work) then
+    return true
+  end
+  if call('ZSCORE', counted, participant.uid) then
+    return true
+  end
+  if notes.get(object, 'counted', legacy.work_of(participant.uid, participant.name)) == 'adopted' then
+    return true
+  end
+  local has_pool_of_other_attempt =
+    notes.count(object, 'attempt', participant.attempt) == 0 and notes.count(object, 'pool', work) > 0
+  return has_pool_of_other_attempt and #rows_of(object, counted, work) > 0
+end
+local function is_new_piece(object, counted, participant)
+  local pod_uid, pool = participant.id, participant.pool
+  if notes.get(object, 'tried', participant.uid) then
+    return false
+  end
+  local is_missing_in_pool = call('ZSCORE', counted, pod_uid) and notes.get(object, 'counted', pod_uid) ~= pool
+  if is_missing_in_pool then
+    notes.put(object, 'counted', pod_uid, pool)
+    notes.add(object, 'pool', pool, 1)
+  end
+  return participants.new_pieces(object, participant, 1) > 0
+end
+function participants.is_new(object, counted, participant)
+  if participant.attempt == '' then
+    return not participants.is_counted(object, counted, participant.id)
+  end
+  adopt(object, counted)
+  if participant.pool == '' then
+    return not is_work_counted(object, counted, participant)
+  end
+  return is_new_piece(object, counted, participant)
+end
+function participants.note(object, participant, is_new)
+  if participant.attempt == '' or notes.get(object, 'tried', participant.uid) then
+    return
+  end
+  if participant.pool ~= '' then
+    participants.add_pieces(object, participant, 1, is_new and 1 or 0)
+    notes.put(object, 'tried', participant.uid, '')
+    notes.put(object, 'counted', participant.id, participant.pool)
+  else
+    notes.put(object, 'tried', participant.uid, '')
+    if is_new or not notes.get(object, 'counted', participant.id) then
+      notes.put(object, 'counted', participant.id, participant.uid)
     end
-    notes.drop(object, 'withdrawn', who.id)
   end
-  function participants.forget(object, who, was_counted)
-    if who.pool ~= '' then
-      participants.tally(object, who, -1, was_counted and -1 or 0)
-    end
-    notes.drop(object, 'tried', who.uid)
-    notes.drop(object, 'counted', who.id)
+  notes.drop(object, 'withdrawn', participant.id)
+end
+function participants.forget(object, participant, was_counted)
+  if participant.pool ~= '' then
+    participants.add_pieces(object, participant, -1, was_counted and -1 or 0)
   end
-  function participants.unused(counted, id)
-    return call('ZSCORE', counted, id) and '+' .. id or id
-  end
+  notes.drop(object, 'tried', participant.uid)
+  notes.drop(object, 'counted', participant.id)
+end
+function participants.unused_row(counted, id)
+  local is_taken = call('ZSCORE', counted, id)
+  return is_taken and '+' .. id or id
 end
 lib[200] = participants
 end
@@ -7926,75 +8052,85 @@ local legacy = lib[3]
 local notes = lib[199]
 local participants = lib[200]
 local coming = {}
-do
-  local SHOWN = 100
-  local function has_flag(json, field)
-    return string.find(json, '"' .. field .. '":true', 1, true) ~= nil
+local SHOWN = 100 -- participants that a status or a message considers
+local function has_flag(json, field)
+  return string.find(json, '"' .. field .. '":true', 1, true) ~= nil
+end
+function coming.failure(object, id)
+  local note = notes.get(object, 'failure', id) or ''
+  local at, lost, sentence, json = string.match(note, '^(%d+) (%d+) ([^\n]*)\n(.*)')
+  if not at then
+    return nil
   end
-  function coming.failure(object, id)
-    local noted = notes.get(object, 'failure', id) or ''
-    local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\n]*)\n(.*)')
-    return at and {
-      at = tonumber(at), lost = tonumber(lost), is_final = legacy.is_final(lost), sentence = sentence, json = json,
-      needs_action = not has_flag(json, 'is_superseded') and not has_flag(json, 'follows_superseded'),
-    }
-  end
-  function coming.list(object, counted, limit)
-    local list = {}
-    for _, row in ipairs(members(object.coming, 0, limit or SHOWN)) do
-      local id, name = string.match(row, '^([^\n]+)\n(.*)$')
-      if id and not participants.has(object, counted, id) then
-        local failure = coming.failure(object, id)
-        local done = failure and notes.count(object, 'pool', id) or 0 -- by any attempt
-        if failure then
-          failure.lost = failure.lost - done
-        end
-        list[#list + 1] = (done == 0 or failure.lost > 0) and {id = id, name = name, failure = failure} or nil
+  local is_superseded = has_flag(json, 'is_superseded') or has_flag(json, 'follows_superseded')
+  return {
+    at = tonumber(at), lost = tonumber(lost), is_final = legacy.is_final(lost), sentence = sentence, json = json,
+    needs_action = not is_superseded,
+  }
+end
+local function subtract_arrivals(object, id, failure)
+  local arrivals_made = notes.count(object, 'pool', id)
+  failure.lost = failure.lost - arrivals_made
+  local is_still_missing = arrivals_made == 0 or failure.lost > 0
+  return not is_still_missing
+end
+function coming.list(object, counted, limit)
+  local list = {}
+  for _, entry in ipairs(members(object.coming, 0, limit or SHOWN)) do
+    local id, name = string.match(entry, '^([^\n]+)\n(.*)$')
+    if id and not participants.is_counted(object, counted, id) then
+      local failure = coming.failure(object, id)
+      local is_made_up_for = failure and subtract_arrivals(object, id, failure)
+      if not is_made_up_for then
+        list[#list + 1] = {id = id, name = name, failure = failure}
       end
     end
-    return list
   end
-  function coming.needs_action(object, counted)
-    for _, participant in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
-      if participant.failure and participant.failure.needs_action then
-        return true
-      end
+  return list
+end
+function coming.needs_action(object, counted)
+  for _, participant in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
+    if participant.failure and participant.failure.needs_action then
+      return true
     end
-    return false
   end
-  function coming.trouble(object, counted)
-    local first = coming.list(object, counted, math.min(SHOWN, call('ZCOUNT', object.coming, '-inf', 0)))[1]
-    return first and first.failure and first.failure.sentence
+  return false
+end
+function coming.first_failure(object, counted)
+  local failed_count = call('ZCOUNT', object.coming, '-inf', 0)
+  local first = coming.list(object, counted, math.min(SHOWN, failed_count))[1]
+  return first and first.failure and first.failure.sentence
+end
+function coming.display_name(object, id, given_name)
+  if given_name ~= '' then
+    return given_name
   end
-  function coming.name(object, id, given)
-    if given ~= '' then
-      return given
+  local prefix = id .. '\n'
+  for _, entry in ipairs(members(object.coming, 0, SHOWN)) do
+    if string.sub(entry, 1, #prefix) == prefix then
+      return string.sub(entry, #prefix + 1)
     end
-    for _, row in ipairs(members(object.coming, 0, SHOWN)) do
-      if string.sub(row, 1, #id + 1) == id .. '\n' then
-        return string.sub(row, #id + 2)
-      end
-    end
-    return ''
   end
+  return ''
 end
 lib[201] = coming
 end
 do
 local record = lib[36]
-local answered, change, finish, tell = lib[178], lib[181], lib[183], lib[190]
-local latch_for = lib[196]
+local change, publish_state, save_and_announce, stored_reply = lib[179], lib[186], lib[189], lib[192]
+local load_latch = lib[197]
 local end_waits = lib[52]
 local id_of = lib[12]
 local remember = lib[44]
 local failing = {kinds = {}}
-function failing.latch(use)
-  local kind = failing.kinds[string.match(id_of(KEY), '^%a+')]
+function failing.load(use)
+  local kind_name = string.match(id_of(KEY), '^%a+') -- 'barrier/etl' -> 'barrier'
+  local kind = failing.kinds[kind_name]
   if not kind then
     error('KONDUCTOR the key must be that of a barrier or a wait group, got ' .. KEY)
   end
-  local object = latch_for(use, kind)
-  kind.advance(object)
+  local object = load_latch(kind, use)
+  kind.fail_if_overdue(object)
   return object, kind
 end
 function failing.fail(object, moment, reason, count, target)
@@ -8003,27 +8139,35 @@ function failing.fail(object, moment, reason, count, target)
   change(object, 'reason', reason)
   end_waits(object)
   record(object, 'failed', '', '', text(count), reason)
-  tell(object, 'failed', object.state.cycle, count, target, reason)
+  publish_state(object, 'failed', object.state.cycle, count, target, reason)
 end
 function failing.note_superseded(object, is_superseded)
-  local flag = is_superseded and not object.state.aborted and '1' or ''
+  local flag = ''
+  if is_superseded and not object.state.aborted then
+    flag = '1'
+  end
   if (object.state.superseded or '') ~= flag then
     change(object, 'superseded', flag)
   end
 end
-function failing.is_eager(object)
+function failing.has_fail_policy(object)
   return call('HGET', object.parent or object.meta, 'onfailure') == 'Fail'
 end
-function failing.once(use, act)
-  local object, kind = failing.latch(use)
-  if not object.epoch then
+function failing.run_once(request, use, act)
+  local object, kind = failing.load(use)
+  if not object.epoch then -- the latch does not exist
     return {'absent', -1, '', ''}
   end
-  local code = (answered(object, ARGV[1]) or {})[1] or act(object, kind)
-  remember(object, ARGV[1], code)
-  finish(object)
+  local first_reply = stored_reply(object, request)
+  local code = first_reply and first_reply[1]
+  if not code then
+    code = act(object, kind)
+  end
+  remember(object, request, code)
+  save_and_announce(object)
   local phase = object.state.phase
-  return {code, until_moment(kind.deadline(object)), phase, phase == 'Failed' and object.state.reason or ''}
+  local reason = phase == 'Failed' and object.state.reason
+  return {code, until_moment(kind.deadline(object)), phase, reason or ''}
 end
 lib[202] = failing
 end
@@ -8033,32 +8177,46 @@ local read_fields = lib[35]
 local listeners_of, listening = lib[54], lib[55]
 local records = lib[2]
 local function named_rows(object, zset, limit, rank)
-  local scored, rows = members(zset, rank or 0, limit, 'WITHSCORES'), {'id at name'}
-  for first = 1, #scored, 2 * PAGE do
-    local ids = {}
-    for i = first, math.min(#scored, first + 2 * PAGE - 1), 2 do
-      ids[#ids + 1] = scored[i]
+  local ids_and_scores = members(zset, rank or 0, limit, 'WITHSCORES')
+  local values = {'id at name'}
+  for first = 1, #ids_and_scores, 2 * PAGE do
+    local last = math.min(#ids_and_scores, first + 2 * PAGE - 1)
+    local ids, times = {}, {}
+    for i = first, last, 2 do
+      ids[#ids + 1] = ids_and_scores[i]
+      times[#times + 1] = ids_and_scores[i + 1]
     end
-    for i, name in ipairs(weigh(call('HMGET', object.called, unpack(ids)))) do
-      local count = #rows
-      rows[count + 1], rows[count + 2], rows[count + 3] = ids[i], scored[first + 2 * i - 1], name or ''
+    local names = weigh(call('HMGET', object.called, unpack(ids)))
+    for i, name in ipairs(names) do
+      local count = #values
+      values[count + 1], values[count + 2], values[count + 3] = ids[i], times[i], name or ''
     end
   end
-  return rows
+  return values
 end
-local function snapshot(object, kind, waiters_limit, own)
-  local expected = kind.counted and coming.list(object, object[kind.counted]) or {}
+local function expected_participants(object, kind)
+  if not kind.counted_part then -- a gate has no participants
+    return {}
+  end
+  local expected = coming.list(object, object[kind.counted_part])
   for _, participant in ipairs(expected) do
     participant.failure = participant.failure and participant.failure.json
   end
-  own.now, own.hash, own.waiting = text(NOW), read_fields(object.meta), listening(object.meta)
+  return expected
+end
+local function snapshot(object, kind, waiters_limit, fields)
+  local expected = expected_participants(object, kind)
+  local hash = read_fields(object.meta)
+  fields.waiting = listening(object.meta)
+  fields.hash = hash
+  fields.now = text(NOW)
   if object.parent then
-    own.succeeded = call('HGET', object.parent, 'succeeded') or '0'
-    own.succeededbegan = call('HGET', object.parent, 'succeededbegan') or '0'
+    fields.succeeded = call('HGET', object.parent, 'succeeded') or '0'
+    fields.succeededbegan = call('HGET', object.parent, 'succeededbegan') or '0'
   end
-  own.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
-  own.coming = records.tabulate(expected, {'id', 'name', 'failure'})
-  return records.append({'read', until_moment(kind.deadline(object))}, own)
+  fields.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
+  fields.coming = records.tabulate(expected, {'id', 'name', 'failure'})
+  return records.append({'read', until_moment(kind.deadline(object))}, fields)
 end
 lib[203] = named_rows
 lib[204] = snapshot
@@ -8066,32 +8224,34 @@ end
 do
 local announce, broadcast, record = lib[29], lib[31], lib[36]
 local keys = lib[49]
-local latch = lib[184]
+local read_latch = lib[187]
 local drop_listeners = lib[51]
 local may_delete = lib[59]
 local recall, remember = lib[43], lib[44]
 operation('latch_delete', FREES, function()
-  local request, owner = ARGV[1], ARGV[2]
-  local object = latch()
-  local current = object.state.owner
-  local before = recall(object, request)
-  if before then
-    return {'deleted', -1, before}
-  elseif not object.epoch then
-    return {'absent', -1, ''}
-  elseif not may_delete(current, owner) and not object.parent then
-    return {'owned', -1, current}
+  local request, owner = unpack(ARGV, 1, 2)
+  local object = read_latch()
+  local current_owner = object.state.owner
+  local remembered_owner = recall(object, request)
+  if remembered_owner then
+    return {'deleted', -1, remembered_owner}
   end
-  call('UNLINK', object.meta, unpack(object.parts))
+  if not object.epoch then
+    return {'absent', -1, ''}
+  end
+  if not may_delete(current_owner, owner) and not object.parent then
+    return {'owned', -1, current_owner}
+  end
+  call('UNLINK', object.meta, unpack(object.parts)) -- the hash, and the arrivals or members
   drop_listeners(object.meta)
-  keys.unlist(object)
-  remember(object, request, current)
+  keys.unlist(object) -- from the namespace's index, or from the lists of its parent
+  remember(object, request, current_owner)
   remember(object, 'last-epoch', object.epoch)
   record(object, 'deleted', '', '', '', 'by ' .. owner)
   call('PEXPIRE', object.events, WAITER_TTL)
   announce(object)
   broadcast(object, 'deleted ' .. object.epoch)
-  return {'deleted', -1, current}
+  return {'deleted', -1, current_owner}
 end)
 end
 do
@@ -8099,129 +8259,173 @@ local coming = lib[201]
 local failing = lib[202]
 local record = lib[36]
 local MAKES, USES = lib[46], lib[48]
-local change, finish, number, tell_progress = lib[181], lib[183], lib[187], lib[191]
+local change, number, publish_progress, save_and_announce = lib[179], lib[184], lib[185], lib[189]
 local legacy = lib[3]
 local notes = lib[199]
 local participants = lib[200]
 local records = lib[2]
 local RECORDED = 50 -- failures of one report that the history gets
-local function read_arguments()
-  local list, has_failure = records.rows(5, 'participants', {at = true}), false
-  for _, row in ipairs(list) do
-    row.name = row.name or ''
-    if row.at then
+local SECOND = 1000 -- Kubernetes rounds the time of a failure down to this
+local SCORE_AT_WORK = 1 -- in the zset `coming`
+local function read_report()
+  local reported = records.rows(5, 'participants', {at = true}) -- from ARGV[5] on; `at` must be a whole number
+  local has_failure = false
+  for _, participant in ipairs(reported) do
+    participant.name = participant.name or ''
+    if participant.at then
       has_failure = true
-      row.at, row.lost = tonumber(row.at), legacy.owed_text(row.owed, row.final == '1')
-      row.rest = row.sentence .. '\n' .. row.json
+      participant.at = tonumber(participant.at)
+      participant.lost = legacy.owed_text(participant.owed, participant.final == '1')
+      participant.description = participant.sentence .. '\n' .. participant.json
     end
   end
-  return list, has_failure
+  return reported, has_failure
 end
-local function note_failure(object, who, rank)
-  local known = coming.failure(object, who.id)
-  if not who.at then
-    notes.drop(object, 'failure', who.id)
-    object.changed = object.changed or known ~= nil
-  elseif not known or known.sentence .. '\n' .. known.json ~= who.rest then
-    local is_same = known and math.abs(known.at - who.at) < 1000 -- Kubernetes has the time in seconds
-    local at = is_same and known.at or math.min(NOW, who.at + 999)
-    notes.put(object, 'failure', who.id, text(at) .. ' ' .. who.lost .. ' ' .. who.rest)
-    object.changed = true
-    if not is_same and rank <= RECORDED then
-      record(object, 'participant-failed', who.id, '', '', who.sentence, who.name)
+local function update_failure(object, participant, rank)
+  local known = coming.failure(object, participant.id)
+  if not participant.at then
+    notes.drop(object, 'failure', participant.id)
+    if known then
+      object.changed = true
+    end
+    return
+  end
+  if known and known.sentence .. '\n' .. known.json == participant.description then
+    return
+  end
+  local is_same_failure = known and math.abs(known.at - participant.at) < SECOND
+  local at = is_same_failure and known.at or math.min(NOW, participant.at + SECOND - 1)
+  notes.put(object, 'failure', participant.id, text(at) .. ' ' .. participant.lost .. ' ' .. participant.description)
+  object.changed = true
+  if not is_same_failure and rank <= RECORDED then
+    record(object, 'participant-failed', participant.id, '', '', participant.sentence, participant.name)
+  end
+end
+local function drop_old_failures(object, reported)
+  local last_opened_at = math.max(number(object, 'opened'), number(object, 'done')) -- of a barrier, of a wait group
+  for _, participant in ipairs(reported) do
+    if participant.at and participant.at < last_opened_at then
+      participant.at = nil
+      participant.gone = true
     end
   end
 end
-local function replace(object, counted, list)
-  local before, given = table.concat(members(object.coming, 0, LONGEST_ARGS), '\n'), {}
-  for _, who in ipairs(list) do
-    given[who.id] = true
-    if who.at and who.at < math.max(number(object, 'opened'), number(object, 'done')) then -- in an earlier cycle
-      who.at, who.gone = nil, true
-    end
-  end
-  for _, who in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
-    list[#list + 1] = who.failure and not given[who.id] and who or nil
-  end
-  call('UNLINK', object.coming)
-  for rank, who in ipairs(list) do
-    local owed = given[who.id] and tonumber(who.lost or '') or 0
-    local is_paid = owed > 0 and notes.count(object, 'pool', who.id) >= owed
-    if not is_paid and not participants.has(object, counted, who.id) then
-      if given[who.id] then
-        note_failure(object, who, rank)
-      end
-      if not who.gone then
-        call('ZADD', object.coming, (who.at or who.failure) and rank - #list or 1, who.id .. '\n' .. who.name)
-      end
-    end
-  end
-  object.changed = object.changed or before ~= table.concat(members(object.coming, 0, LONGEST_ARGS), '\n')
-end
-local function tally(object, kind, unlisted)
-  local sum = {living = unlisted, lost = 0, urgent = 0, dropped = 0}
-  for _, who in ipairs(coming.list(object, object[kind.counted], LONGEST_ARGS)) do
-    local failure = who.failure
-    if not failure then
-      sum.living = sum.living + 1
-    elseif failure.needs_action then
-      sum.urgent, sum.needs_action = sum.urgent + failure.lost, true
-    else
-      sum.dropped = sum.dropped + math.max(1, failure.lost)
-    end
-    if failure and failure.lost > 0 then
-      sum.lost = sum.lost + failure.lost
-      sum.cause = sum.cause or failure.is_final and failure.at > number(object, 'reopened') and failure.sentence
-    end
-  end
-  return sum
-end
-local function is_superseded(object, kind, sum)
-  local state = object.state
-  if sum.needs_action then
-    return false
-  elseif state.holdsuperseded == '1' or state.phase == 'Failed' and state.superseded == '1' then
+local function has_arrived(object, counted, participant)
+  local lost_count = tonumber(participant.lost or '') or 0
+  if lost_count > 0 and notes.count(object, 'pool', participant.id) >= lost_count then
     return true
   end
-  return kind.is_blocked(object, sum.dropped, sum.living)
+  return participants.is_counted(object, counted, participant.id)
 end
-local function judge(object, kind, unlisted)
+local function coming_as_text(object)
+  return table.concat(members(object.coming, 0, LONGEST_ARGS), '\n')
+end
+local function replace_coming(object, counted, list)
+  local text_before = coming_as_text(object)
+  local is_reported = {}
+  for _, participant in ipairs(list) do
+    is_reported[participant.id] = true
+  end
+  drop_old_failures(object, list)
+  for _, participant in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
+    if participant.failure and not is_reported[participant.id] then
+      list[#list + 1] = participant
+    end
+  end
+  call('UNLINK', object.coming)
+  for rank, participant in ipairs(list) do
+    if not has_arrived(object, counted, participant) then
+      if is_reported[participant.id] then
+        update_failure(object, participant, rank)
+      end
+      if not participant.gone then
+        local has_failed = participant.at or participant.failure
+        local score = has_failed and rank - #list or SCORE_AT_WORK
+        call('ZADD', object.coming, score, participant.id .. '\n' .. participant.name)
+      end
+    end
+  end
+  object.changed = object.changed or text_before ~= coming_as_text(object)
+end
+local function summarize(object, kind, unlisted)
+  local summary = {at_work = unlisted, lost = 0, lost_to_failure = 0, lost_superseded = 0}
+  for _, participant in ipairs(coming.list(object, object[kind.counted_part], LONGEST_ARGS)) do
+    local failure = participant.failure
+    if not failure then
+      summary.at_work = summary.at_work + 1
+    elseif failure.needs_action then
+      summary.needs_action = true
+      summary.lost_to_failure = summary.lost_to_failure + failure.lost
+    else
+      summary.lost_superseded = summary.lost_superseded + math.max(1, failure.lost)
+    end
+    if failure and failure.lost > 0 then
+      summary.lost = summary.lost + failure.lost
+      if not summary.cause and failure.is_final and failure.at > number(object, 'reopened') then
+        summary.cause = failure.sentence
+      end
+    end
+  end
+  return summary
+end
+local function is_superseded(object, kind, summary)
+  if summary.needs_action then
+    return false
+  end
+  local state = object.state
+  local is_run_superseded = state.holdsuperseded == '1' -- the pipeline that would open the barrier: see latch_hold
+  local has_failed_as_superseded = state.phase == 'Failed' and state.superseded == '1'
+  if is_run_superseded or has_failed_as_superseded then
+    return true
+  end
+  return kind.is_blocked(object, summary.lost_superseded, summary.at_work)
+end
+local function check_can_open(object, kind, unlisted)
   local phase = object.state.phase
   if phase ~= 'Waiting' and phase ~= 'Failed' then
     failing.note_superseded(object, false)
     return 0
   end
-  local sum = tally(object, kind, unlisted)
-  failing.note_superseded(object, is_superseded(object, kind, sum))
-  if not kind.is_blocked(object, sum.lost, sum.living) then
+  local summary = summarize(object, kind, unlisted)
+  failing.note_superseded(object, is_superseded(object, kind, summary))
+  if not kind.is_blocked(object, summary.lost, summary.at_work) then
     return 0
-  elseif phase == 'Waiting' and sum.cause and failing.is_eager(object) then
-    failing.fail(object, text(NOW), sum.cause, kind.progress(object))
   end
-  return sum.urgent
+  if phase == 'Waiting' and summary.cause and failing.has_fail_policy(object) then
+    failing.fail(object, text(NOW), summary.cause, kind.progress(object))
+  end
+  return summary.lost_to_failure
 end
-operation('latch_expect', GROWS, function()
-  local epoch, unlisted, began = ARGV[1], whole(2, 'unlisted', 0), whole(4, 'began', 0)
-  local list, has_failure = read_arguments()
-  local object, kind = failing.latch(has_failure and epoch == '' and MAKES or USES)
-  if not object.epoch or epoch ~= '' and epoch ~= object.epoch then
-    finish(object)
-    return {'absent', -1, 0}
-  end
-  replace(object, object[kind.counted], list)
-  local lost = judge(object, kind, unlisted)
+local function note_run(object, kind, began, is_queued)
   if object.parent and began > 0 and not object.state.began then
     change(object, 'began', text(began))
   end
-  if kind.note_queued then
-    kind.note_queued(object, ARGV[3] == '1')
+  if kind.note_queued then -- only barriers
+    kind.note_queued(object, is_queued)
   end
+end
+operation('latch_expect', GROWS, function()
+  local epoch = ARGV[1]
+  local unlisted = whole(2, 'unlisted', 0)
+  local is_queued = ARGV[3] == '1'
+  local began = whole(4, 'began', 0)
+  local reported, has_failure = read_report()
+  local creates_missing_key = has_failure and epoch == ''
+  local object, kind = failing.load(creates_missing_key and MAKES or USES)
+  local is_of_other_epoch = epoch ~= '' and epoch ~= object.epoch
+  if not object.epoch or is_of_other_epoch then
+    save_and_announce(object)
+    return {'absent', -1, 0}
+  end
+  replace_coming(object, object[kind.counted_part], reported)
+  local lost = check_can_open(object, kind, unlisted)
+  note_run(object, kind, began, is_queued)
   if has_failure and object.changed then
-    change(object, 'progress', '0') -- waiters hear of a failure at once
-    tell_progress(object, kind.progress(object))
+    change(object, 'progress', '0') -- when progress was last published: with 0, waiters hear of the failure at once
+    publish_progress(object, kind.progress(object))
   end
-  finish(object)
-  if object.parent and not object.changed then -- the list is a new key in Redis
+  save_and_announce(object)
+  if object.parent and not object.changed then
     call('PEXPIRE', object.coming, math.max(1, call('PTTL', object.meta)))
   end
   return {'updated', -1, lost}
@@ -8231,76 +8435,100 @@ do
 local failing = lib[202]
 local record = lib[36]
 local USES = lib[48]
-local finish, tell_progress = lib[183], lib[191]
+local publish_progress, save_and_announce = lib[185], lib[189]
 local participants = lib[200]
 local records = lib[2]
-operation('latch_repeat', FREES, function()
-  local repeats = records.rows(1, 'repeats', {created = true})
-  for _, who in ipairs(repeats) do
-    who.attempt, who.before = who.attempt or '', tonumber(who.created) + 1000
+local SECOND = 1000
+local function read_retries()
+  local retries = records.rows(1, 'repeats', {created = true}) -- `created` must be a whole number
+  for _, retry in ipairs(retries) do
+    retry.attempt = retry.attempt or ''
+    retry.before = tonumber(retry.created) + SECOND
   end
-  local object, kind = failing.latch(USES)
-  if not object.epoch then
-    return {'absent', -1}
-  end
-  local code, counted = 'unchanged', object[kind.counted]
-  for _, who in ipairs((object.state.phase == 'Waiting' or object.state.phase == 'Failed') and repeats or {}) do
-    for _, row in ipairs(participants.repeated(object, counted, who)) do
-      code = 'left'
-      kind.take_back(object, row, who.id)
-      participants.forget_earlier(object, row, who.id)
-      record(object, 'withdrawn', row, '', text((kind.progress(object))), 'its work is done again', who.id)
+  return retries
+end
+local function take_back_arrivals(object, kind, retries)
+  local counted = object[kind.counted_part] -- the zset of a barrier's arrivals, or of a wait group's finished members
+  local has_taken_back = false
+  for _, retry in ipairs(retries) do
+    for _, row in ipairs(participants.rows_done_again(object, counted, retry)) do -- members of `counted`
+      has_taken_back = true
+      kind.take_back(object, row, retry.id)
+      participants.note_taken_back(object, row, retry.id)
+      local count = kind.progress(object)
+      record(object, 'withdrawn', row, '', text(count), 'its work is done again', retry.id)
     end
   end
-  if code == 'left' then
-    tell_progress(object, kind.progress(object))
+  return has_taken_back
+end
+operation('latch_repeat', FREES, function()
+  local retries = read_retries()
+  local object, kind = failing.load(USES) -- a barrier or a wait group, and the functions of its kind
+  if not object.epoch then -- it does not exist
+    return {'absent', -1}
   end
-  finish(object)
+  local code = 'unchanged'
+  local is_shut = object.state.phase == 'Waiting' or object.state.phase == 'Failed'
+  if is_shut and take_back_arrivals(object, kind, retries) then
+    code = 'left'
+    publish_progress(object, kind.progress(object))
+  end
+  save_and_announce(object)
   return {code, until_moment(kind.deadline(object))}
 end)
 end
 do
 local coming = lib[201]
 local failing = lib[202]
-local change, finish = lib[181], lib[183]
+local change, save_and_announce = lib[179], lib[189]
+local function note_hold(object, kind, holder, is_superseded)
+  if object.state.hold ~= holder then
+    call('HSET', object.meta, 'hold', holder) -- no status shows it, so it is not announced as a change
+  end
+  local flag = is_superseded and '1' or ''
+  if (object.state.holdsuperseded or '') == flag then
+    return 'unchanged'
+  end
+  change(object, 'holdsuperseded', flag)
+  local is_only_cause = is_superseded and not coming.needs_action(object, object[kind.counted_part])
+  failing.note_superseded(object, is_only_cause)
+  return 'updated'
+end
 operation('latch_hold', GROWS, function()
-  local holder, superseded = ARGV[1], ARGV[2] == '1' and '1' or ''
-  local object, kind = failing.latch(nil)
-  if not object.epoch then
+  local holder = ARGV[1]
+  local is_superseded = ARGV[2] == '1'
+  local object, kind = failing.load() -- the barrier, and the functions of its kind
+  if not object.epoch then -- the barrier does not exist
     return {'absent', -1}
   end
-  local state, code = object.state, 'unchanged'
-  local is_relevant = superseded == '' or (state.hold or holder) == holder
-  if state.phase == 'Waiting' and is_relevant then
-    if state.hold ~= holder then -- no status shows it, so it is not announced
-      call('HSET', object.meta, 'hold', holder)
-    end
-    if (state.holdsuperseded or '') ~= superseded then
-      change(object, 'holdsuperseded', superseded)
-      failing.note_superseded(object, superseded == '1' and not coming.needs_action(object, object[kind.counted]))
-      code = 'updated'
-    end
+  local current_holder = object.state.hold or holder
+  local is_relevant = not is_superseded or holder == current_holder
+  local code = 'unchanged'
+  if object.state.phase == 'Waiting' and is_relevant then
+    code = note_hold(object, kind, holder, is_superseded)
   end
-  finish(object)
+  save_and_announce(object)
   return {code, -1}
 end)
 end
 do
 local failing = lib[202]
 local MAKES = lib[46]
-local change = lib[181]
+local change = lib[179]
 operation('latch_fail', GROWS, function()
-  return failing.once(MAKES, function(object, kind)
+  local request, reason = unpack(ARGV, 1, 2)
+  return failing.run_once(request, MAKES, function(object, kind)
     local phase = object.state.phase
     if phase == 'Open' or phase == 'Done' then
       return 'open'
     elseif phase == 'Failed' then
       return 'unchanged'
     end
-    if object.state.superseded ~= '1' then -- else the user only ends the waits for superseded work
+    if object.state.superseded ~= '1' then
       change(object, 'aborted', '1')
     end
-    failing.fail(object, text(NOW), ARGV[2] or '', kind.progress(object))
+    local count, target = kind.progress(object) -- such as 2 of 3 arrivals
+    failing.fail(object, text(NOW), reason or '', count, target)
     return 'updated'
   end)
 end)
@@ -8309,20 +8537,23 @@ do
 local failing = lib[202]
 local record = lib[36]
 local USES = lib[48]
-local change, clear_fields = lib[181], lib[182]
+local change, clear_fields = lib[179], lib[180]
 operation('latch_reopen', GROWS, function()
-  local timeout = whole(2, 'timeout', 0)
-  return failing.once(USES, function(object, kind)
+  local request, _, detail = unpack(ARGV, 1, 3) -- `detail` is for the history
+  local timeout = whole(2, 'timeout', 0) -- 0 for that of the spec
+  return failing.run_once(request, USES, function(object, kind)
     local phase = object.state.phase
-    if phase == 'Failed' or phase == 'Waiting' and timeout > 0 then
-      record(object, 'reopened', '', '', '', ARGV[3])
+    local moves_deadline = phase == 'Waiting' and timeout > 0
+    if phase == 'Failed' or moves_deadline then
+      record(object, 'reopened', '', '', '', detail)
       clear_fields(object, {'failed', 'reason', 'aborted', 'superseded', 'holdsuperseded'})
       change(object, 'phase', 'Waiting')
       change(object, 'reopened', text(NOW))
-      kind.resume(object, timeout)
+      kind.after_reopening(object, timeout) -- sets a barrier's deadline, and opens the latch if all work is done
       return 'updated'
-    elseif phase == 'Waiting' and failing.is_eager(object) then
-      change(object, 'reopened', text(NOW)) -- the controller may not have reported the failure yet
+    end
+    if phase == 'Waiting' and failing.has_fail_policy(object) then
+      change(object, 'reopened', text(NOW))
     end
     return 'unchanged'
   end)
@@ -8332,14 +8563,14 @@ do
 local coming = lib[201]
 local failing = lib[202]
 local record = lib[36]
-local begin_life, change, clear_fields, is_whole, note_name, number, tell = lib[180], lib[181], lib[182],
-  lib[193], lib[186], lib[187], lib[190]
-local latch_kind = lib[197]
+local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[179], lib[180],
+  lib[181], lib[184], lib[186], lib[190], lib[191]
+local latch_kind = lib[196]
 local end_waits, listening = lib[52], lib[55]
 local notes = lib[199]
 local FIELDS = lib[1]
-local CYCLES_LIMIT = 10000
-local NAMED_MOST = 3
+local CYCLES_LIMIT = 10000 -- members of `cycles`
+local MOST_MISSING_NAMED = 3 -- if more are missing, waiters are told only their number
 local function target(object)
   local quorum = number(object, 'quorum')
   return quorum > 0 and quorum or number(object, 'expected')
@@ -8347,15 +8578,18 @@ end
 local function is_cyclic(object)
   return object.state.cyclic == '1'
 end
-local function arrived(object)
+local function arrival_count(object)
   return call('ZCARD', object.arrivals)
 end
 local function deadline(object)
-  local moment = is_whole(object) and 0 or number(object, 'deadline')
-  return object.state.phase == 'Waiting' and moment > 0 and moment or math.huge
+  if is_parent(object) or object.state.phase ~= 'Waiting' then
+    return math.huge
+  end
+  local moment = number(object, 'deadline')
+  return moment > 0 and moment or math.huge
 end
 local function open(object)
-  local cycle, count = object.state.cycle, arrived(object)
+  local cycle, count = object.state.cycle, arrival_count(object)
   change(object, 'opened', text(NOW))
   change(object, 'lastcycle', cycle)
   if is_cyclic(object) then
@@ -8368,40 +8602,47 @@ local function open(object)
   end
   end_waits(object)
   record(object, 'opened', '', '', text(count), 'cycle=' .. cycle)
-  tell(object, 'open', cycle, count, target(object))
+  publish_state(object, 'open', cycle, count, target(object))
 end
-local function advance(object)
+local function fail_if_overdue(object)
   if object.epoch and deadline(object) <= NOW then
-    local reason = 'timeout with ' .. text(arrived(object)) .. '/' .. text(target(object)) .. ' arrived'
-    local trouble = coming.trouble(object, object.arrivals)
-    reason = trouble and reason .. '; ' .. trouble or reason
-    failing.fail(object, object.state.deadline, reason, arrived(object), target(object))
+    local reason = 'timeout with ' .. text(arrival_count(object)) .. '/' .. text(target(object)) .. ' arrived'
+    local failure_sentence = coming.first_failure(object, object.arrivals)
+    if failure_sentence then
+      reason = reason .. '; ' .. failure_sentence
+    end
+    failing.fail(object, object.state.deadline, reason, arrival_count(object), target(object))
   end
 end
 local function open_if_complete(object)
-  if object.state.phase == 'Waiting' and arrived(object) >= target(object) then
+  if object.state.phase == 'Waiting' and arrival_count(object) >= target(object) then
     open(object)
   end
 end
+local function timeout_start(object)
+  local start = number(object, 'created')
+  if is_cyclic(object) then
+    local first_arrived_at = call('ZRANGE', object.arrivals, 0, 0, 'WITHSCORES')[2]
+    start = tonumber(first_arrived_at or '')
+  end
+  return start and math.max(start, number(object, 'reopened'))
+end
 local function set_deadline(object, timeout)
   if object.state.phase == 'Failed' then
-    return -- the deadline shows whether it has failed by its timeout
+    return -- the old deadline stays, to show whether the barrier has failed by its timeout
   end
   if object.state.queued then
     clear_fields(object, {'deadline'})
     return
   end
   timeout = timeout or number(object, 'timeout')
-  local start = number(object, 'created')
-  if is_cyclic(object) then
-    local first = call('ZRANGE', object.arrivals, 0, 0, 'WITHSCORES')
-    start = tonumber(first[2] or '')
-  end
-  start = start and math.max(start, number(object, 'reopened'))
-  change(object, 'deadline', timeout > 0 and start and not is_whole(object) and text(start + timeout) or '')
+  local start = timeout_start(object)
+  local has_deadline = timeout > 0 and start and not is_parent(object)
+  change(object, 'deadline', has_deadline and text(start + timeout) or '')
 end
 local function resume_deadline(object)
-  if object.state.phase == 'Waiting' and not object.state.deadline and not object.state.queued then
+  local is_timeout_suspended = object.state.phase == 'Waiting' and not object.state.deadline
+  if is_timeout_suspended and not object.state.queued then
     change(object, 'reopened', text(NOW))
     set_deadline(object)
   end
@@ -8419,89 +8660,103 @@ local function note_queued(object, is_queued)
   if object.state.phase == 'Waiting' then
     clear_fields(object, {'deadline'})
     change(object, 'reopened', text(NOW)) -- else a restore would count the timeout from the start of the epoch
-    if listening(object.meta) > 0 then
+    local has_waiters = listening(object.meta) > 0
+    if has_waiters then
       resume_deadline(object)
     end
   end
 end
 local function add_arrival(object, id, name)
   call('ZADD', object.arrivals, text(NOW), id)
-  note_name(object, id, name)
-  record(object, 'arrived', id, '', text(arrived(object)), 'cycle=' .. object.state.cycle, name)
+  store_name(object, id, name)
+  record(object, 'arrived', id, '', text(arrival_count(object)), 'cycle=' .. object.state.cycle, name)
   if is_cyclic(object) then
     call('ZADD', object.cycles, object.state.cycle, id)
     if call('ZCARD', object.cycles) > CYCLES_LIMIT then
-      call('ZREMRANGEBYRANK', object.cycles, 0, 0)
+      call('ZREMRANGEBYRANK', object.cycles, 0, 0) -- one from the oldest cycle
     end
-    if arrived(object) == 1 then
+    if arrival_count(object) == 1 then -- the timeout of a cycle begins with its first arrival
       set_deadline(object)
     end
   end
 end
 local function missing_names(object)
-  local left, names = target(object) - arrived(object), {}
-  if left < 1 or left > NAMED_MOST then
+  local missing_count = target(object) - arrival_count(object)
+  if missing_count < 1 or missing_count > MOST_MISSING_NAMED then
     return nil
   end
-  for i, participant in ipairs(coming.list(object, object.arrivals)) do
+  local names = {}
+  for i, participant in ipairs(coming.list(object, object.arrivals)) do -- those that are expected and have not arrived
     names[i] = participant.name
   end
-  return #names == left and table.concat(names, ', ') or nil
+  return #names == missing_count and table.concat(names, ', ') or nil
 end
 local function progress(object)
-  local count, note, trouble = arrived(object), missing_names(object), coming.trouble(object, object.arrivals)
-  if trouble then
-    note = (note or text(target(object) - count) .. ' more') .. '; ' .. trouble
+  local count = arrival_count(object)
+  local note = missing_names(object)
+  local failure_sentence = coming.first_failure(object, object.arrivals)
+  if failure_sentence then
+    local missing = note or text(target(object) - count) .. ' more'
+    note = missing .. '; ' .. failure_sentence
   end
   return count, target(object), note
 end
 local function begin_epoch(object)
-  begin_life(object, 'Waiting', {'lastcycle', 'opened', 'failed', 'reason', 'reopened', 'progress', 'shown', 'repeats'})
+  start_epoch(object, 'Waiting', {
+    'lastcycle', 'opened', 'failed', 'reason', 'reopened', 'progress', 'shown', 'repeats',
+  })
   clear_fields(object, {'aborted', 'superseded', 'hold', 'holdsuperseded', 'queued'})
   change(object, 'cycle', '1')
   set_deadline(object)
 end
+local function needs_new_epoch(former_spec, spec)
+  return former_spec.cyclic ~= spec.cyclic
+end
+local function after_new_spec(object, former_spec)
+  if object.state.phase == 'Waiting' and former_spec.timeout ~= object.state.timeout then
+    set_deadline(object)
+  end
+  open_if_complete(object)
+  fail_if_overdue(object)
+end
+local function after_reopening(object, timeout)
+  set_deadline(object, timeout > 0 and timeout or nil)
+  open_if_complete(object)
+end
+local function take_back(object, row, work)
+  call('ZREM', object.arrivals, row)
+  call('HDEL', object.called, row) -- its name
+  notes.drop(object, 'present', row) -- the pod that has made the arrival
+  if row == work then
+    call('ZREM', object.cycles, row)
+  end
+  if is_cyclic(object) and arrival_count(object) == 0 then
+    set_deadline(object)
+  end
+end
+local function is_blocked(object, lost, at_work)
+  return number(object, 'expected') - lost < target(object) and arrival_count(object) + at_work < target(object)
+end
 local BARRIER = latch_kind{
   fields = FIELDS.barrier_spec,
-  begin = begin_epoch,
+  begin_epoch = begin_epoch,
   deadline = deadline,
-  restarts = function(former, spec) return former.cyclic ~= spec.cyclic end,
-  settle = function(object, former)
-    if object.state.phase == 'Waiting' and former.timeout ~= object.state.timeout then
-      set_deadline(object)
-    end
-    open_if_complete(object)
-    advance(object)
-  end,
-  counted = 'arrivals',
-  advance = advance,
-  note_queued = note_queued,
+  fail_if_overdue = fail_if_overdue,
+  needs_new_epoch = needs_new_epoch,
+  after_new_spec = after_new_spec,
+  counted_part = 'arrivals',
   progress = progress,
-  resume = function(object, timeout)
-    set_deadline(object, timeout > 0 and timeout or nil)
-    open_if_complete(object)
-  end,
-  take_back = function(object, row, work)
-    call('ZREM', object.arrivals, row)
-    call('HDEL', object.called, row)
-    notes.drop(object, 'present', row)
-    if row == work then -- the uid of its attempt stays, which must not count again
-      call('ZREM', object.cycles, row)
-    end
-    if is_cyclic(object) and arrived(object) == 0 then
-      set_deadline(object)
-    end
-  end,
-  is_blocked = function(object, lost, living)
-    return number(object, 'expected') - lost < target(object) and arrived(object) + living < target(object)
-  end,
+  after_reopening = after_reopening,
+  is_blocked = is_blocked,
+  take_back = take_back,
+  note_queued = note_queued,
 }
 failing.kinds.barrier = BARRIER
 lib[205] = BARRIER
 lib[206] = add_arrival
-lib[207] = advance
-lib[208] = arrived
-lib[209] = deadline
+lib[207] = arrival_count
+lib[208] = deadline
+lib[209] = fail_if_overdue
 lib[210] = is_cyclic
 lib[211] = open_if_complete
 lib[212] = progress
@@ -8517,58 +8772,71 @@ operation('barrier_define', GROWS, function()
 end)
 end
 do
-local BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target = lib[205],
-  lib[206], lib[207], lib[208], lib[209], lib[211], lib[212], lib[215]
+local BARRIER, add_arrival, arrival_count, deadline, fail_if_overdue, open_if_complete, progress, target =
+  lib[205], lib[206], lib[207], lib[208], lib[209], lib[211], lib[212], lib[215]
 local coming = lib[201]
 local MAKES = lib[46]
-local answered, change, finish, note_name, number, tell_progress = lib[178], lib[181], lib[183], lib[186],
-  lib[187], lib[191]
-local latch_for = lib[196]
+local change, number, publish_progress, save_and_announce, store_name, stored_reply = lib[179], lib[184],
+  lib[185], lib[189], lib[191], lib[192]
+local load_latch = lib[197]
 local notes = lib[199]
 local participants = lib[200]
 local remember = lib[44]
-local function rename(object, who)
-  local at = who.ended == 'rename' and call('ZSCORE', object.arrivals, who.uid)
-  if at and call('ZADD', object.arrivals, 'NX', at, who.id) == 1 then
-    call('ZREM', object.arrivals, who.uid)
-    note_name(object, who.id, who.name)
+local function rename_arrival(object, participant)
+  local arrived_at = call('ZSCORE', object.arrivals, participant.uid)
+  if arrived_at and call('ZADD', object.arrivals, 'NX', arrived_at, participant.id) == 1 then
+    call('ZREM', object.arrivals, participant.uid)
+    store_name(object, participant.id, participant.name)
   end
 end
-local function count_arrival(object, who)
-  local counted_in = who.ended and tonumber(call('ZSCORE', object.cycles, who.uid) or '')
-  if counted_in and (counted_in ~= number(object, 'cycle') or notes.get(object, 'tried', who.uid)) then
+local function was_reported_before(object, participant)
+  local counted_cycle = tonumber(call('ZSCORE', object.cycles, participant.uid) or '')
+  if not counted_cycle then
+    return false
+  end
+  return counted_cycle ~= number(object, 'cycle') or notes.get(object, 'tried', participant.uid)
+end
+local function count_arrival(object, participant)
+  if participant.ended and was_reported_before(object, participant) then
     return 'already'
   end
-  local is_new = participants.is_new(object, object.arrivals, who)
-  if is_new and object.state.phase ~= 'Waiting' and arrived(object) >= number(object, 'expected') then
+  local is_new = participants.is_new(object, object.arrivals, participant) -- no attempt at its work counts yet
+  local is_late = is_new and object.state.phase ~= 'Waiting'
+  if is_late and arrival_count(object) >= number(object, 'expected') then
     return 'open'
   end
-  participants.note(object, who, is_new)
-  if who.attempt ~= '' then
-    call('ZADD', object.cycles, object.state.cycle, who.uid) -- there the controller of any release looks for a pod
+  participants.note(object, participant, is_new)
+  if participant.attempt ~= '' then
+    call('ZADD', object.cycles, object.state.cycle, participant.uid)
   end
-  if who.pod then
-    notes.put(object, 'present', who.id, who.pod)
+  if participant.pod then
+    notes.put(object, 'present', participant.id, participant.pod) -- for barrier_withdraw
   end
   if not is_new then
-    rename(object, who)
+    if participant.ended == 'rename' then
+      rename_arrival(object, participant)
+    end
     change(object, 'repeats', text(number(object, 'repeats') + 1))
     return 'already'
   end
-  add_arrival(object, participants.unused(object.arrivals, who.id), coming.name(object, who.id, who.name))
+  local arrival_id = participants.unused_row(object.arrivals, participant.id) -- the id, made unique if it is taken
+  add_arrival(object, arrival_id, coming.display_name(object, participant.id, participant.name))
   return 'arrived'
 end
-local function arrive(object, request, who)
+local function arrive(object, request, participant)
+  local code = 'failed'
+  if object.state.phase ~= 'Failed' or participant.ended then
+    code = count_arrival(object, participant)
+  end
   local cycle = object.state.cycle
-  local is_refused = object.state.phase == 'Failed' and not who.ended
-  local code = is_refused and 'failed' or count_arrival(object, who)
-  local count, expected, needed = arrived(object), number(object, 'expected'), target(object)
+  local count, expected, needed = arrival_count(object), number(object, 'expected'), target(object)
   local next_change = until_moment(deadline(object))
   if code == 'arrived' then
     open_if_complete(object)
-    tell_progress(object, progress(object))
+    publish_progress(object, progress(object))
   end
-  local phase = tonumber(object.state.lastcycle or '0') >= tonumber(cycle) and 'Open' or object.state.phase
+  local has_cycle_opened = tonumber(object.state.lastcycle or '0') >= tonumber(cycle)
+  local phase = has_cycle_opened and 'Open' or object.state.phase
   local reply = {code, next_change, object.epoch, cycle, count, expected, needed, phase}
   if code ~= 'failed' then
     remember(object, request, table.concat(reply, ' '))
@@ -8576,141 +8844,172 @@ local function arrive(object, request, who)
   return reply
 end
 operation('barrier_arrive', GROWS, function()
-  local request, who = ARGV[1], participants.of(ARGV[2], 3)
-  local object = latch_for(MAKES, BARRIER)
-  advance(object)
-  if not object.epoch then
+  local request, arrival_id = unpack(ARGV, 1, 2)
+  local participant = participants.read(arrival_id, 3) -- its other fields begin at ARGV[3]
+  local object = load_latch(BARRIER, MAKES)
+  fail_if_overdue(object)
+  if not object.epoch then -- the barrier does not exist
     return {'absent', -1, '', '0', 0, 0, 0, '', ''}
   end
-  local before = answered(object, request)
-  local reply = before or arrive(object, request, who)
-  finish(object)
-  reply[#reply + 1] = before and '' or object.state.reason or ''
+  local reply = stored_reply(object, request)
+  local reason = ''
+  if not reply then -- the call is no retry
+    reply = arrive(object, request, participant)
+    reason = object.state.reason or ''
+  end
+  save_and_announce(object)
+  reply[#reply + 1] = reason
   return reply
 end)
 end
 do
-local BARRIER, add_arrival, advance, deadline, is_cyclic, open_if_complete, progress, resume_deadline =
-  lib[205], lib[206], lib[207], lib[209], lib[210], lib[211], lib[212], lib[213]
+local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[205],
+  lib[206], lib[208], lib[209], lib[210], lib[211], lib[212]
+local resume_deadline = lib[213]
 local MAKES = lib[46]
-local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[179],
-  lib[183], lib[185], lib[187], lib[188], lib[189], lib[191], lib[192]
-local latch_for = lib[196]
+local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
+  lib[178], lib[182], lib[183], lib[184], lib[185], lib[188]
+local save_and_announce, unregister_waiter = lib[189], lib[193]
+local load_latch = lib[197]
 local participants = lib[200]
-local function awaited(object, holder, cycle)
+local function cycle_to_await(object, holder, asked_cycle)
   if not is_cyclic(object) then
     return 1
-  elseif cycle > 0 then
-    return cycle
+  elseif asked_cycle > 0 then
+    return asked_cycle
   end
   return tonumber(call('ZSCORE', object.cycles, holder) or object.state.cycle)
 end
-local function arrive_again(object, holder, wanted)
-  local current = tonumber(object.state.cycle)
-  if object.state.phase ~= 'Waiting' or wanted < current or participants.has(object, object.arrivals, holder) then
-    return wanted
+local function arrive_again_if_lost(object, holder, cycle)
+  local current_cycle = tonumber(object.state.cycle)
+  local is_cycle_over = object.state.phase ~= 'Waiting' or cycle < current_cycle
+  if is_cycle_over or participants.is_counted(object, object.arrivals, holder) then
+    return cycle
   end
   add_arrival(object, holder, '')
   open_if_complete(object)
-  return current
+  return current_cycle
 end
-local function state_of(object, wanted)
-  if number(object, 'lastcycle') >= wanted then
-    return 'open'
+local function decide(object, holder, asked_cycle, epoch)
+  local cycle = cycle_to_await(object, holder, asked_cycle)
+  if epoch ~= '' then
+    if epoch ~= object.epoch then
+      return 'reset', cycle
+    end
+    cycle = arrive_again_if_lost(object, holder, cycle)
   end
-  return object.state.phase == 'Failed' and 'failed' or 'waiting'
+  if number(object, 'lastcycle') >= cycle then -- the last cycle that has opened
+    return 'open', cycle
+  elseif object.state.phase == 'Failed' then
+    return 'failed', cycle
+  end
+  return 'waiting', cycle
 end
 operation('barrier_wait', GROWS, function()
-  local request, holder, cycle, epoch = ARGV[1], ARGV[2], whole(3, 'cycle', 0), ARGV[4]
-  local object = latch_for(MAKES, BARRIER)
+  local request, holder, _, epoch = unpack(ARGV, 1, 4) -- `register_waiter` reads `who`
+  local asked_cycle = whole(3, 'cycle', 0)
+  local object = load_latch(BARRIER, MAKES)
   if not object.epoch then
     await_creation(object, request)
     return {'absent', -1, '', 0, 0, 0, -1, ''}
   end
-  advance(object)
-  local wanted, code = awaited(object, holder, cycle), 'reset'
-  if epoch == '' or epoch == object.epoch then
-    wanted = epoch ~= '' and arrive_again(object, holder, wanted) or wanted
-    code = state_of(object, wanted)
-  end
+  fail_if_overdue(object)
+  local code, cycle = decide(object, holder, asked_cycle, epoch)
   if code == 'waiting' then
-    register(object, request)
-    resume_deadline(object)
+    register_waiter(object, request)
+    resume_deadline(object) -- starts a timeout that was suspended while nobody waited
   else
-    unregister(object, request)
+    unregister_waiter(object, request)
   end
-  local present, needed, missing = progress(object)
-  tell_progress(object, present, needed, missing)
-  finish(object)
-  local count = code == 'open' and is_cyclic(object) and needed or present
-  return {
-    code, code == 'waiting' and look_again(object, deadline(object), request) or -1, object.epoch, wanted, count,
-    needed, code == 'open' and open_for(object, 'opened') or until_moment(deadline(object)),
-    object.state.reason or missing or '',
-  }
+  local count, needed, missing_note = progress(object)
+  publish_progress(object, count, needed, missing_note)
+  save_and_announce(object)
+  local next_change = -1
+  local deadline_or_open_ms = until_moment(deadline(object))
+  if code == 'waiting' then
+    next_change = ms_until_next_poll(object, deadline(object), request)
+  elseif code == 'open' then
+    deadline_or_open_ms = ms_since_opening(object, 'opened')
+    if is_cyclic(object) then
+      count = needed -- the arrivals that the barrier has now are those of a later cycle
+    end
+  end
+  local reason = object.state.reason or missing_note or ''
+  return {code, next_change, object.epoch, cycle, count, needed, deadline_or_open_ms, reason}
 end)
 end
 do
-local BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target = lib[205], lib[207],
-  lib[208], lib[209], lib[210], lib[212], lib[214], lib[215]
+local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[205],
+  lib[207], lib[208], lib[209], lib[210], lib[212], lib[214], lib[215]
 local record = lib[36]
 local USES = lib[48]
-local change, clear_fields, finish, tell_progress = lib[181], lib[182], lib[183], lib[191]
-local latch_for = lib[196]
+local change, clear_fields, publish_progress, save_and_announce = lib[179], lib[180], lib[185], lib[189]
+local load_latch = lib[197]
 local notes = lib[199]
 local participants = lib[200]
 local memory_key = lib[41]
-local function withdraw(object, who)
-  local was_counted = call('ZREM', object.arrivals, who.id) == 1
-  call('ZREM', object.cycles, who.id, who.uid)
-  call('HDEL', object.called, who.id)
-  notes.drop(object, 'present', who.id)
-  participants.forget(object, who, was_counted)
-  record(object, 'withdrawn', who.id, '', text(arrived(object)), 'cycle=' .. object.state.cycle, who.name)
-  if object.state.phase == 'Open' and arrived(object) < target(object) then
-    clear_fields(object, {'lastcycle', 'opened', 'deadline'})
+local REPLY_WITHOUT_ARRIVAL = 'absent' .. ' -1 0 0 0 0 0 -'
+local function may_withdraw(object, participant)
+  if participant.pod then
+    return notes.get(object, 'present', participant.id) == participant.pod
+  end
+  return object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, participant.id)
+end
+local function withdraw(object, participant)
+  local id = participant.id
+  local was_counted = call('ZREM', object.arrivals, id) == 1
+  call('ZREM', object.cycles, id, participant.uid)
+  call('HDEL', object.called, id)
+  notes.drop(object, 'present', id)
+  participants.forget(object, participant, was_counted)
+  record(object, 'withdrawn', id, '', text(arrival_count(object)), 'cycle=' .. object.state.cycle, participant.name)
+  if object.state.phase == 'Open' and arrival_count(object) < target(object) then
+    clear_fields(object, {'lastcycle', 'opened', 'deadline'}) -- the timeout starts again with the next waiter
     change(object, 'phase', 'Waiting')
     change(object, 'reopened', text(NOW))
-    record(object, 'reopened', '', '', '', 'without ' .. who.name)
-  elseif is_cyclic(object) and arrived(object) == 0 then
-    set_deadline(object)
+    record(object, 'reopened', '', '', '', 'without ' .. participant.name)
+  elseif is_cyclic(object) and arrival_count(object) == 0 then
+    set_deadline(object) -- a cycle without arrivals has none
   end
-  tell_progress(object, progress(object))
+  publish_progress(object, progress(object))
 end
 operation('barrier_withdraw', FREES, function()
-  local who = participants.of(ARGV[1], 2)
-  local object = latch_for(USES, BARRIER)
-  if not object.epoch then
+  local arrival_id = ARGV[1]
+  local participant = participants.read(arrival_id, 2) -- its other fields begin at ARGV[2]
+  local object = load_latch(BARRIER, USES)
+  if not object.epoch then -- the barrier does not exist
     return {'absent', -1}
   end
-  advance(object)
-  local is_present = who.pod and notes.get(object, 'present', who.id) == who.pod
-    or not who.pod and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
-  if is_present then
-    withdraw(object, who)
+  fail_if_overdue(object)
+  local code = 'unchanged'
+  if may_withdraw(object, participant) then
+    withdraw(object, participant)
+    code = 'left'
   end
-  if who.request then
-    try('SET', memory_key(object, who.request), 'absent' .. ' -1 0 0 0 0 0 -', 'NX', 'PX', MEMORY_TTL)
+  if participant.request then
+    try('SET', memory_key(object, participant.request), REPLY_WITHOUT_ARRIVAL, 'NX', 'PX', MEMORY_TTL)
   end
-  finish(object)
-  return {is_present and 'left' or 'unchanged', until_moment(deadline(object))}
+  save_and_announce(object)
+  return {code, until_moment(deadline(object))}
 end)
 end
 do
-local BARRIER, advance, arrived = lib[205], lib[207], lib[208]
-local finish = lib[183]
-local latch_for = lib[196]
+local BARRIER, arrival_count, fail_if_overdue = lib[205], lib[207], lib[209]
+local save_and_announce = lib[189]
+local load_latch = lib[197]
 local named_rows, snapshot = lib[203], lib[204]
 operation('barrier_read', FREES, function()
-  local limit, waiters_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
-  local object = latch_for(nil, BARRIER)
-  if not object.epoch then
+  local arrivals_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST)
+  local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
+  local object = load_latch(BARRIER)
+  if not object.epoch then -- the barrier does not exist
     return {'absent', -1}
   end
-  advance(object)
-  finish(object)
+  fail_if_overdue(object)
+  save_and_announce(object)
   return snapshot(object, BARRIER, waiters_limit, {
-    arrived = arrived(object), arrivals = named_rows(object, object.arrivals, limit),
+    arrived = arrival_count(object),
+    arrivals = named_rows(object, object.arrivals, arrivals_limit), -- each with its id, time and name
   })
 end)
 end
@@ -8718,17 +9017,17 @@ do
 local BARRIER = lib[205]
 local reset = lib[198]
 operation('barrier_reset', FREES, function()
-  return reset(ARGV[1], ARGV[2], BARRIER)
+  return reset(BARRIER)
 end)
 end
 do
-local BARRIER, arrived, is_cyclic, set_deadline = lib[205], lib[208], lib[210], lib[214]
-local change, clear_fields, note_name, number = lib[181], lib[182], lib[186], lib[187]
+local BARRIER, arrival_count, is_cyclic, set_deadline = lib[205], lib[207], lib[210], lib[214]
+local change, clear_fields, number, store_name = lib[179], lib[180], lib[184], lib[191]
 local import = lib[195]
 local function revive(object, lost)
   for _, arrival in ipairs(lost.lists.arrivals or {}) do
     call('ZADD', object.arrivals, arrival.at, arrival.id)
-    note_name(object, arrival.id, arrival.name)
+    store_name(object, arrival.id, arrival.name)
     if is_cyclic(object) then
       call('ZADD', object.cycles, object.state.cycle, arrival.id)
     end
@@ -8739,11 +9038,11 @@ local function revive(object, lost)
     change(object, 'lastcycle', text(number(object, 'cycle') - 1))
   end
   if object.state.phase == 'Waiting' and not lost.state.reopened then
-    set_deadline(object) -- the spec may have another timeout by now
+    set_deadline(object)
   elseif not lost.state.deadline then
     clear_fields(object, {'deadline'})
   end
-  return text(arrived(object))
+  return text(arrival_count(object))
 end
 operation('barrier_import', GROWS, function()
   return import(BARRIER, revive)
@@ -8753,9 +9052,10 @@ do
 local coming = lib[201]
 local failing = lib[202]
 local record = lib[36]
-local answered, begin_life, change, clear_fields, finish, number, tell, tell_progress = lib[178], lib[180],
-  lib[181], lib[182], lib[183], lib[187], lib[190], lib[191]
-local latch_for, latch_kind = lib[196], lib[197]
+local change, clear_fields, number, publish_progress, publish_state, save_and_announce, start_epoch =
+  lib[179], lib[180], lib[184], lib[185], lib[186], lib[189], lib[190]
+local stored_reply = lib[192]
+local latch_kind, load_latch = lib[196], lib[197]
 local end_waits = lib[52]
 local participants = lib[200]
 local FIELDS = lib[1]
@@ -8767,13 +9067,12 @@ local function counter(object)
   return number(object, 'anonymous') + call('ZCARD', object.members)
 end
 local function begin_epoch(object)
-  begin_life(object, 'Idle', {'lastcycle', 'anonymous', 'added', 'done', 'progress', 'shown', 'repeats'})
+  start_epoch(object, 'Idle', {'lastcycle', 'anonymous', 'added', 'done', 'progress', 'shown', 'repeats'})
   clear_fields(object, {'failed', 'reason', 'reopened', 'aborted', 'superseded'})
   change(object, 'cycle', '1')
 end
-local function repeated(object)
+local function count_repeat(object)
   change(object, 'repeats', text(number(object, 'repeats') + 1))
-  return 'already'
 end
 local function begin_round(object)
   if object.state.phase == 'Done' then
@@ -8788,67 +9087,75 @@ local function end_round(object)
   change(object, 'lastcycle', cycle)
   end_waits(object)
   record(object, 'done', '', '', object.state.added, 'round=' .. cycle)
-  tell(object, 'open', cycle, 0, number(object, 'added'))
+  publish_state(object, 'open', cycle, 0, number(object, 'added'))
 end
 local function progress(object)
-  return counter(object), number(object, 'added'), coming.trouble(object, object.finished)
+  return counter(object), number(object, 'added'), coming.first_failure(object, object.finished)
 end
+local function after_reopening(object)
+  if number(object, 'added') == 0 then
+    change(object, 'phase', 'Idle')
+  elseif counter(object) == 0 then
+    end_round(object)
+  end
+end
+local function take_back(object, row, work)
+  if row == work then
+    call('ZREM', object.finished, row)
+  else
+    call('ZADD', object.finished, 0, row)
+  end
+  change(object, 'anonymous', text(number(object, 'anonymous') + 1))
+end
+local function is_blocked(object, lost, at_work)
+  return lost > 0 and at_work < counter(object)
+end
+local function do_nothing() end
 local WAITGROUP = latch_kind{
   fields = FIELDS.waitgroup_spec,
-  begin = begin_epoch,
+  begin_epoch = begin_epoch,
   deadline = deadline,
-  restarts = function() return false end,
-  settle = function() end,
-  counted = 'finished',
-  advance = function() end,
+  fail_if_overdue = do_nothing,
+  needs_new_epoch = function() return false end,
+  after_new_spec = do_nothing,
+  counted_part = 'finished',
   progress = progress,
-  resume = function(object)
-    if number(object, 'added') == 0 then
-      change(object, 'phase', 'Idle')
-    elseif counter(object) == 0 then
-      end_round(object)
-    end
-  end,
-  take_back = function(object, row, work)
-    if row == work then
-      call('ZREM', object.finished, row)
-    else
-      call('ZADD', object.finished, 0, row)
-    end
-    change(object, 'anonymous', text(number(object, 'anonymous') + 1))
-  end,
-  is_blocked = function(object, lost, living) return lost > 0 and living < counter(object) end,
+  after_reopening = after_reopening,
+  is_blocked = is_blocked,
+  take_back = take_back,
 }
 failing.kinds.waitgroup = WAITGROUP
-local function change_counter(use, step)
-  local request, who, count = ARGV[1], participants.of(ARGV[2], 4), whole(3, 'count', 1)
-  local object = latch_for(use, WAITGROUP)
+local function change_counter(use, apply)
+  local request, member_id = unpack(ARGV, 1, 2)
+  local participant = participants.read(member_id, 4) -- its other fields begin at ARGV[4]
+  local count = whole(3, 'count', 1)
+  local object = load_latch(WAITGROUP, use)
   if not object.epoch then
     return {'absent', -1, '', '0', 0, 0, ''}
   end
-  local before = answered(object, request)
-  if before then
-    return before
+  local first_reply = stored_reply(object, request)
+  if first_reply then
+    return first_reply
   end
-  local code = step(object, who, count)
+  local code = apply(object, participant, count)
   local reply = {
     code, -1, object.epoch, object.state.cycle, text(counter(object)), text(number(object, 'anonymous')),
     object.state.phase,
   }
   if code ~= 'below' then
     remember(object, request, table.concat(reply, ' '))
-    tell_progress(object, progress(object))
+    publish_progress(object, progress(object))
   end
-  finish(object)
+  save_and_announce(object)
   return reply
 end
 lib[216] = WAITGROUP
 lib[217] = begin_round
 lib[218] = change_counter
-lib[219] = counter
-lib[220] = end_round
-lib[221] = progress
-lib[222] = repeated
+lib[219] = count_repeat
+lib[220] = counter
+lib[221] = end_round
+lib[222] = progress
 end
 do
 local WAITGROUP = lib[216]
@@ -8860,32 +9167,38 @@ end
 do
 local record = lib[36]
 local MAKES = lib[46]
-local change, note_name, number = lib[181], lib[186], lib[187]
+local change, number, store_name = lib[179], lib[184], lib[191]
 local notes = lib[199]
-local begin_round, change_counter, counter, repeated = lib[217], lib[218], lib[219], lib[222]
-local function is_done(object, who)
-  return call('ZSCORE', object.finished, who.uid)
-    or object.state.phase ~= 'Done'
-      and (notes.get(object, 'counted', who.id) or notes.get(object, 'withdrawn', who.id))
+local begin_round, change_counter, count_repeat, counter = lib[217], lib[218], lib[219], lib[220]
+local function was_finished(object, participant)
+  if call('ZSCORE', object.finished, participant.uid) then
+    return true
+  end
+  if object.state.phase == 'Done' then
+    return false
+  end
+  return notes.get(object, 'counted', participant.id) or notes.get(object, 'withdrawn', participant.id)
 end
-local function add(object, who, count)
-  local member = who.id
-  if member == '' then
+local function add(object, participant, count)
+  local member = participant.id
+  local is_unnamed = member == ''
+  if is_unnamed then
     change(object, 'anonymous', text(number(object, 'anonymous') + count))
-  elseif call('ZSCORE', object.members, member) or is_done(object, who) then
-    return repeated(object)
+  elseif call('ZSCORE', object.members, member) or was_finished(object, participant) then
+    count_repeat(object)
+    return 'already'
   else
     call('ZADD', object.members, text(NOW), member)
-    note_name(object, member, who.name)
+    store_name(object, member, participant.name)
   end
   change(object, 'added', text(number(object, 'added') + count))
   if object.state.phase == 'Idle' or object.state.phase == 'Done' then
     begin_round(object)
   end
-  if member == '' and who.pool ~= '' then
-    notes.add(object, 'added', who.attempt, count)
+  if is_unnamed and participant.pool ~= '' then
+    notes.add(object, 'added', participant.attempt, count)
   end
-  record(object, 'added', member, '', text(count), 'counter=' .. text(counter(object)), who.name)
+  record(object, 'added', member, '', text(count), 'counter=' .. text(counter(object)), participant.name)
   return 'added'
 end
 operation('waitgroup_add', GROWS, function()
@@ -8896,59 +9209,75 @@ do
 local coming = lib[201]
 local record = lib[36]
 local USES = lib[48]
-local change, note_name, number = lib[181], lib[186], lib[187]
+local change, number, store_name = lib[179], lib[184], lib[191]
 local notes = lib[199]
 local participants = lib[200]
-local change_counter, counter, end_round, repeated = lib[218], lib[219], lib[220], lib[222]
+local change_counter, count_repeat, counter, end_round = lib[218], lib[219], lib[220], lib[221]
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
-  if left >= 0 then
+  local has_enough = left >= 0
+  if has_enough then
     change(object, 'anonymous', text(left))
   end
-  return left >= 0
+  return has_enough
 end
-local function finish_unnamed(object, who, count)
-  if who.pool == '' then
+local function finish_unnamed(object, participant, count)
+  if participant.pool == '' then
     return take_unnamed(object, count) and count or nil
   end
-  local own = math.min(count, notes.count(object, 'added', who.attempt))
-  local new = participants.beyond(object, who, count - own)
-  if not take_unnamed(object, own + new) then
+  local own_count = math.min(count, notes.count(object, 'added', participant.attempt))
+  local other_count = count - own_count
+  local new_count = participants.new_pieces(object, participant, other_count)
+  if not take_unnamed(object, own_count + new_count) then
     return nil
   end
-  notes.add(object, 'added', who.attempt, -own)
-  participants.tally(object, who, count - own, new)
-  return own + new
+  notes.add(object, 'added', participant.attempt, -own_count)
+  participants.add_pieces(object, participant, other_count, new_count)
+  return own_count + new_count
 end
-local function finish_named(object, who)
-  local is_member = call('ZREM', object.members, who.id, who.uid) > 0
-  local at = tonumber(call('ZSCORE', object.finished, who.uid) or '') or math.huge
-  if not is_member and (at <= number(object, 'done') or notes.last(object, 'tried', who.uid)) then
+local function finish_named(object, participant)
+  local was_pending = call('ZREM', object.members, participant.id, participant.uid) > 0
+  local finished_at = tonumber(call('ZSCORE', object.finished, participant.uid) or '') or math.huge
+  local is_new = true
+  if not was_pending then
+    local was_reported = finished_at <= number(object, 'done') or notes.last(object, 'tried', participant.uid)
+    if was_reported then
+      return 0
+    end
+    is_new = participants.is_new(object, object.finished, participant) -- no attempt at its work counts yet
+    if is_new and not take_unnamed(object, 1) then
+      return nil
+    end
+  end
+  participants.note(object, participant, is_new) -- remembers the attempt, also if its work counts already
+  if not is_new then
     return 0
   end
-  local is_new = is_member or participants.is_new(object, object.finished, who)
-  if is_new and not is_member and not take_unnamed(object, 1) then
-    return nil
-  end
-  participants.note(object, who, is_new)
-  if is_new then
-    call('ZADD', object.finished, text(NOW), participants.unused(object.finished, who.uid))
-    note_name(object, who.uid, who.name)
-  end
-  return is_new and 1 or 0
+  local row = participants.unused_row(object.finished, participant.uid) -- the uid, made unique if it is taken
+  call('ZADD', object.finished, text(NOW), row)
+  store_name(object, participant.uid, participant.name)
+  return 1
 end
-local function finish_members(object, who, count)
-  local done = (who.id == '' and finish_unnamed or finish_named)(object, who, count)
-  if not done then
-    return 'below'
-  elseif done == 0 then
-    if who.id ~= '' and who.attempt ~= '' then
-      call('ZADD', object.finished, 'NX', 0, who.uid)
-    end
-    return repeated(object)
+local function finish_members(object, participant, count)
+  local is_named = participant.id ~= ''
+  local finished_count
+  if is_named then
+    finished_count = finish_named(object, participant)
+  else
+    finished_count = finish_unnamed(object, participant, count)
   end
-  local name = coming.name(object, who.id, who.name)
-  record(object, 'finished', who.id, '', text(done), 'counter=' .. text(counter(object)), name)
+  if not finished_count then
+    return 'below'
+  end
+  if finished_count == 0 then
+    if is_named and participant.attempt ~= '' then
+      call('ZADD', object.finished, 'NX', 0, participant.uid)
+    end
+    count_repeat(object)
+    return 'already'
+  end
+  local name = coming.display_name(object, participant.id, participant.name)
+  record(object, 'finished', participant.id, '', text(finished_count), 'counter=' .. text(counter(object)), name)
   if counter(object) == 0 and object.state.phase ~= 'Failed' then
     end_round(object)
   end
@@ -8960,51 +9289,67 @@ end)
 end
 do
 local MAKES = lib[46]
-local await_creation, finish, number, open_for, register, tell_progress, unregister = lib[179], lib[183],
-  lib[187], lib[188], lib[189], lib[191], lib[192]
-local latch_for = lib[196]
-local WAITGROUP, progress = lib[216], lib[221]
+local await_creation, ms_since_opening, number, publish_progress, register_waiter, save_and_announce =
+  lib[178], lib[182], lib[184], lib[185], lib[188], lib[189]
+local unregister_waiter = lib[193]
+local load_latch = lib[197]
+local WAITGROUP, progress = lib[216], lib[222]
+local function code_for(object, round, allow_idle)
+  local phase = object.state.phase
+  local has_round_ended = phase == 'Done' or number(object, 'lastcycle') >= round
+  if has_round_ended or (phase == 'Idle' and allow_idle) then
+    return 'open'
+  elseif phase == 'Failed' then
+    return 'failed'
+  end
+  return 'waiting'
+end
 operation('waitgroup_wait', GROWS, function()
-  local request, cycle, allow_idle = ARGV[1], whole(2, 'cycle', 0), ARGV[3] == '1'
-  local object = latch_for(MAKES, WAITGROUP)
-  if not object.epoch then
+  local request = ARGV[1] -- `register_waiter` reads `who`
+  local asked_round = whole(2, 'cycle', 0) -- 0 for the current one
+  local allow_idle = ARGV[3] == '1'
+  local object = load_latch(WAITGROUP, MAKES)
+  if not object.epoch then -- the wait group does not exist
     await_creation(object, request)
     return {'absent', -1, '', 0, 0, 0, -1, ''}
   end
-  local phase = object.state.phase
-  local wanted = cycle > 0 and cycle or number(object, 'cycle')
-  local code = 'waiting'
-  if phase == 'Done' or number(object, 'lastcycle') >= wanted or (phase == 'Idle' and allow_idle) then
-    code = 'open'
-    unregister(object, request)
-  elseif phase == 'Failed' then
-    code = 'failed'
-  else
-    register(object, request)
+  local round = asked_round > 0 and asked_round or number(object, 'cycle')
+  local code = code_for(object, round, allow_idle)
+  if code == 'open' then
+    unregister_waiter(object, request)
+  elseif code == 'waiting' then
+    register_waiter(object, request)
   end
-  local left, added, trouble = progress(object)
-  tell_progress(object, left, added, trouble)
-  finish(object)
-  local open_ms = code == 'open' and open_for(object, 'done') or -1
-  local reason = code == 'failed' and object.state.reason or trouble or ''
-  return {code, -1, object.epoch, wanted, left, added, open_ms, reason}
+  local pending_count, added_count, failure_sentence = progress(object)
+  publish_progress(object, pending_count, added_count, failure_sentence)
+  save_and_announce(object)
+  local open_ms = -1
+  local reason = failure_sentence or ''
+  if code == 'open' then
+    open_ms = ms_since_opening(object, 'done')
+  elseif code == 'failed' then
+    reason = object.state.reason or reason
+  end
+  return {code, -1, object.epoch, round, pending_count, added_count, open_ms, reason}
 end)
 end
 do
-local latch_for = lib[196]
+local load_latch = lib[197]
 local named_rows, snapshot = lib[203], lib[204]
-local WAITGROUP, counter = lib[216], lib[219]
+local WAITGROUP, counter = lib[216], lib[220]
 operation('waitgroup_read', FREES, function()
-  local limit, waiters_limit = whole(1, 'members_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
-  local object = latch_for(nil, WAITGROUP)
-  if not object.epoch then
+  local members_limit = whole(1, 'members_limit', 0, LONGEST_LIST)
+  local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
+  local object = load_latch(WAITGROUP)
+  if not object.epoch then -- the wait group does not exist
     return {'absent', -1}
   end
   local uncounted = call('ZCOUNT', object.finished, 0, 0)
   return snapshot(object, WAITGROUP, waiters_limit, {
     counter = counter(object),
-    members = named_rows(object, object.members, limit), memberstotal = call('ZCARD', object.members),
-    finished = named_rows(object, object.finished, limit, uncounted),
+    members = named_rows(object, object.members, members_limit),
+    memberstotal = call('ZCARD', object.members),
+    finished = named_rows(object, object.finished, members_limit, uncounted),
     finishedtotal = call('ZCARD', object.finished) - uncounted,
   })
 end)
@@ -9013,27 +9358,28 @@ do
 local reset = lib[198]
 local WAITGROUP = lib[216]
 operation('waitgroup_reset', FREES, function()
-  return reset(ARGV[1], ARGV[2], WAITGROUP)
+  return reset(WAITGROUP)
 end)
 end
 do
-local change, note_name, number = lib[181], lib[186], lib[187]
+local change, number, store_name = lib[179], lib[184], lib[191]
 local import = lib[195]
-local WAITGROUP, counter = lib[216], lib[219]
+local WAITGROUP, counter = lib[216], lib[220]
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
       call('ZADD', object[part], member.at, member.id)
-      note_name(object, member.id, member.name)
+      store_name(object, member.id, member.name)
     end
   end
   if lost.state.failed then
     change(object, 'phase', 'Failed')
-  elseif number(object, 'added') > 0 then
+  elseif number(object, 'added') > 0 then -- otherwise the group stays Idle
     change(object, 'phase', counter(object) == 0 and 'Done' or 'Waiting')
   end
   local round = number(object, 'cycle')
-  change(object, 'lastcycle', text(object.state.phase == 'Done' and round or round - 1))
+  local last_ended_round = object.state.phase == 'Done' and round or round - 1
+  change(object, 'lastcycle', text(last_ended_round))
   return text(counter(object))
 end
 operation('waitgroup_import', GROWS, function()
@@ -9042,117 +9388,126 @@ end)
 end
 do
 local broadcast, record = lib[31], lib[36]
-local begin_life, change, clear_fields, is_whole, number, tell = lib[180], lib[181], lib[182], lib[193],
-  lib[187], lib[190]
-local latch_kind = lib[197]
+local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[179], lib[180], lib[181],
+  lib[184], lib[186], lib[190]
+local latch_kind = lib[196]
 local end_waits = lib[52]
 local evaluated_key = lib[23]
 local INHERITED = lib[56]
 local FIELDS, records = lib[1], lib[2]
-local EVALUATION_REST = 1000
+local EVALUATION_REST = 1000 -- ms after an evaluation in which no other is requested
 local EVALUATION = {'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}
 local DECISION = {'opened', 'failed', 'outdated', 'presentchecks'}
+local EVENTS = {Open = 'opened', Failed = 'failed', Closed = 'closed', Waiting = 'waiting'}
+local ONLY_CYCLE = '1' -- barriers and wait groups may open several times, and count that; a gate does not
 local function deadline(object)
-  local moment = is_whole(object) and 0 or number(object, 'deadline')
-  return object.state.verdict == 'Waiting' and moment > 0 and moment or math.huge
+  if is_parent(object) or object.state.verdict ~= 'Waiting' then
+    return math.huge
+  end
+  local moment = number(object, 'deadline')
+  return moment > 0 and moment or math.huge
 end
 local function set_deadline(object)
-  local timeout = is_whole(object) and 0 or number(object, 'timeout')
+  local timeout = is_parent(object) and 0 or number(object, 'timeout')
   local start = math.max(number(object, 'created'), number(object, 'revised'))
   change(object, 'deadline', timeout > 0 and text(start + timeout) or '')
 end
-local function parent_of(object)
+local function parent_fields(object)
   if not object.parent then
     return {}
   end
   return records.load(object.parent, {'total', 'revised', 'moved'})
 end
 local function begin_epoch(object)
-  begin_life(object, 'Waiting', {'override', 'progress', 'shown', 'revised', 'moved'})
+  start_epoch(object, 'Waiting', {'override', 'progress', 'shown', 'revised', 'moved'})
   clear_fields(object, EVALUATION)
   clear_fields(object, DECISION)
-  local parent = parent_of(object)
+  local parent = parent_fields(object)
   for _, field in ipairs({'total', 'revised'}) do -- an outdated key has had the total of earlier conditions
     if parent[field] then
       change(object, field, parent[field])
     end
   end
   change(object, 'verdict', 'Waiting')
-  change(object, 'cycle', '1')
+  change(object, 'cycle', ONLY_CYCLE)
   set_deadline(object)
 end
 local function how_far(object)
   return text(number(object, 'met')) .. '/' .. text(number(object, 'total')) .. ' met'
 end
-local EVENTS = {Open = 'opened', Failed = 'failed', Closed = 'closed', Waiting = 'waiting'}
-local function settle(object, why)
+local function update_phase(object, why)
   local override = object.state.override or ''
   local phase = override ~= '' and override or object.state.verdict
   if phase == object.state.phase then
     return
   end
   change(object, 'phase', phase)
-  local ends_waits = phase == 'Open' or phase == 'Failed'
-  if ends_waits then
+  if phase == 'Open' or phase == 'Failed' then
     end_waits(object)
   end
   record(object, EVENTS[phase], '', '', '', why)
-  if ends_waits then
-    tell(object, phase == 'Open' and 'open' or 'failed', '1', number(object, 'met'), number(object, 'total'),
-      phase == 'Failed' and object.state.reason or nil)
+  local met, total = number(object, 'met'), number(object, 'total')
+  if phase == 'Open' then
+    publish_state(object, 'open', ONLY_CYCLE, met, total)
+  elseif phase == 'Failed' then
+    publish_state(object, 'failed', ONLY_CYCLE, met, total, object.state.reason)
   else
     broadcast(object, 'look ' .. object.epoch)
   end
 end
-local function decide(object, verdict, moment, reason)
+local function store_verdict(object, verdict, moment, reason)
   clear_fields(object, DECISION) -- a reset by an earlier release leaves the fields that it does not know
   change(object, 'verdict', verdict)
   change(object, verdict == 'Open' and 'opened' or 'failed', moment)
   change(object, 'reason', reason)
-  if (object.state.override or '') ~= '' then
-    record(object, 'decided', '', '', '', verdict .. ', but ' .. object.state.override .. ' by hand')
+  local override = object.state.override or ''
+  if override ~= '' then
+    record(object, 'decided', '', '', '', verdict .. ', but ' .. override .. ' by hand')
   end
-  settle(object, reason ~= '' and reason or how_far(object))
+  update_phase(object, reason ~= '' and reason or how_far(object))
 end
-local function advance(object)
+local function fail_if_overdue(object)
   if object.epoch and deadline(object) <= NOW then
+    local reason = 'timeout with ' .. how_far(object)
     local missing = object.state.reason or ''
-    decide(object, 'Failed', object.state.deadline,
-      'timeout with ' .. how_far(object) .. (missing ~= '' and ' (' .. missing .. ')' or ''))
+    if missing ~= '' then
+      reason = reason .. ' (' .. missing .. ')'
+    end
+    store_verdict(object, 'Failed', object.state.deadline, reason)
   end
 end
-local function judge_anew(object, moment, why)
+local function discard_verdict(object, moment, why)
   clear_fields(object, EVALUATION)
   clear_fields(object, DECISION)
   change(object, 'verdict', 'Waiting')
   change(object, 'revised', text(moment))
   set_deadline(object)
-  settle(object, why)
+  update_phase(object, why)
 end
 local function change_cluster(object)
   change(object, 'moved', text(NOW))
-  judge_anew(object, NOW, 'in another cluster')
+  discard_verdict(object, NOW, 'in another cluster')
 end
 local function follow_parent(object)
-  local parent = parent_of(object)
-  local revised, moved = tonumber(parent.revised) or 0, tonumber(parent.moved) or 0
+  local parent = parent_fields(object)
+  local revised_at, moved_at = tonumber(parent.revised) or 0, tonumber(parent.moved) or 0
   local unseen_from = math.max(number(object, 'revised') + 1, number(object, 'created'))
-  if moved >= unseen_from then
-    judge_anew(object, revised, 'in another cluster')
-  elseif revised >= unseen_from then
-    if deadline(object) <= revised then
-      advance(object)
+  if moved_at >= unseen_from then
+    discard_verdict(object, revised_at, 'in another cluster')
+  elseif revised_at >= unseen_from then
+    if deadline(object) <= revised_at then -- the key had timed out before, and no call has noticed
+      fail_if_overdue(object)
     end
     if object.state.verdict == 'Waiting' then
-      judge_anew(object, revised, 'with other conditions')
+      discard_verdict(object, revised_at, 'with other conditions')
     else
       change(object, 'outdated', '1')
     end
   end
 end
-local function prepare(object, spec, is_new)
-  local respells = spec.respells
-  spec.respells = nil
+local function before_new_spec(object, spec, is_new)
+  local equivalent_conditions = spec.respells
+  spec.respells = nil -- it is not stored
   if is_new then
     return
   end
@@ -9163,25 +9518,40 @@ local function prepare(object, spec, is_new)
       spec.total = nil -- `met` counts the earlier conditions, and so must `total`
     end
   elseif state.owner == INHERITED then
-    change_cluster(object) -- again: nothing has evaluated the gate since the takeover, and its timeout may have passed
-  elseif state.conditions ~= spec.conditions and state.conditions ~= respells then
-    judge_anew(object, NOW, 'with other conditions')
+    change_cluster(object)
+  elseif state.conditions ~= spec.conditions and state.conditions ~= equivalent_conditions then
+    discard_verdict(object, NOW, 'with other conditions')
   end
 end
-local function is_another_evaluated(object)
-  local latest = try('GET', evaluated_key())
-  return type(latest) == 'string' and latest ~= object.meta
+local function after_new_spec(object, former_spec)
+  if object.state.verdict ~= 'Waiting' then
+    return
+  end
+  if former_spec.conditions and former_spec.conditions ~= object.state.conditions then
+    for _, field in ipairs(EVALUATION) do
+      change(object, field, '')
+    end
+  end
+  set_deadline(object)
+  fail_if_overdue(object)
 end
-local function ask(object)
+local function is_another_evaluated(object)
+  local last_gate = try('GET', evaluated_key()) -- false if it has expired, and a table for an error
+  return type(last_gate) == 'string' and last_gate ~= object.meta
+end
+local function request_evaluation(object)
   if object.state.verdict ~= 'Waiting' or number(object, 'total') == 0 then
     return math.huge
   end
-  local asked, evaluated = number(object, 'asked'), number(object, 'evaluated')
-  if asked > 0 then
-    return asked
-  elseif NOW - evaluated < EVALUATION_REST then
+  local asked_at, evaluated_at = number(object, 'asked'), number(object, 'evaluated')
+  if asked_at > 0 then
+    return asked_at
+  end
+  if NOW - evaluated_at < EVALUATION_REST then
     return math.huge
-  elseif evaluated > 0 and not object.changed and is_another_evaluated(object) then
+  end
+  local is_only_heartbeat = evaluated_at > 0 and not object.changed
+  if is_only_heartbeat and is_another_evaluated(object) then
     return math.huge
   end
   change(object, 'asked', text(NOW))
@@ -9189,32 +9559,21 @@ local function ask(object)
 end
 local GATE = latch_kind{
   fields = FIELDS.gate_spec,
-  advance = advance,
-  begin = begin_epoch,
+  begin_epoch = begin_epoch,
   deadline = deadline,
-  prepare = prepare,
-  restarts = function() return false end,
-  settle = function(object, former)
-    if object.state.verdict ~= 'Waiting' then
-      return
-    end
-    if former.conditions and former.conditions ~= object.state.conditions then
-      for _, field in ipairs(EVALUATION) do
-        change(object, field, '')
-      end
-    end
-    set_deadline(object)
-    advance(object)
-  end,
+  fail_if_overdue = fail_if_overdue,
+  before_new_spec = before_new_spec,
+  needs_new_epoch = function() return false end,
+  after_new_spec = after_new_spec,
 }
 lib[223] = GATE
-lib[224] = advance
-lib[225] = ask
-lib[226] = change_cluster
-lib[227] = deadline
-lib[228] = decide
-lib[229] = set_deadline
-lib[230] = settle
+lib[224] = change_cluster
+lib[225] = deadline
+lib[226] = fail_if_overdue
+lib[227] = request_evaluation
+lib[228] = set_deadline
+lib[229] = store_verdict
+lib[230] = update_phase
 end
 do
 local GATE = lib[223]
@@ -9224,15 +9583,15 @@ operation('gate_define', GROWS, function()
 end)
 end
 do
-local GATE, advance, deadline, decide = lib[223], lib[224], lib[227], lib[228]
+local GATE, deadline, fail_if_overdue, store_verdict = lib[223], lib[225], lib[226], lib[229]
 local set = lib[38]
 local USES = lib[48]
-local change, finish, number, tell_progress = lib[181], lib[183], lib[187], lib[191]
-local latch_for = lib[196]
+local change, number, publish_progress, save_and_announce = lib[179], lib[184], lib[185], lib[189]
+local load_latch = lib[197]
 local evaluated_key = lib[23]
-local EVALUATED_TTL = 5000
-local function note(object, verdict, fields)
-  local code, reason = 'unchanged', fields.reason
+local EVALUATED_TTL = 5000 -- ms
+local function store_evaluation(object, verdict, fields)
+  local code = 'unchanged'
   for field, value in pairs(fields) do
     if (object.state[field] or '') ~= value then
       change(object, field, value)
@@ -9240,144 +9599,159 @@ local function note(object, verdict, fields)
     end
   end
   set(object, 'evaluated', text(NOW))
+  set(object, 'asked', '') -- a waiter's request for an evaluation is answered
   call('SET', evaluated_key(), object.meta, 'PX', EVALUATED_TTL)
-  set(object, 'asked', '')
   if verdict ~= 'Waiting' then
-    decide(object, verdict, text(NOW), reason)
+    store_verdict(object, verdict, text(NOW), fields.reason)
     code = 'updated'
   end
-  tell_progress(object, number(object, 'met'), number(object, 'total'), reason)
+  publish_progress(object, number(object, 'met'), number(object, 'total'), fields.reason)
   return code
 end
 operation('gate_evaluate', GROWS, function()
-  local epoch, conditions, met = ARGV[1], ARGV[2], text(whole(4, 'met', 0))
-  local object = latch_for(USES, GATE)
+  local epoch, conditions, verdict, _, reason, checks, superseded, superseded_checks = unpack(ARGV, 1, 8)
+  local met = text(whole(4, 'met', 0))
+  local object = load_latch(GATE, USES)
   if not object.epoch then
     return {'absent', -1, '', ''}
   end
-  advance(object)
+  fail_if_overdue(object)
   local code = 'unchanged'
-  if epoch ~= object.epoch or conditions ~= object.state.conditions then
+  local is_outdated = epoch ~= object.epoch or conditions ~= object.state.conditions
+  if is_outdated then
     code = 'reset'
   elseif object.state.verdict == 'Waiting' then
-    code = note(object, ARGV[3], {
-      met = met, reason = ARGV[5], checks = ARGV[6], superseded = ARGV[7] or '', supersededchecks = ARGV[8] or '',
+    code = store_evaluation(object, verdict, {
+      met = met, reason = reason, checks = checks, superseded = superseded or '',
+      supersededchecks = superseded_checks or '',
     })
   end
-  finish(object)
+  save_and_announce(object)
   return {code, until_moment(deadline(object)), object.epoch, object.state.phase}
 end)
 end
 do
 local GATE = lib[223]
 local announce, set = lib[29], lib[38]
-local finish = lib[183]
-local latch_for = lib[196]
+local save_and_announce = lib[189]
+local load_latch = lib[197]
 operation('gate_recheck', GROWS, function()
-  local object = latch_for(nil, GATE)
-  local state = object.state
-  if state.verdict ~= 'Failed' or object.epoch ~= ARGV[1] or state.conditions ~= ARGV[2] then
-    finish(object)
+  local epoch, conditions, checks = unpack(ARGV, 1, 3) -- `checks` has the result of each condition, as JSON
+  local object = load_latch(GATE)
+  local state = object.state -- the fields of the gate's hash
+  local is_same_gate = object.epoch == epoch and state.conditions == conditions
+  if state.verdict ~= 'Failed' or not is_same_gate then
+    save_and_announce(object) -- loading a key may have changed it
     return {'unchanged', -1}
   end
-  set(object, 'presentchecks', ARGV[3]) -- `change` would count as a use of the key
-  finish(object)
+  set(object, 'presentchecks', checks)
+  save_and_announce(object)
   announce(object)
   return {'updated', -1}
 end)
 end
 do
-local GATE, advance, deadline, settle = lib[223], lib[224], lib[227], lib[230]
+local GATE, deadline, fail_if_overdue, update_phase = lib[223], lib[225], lib[226], lib[230]
 local MAKES = lib[46]
-local answered, change, finish = lib[178], lib[181], lib[183]
-local latch_for = lib[196]
+local change, save_and_announce, stored_reply = lib[179], lib[189], lib[192]
+local load_latch = lib[197]
 local remember = lib[44]
 operation('gate_override', GROWS, function()
-  local request, override = ARGV[1], ARGV[2]
+  local request, override = unpack(ARGV, 1, 2)
   if override ~= 'Open' and override ~= 'Closed' and override ~= '' then
     error('KONDUCTOR argument override must be Open, Closed or empty, got ' .. override)
   end
-  local object = latch_for(MAKES, GATE)
-  if not object.epoch then
+  local object = load_latch(GATE, MAKES)
+  if not object.epoch then -- the gate does not exist
     return {'absent', -1, '', ''}
   end
-  local before = answered(object, request)
-  if before then
-    return before
+  local first_reply = stored_reply(object, request)
+  if first_reply then
+    return first_reply
   end
-  advance(object)
+  fail_if_overdue(object)
   local code = 'unchanged'
   if (object.state.override or '') ~= override then
     code = 'updated'
     change(object, 'override', override)
-    settle(object, override ~= '' and 'by hand' or 'by its conditions again')
+    update_phase(object, override ~= '' and 'by hand' or 'by its conditions again')
   end
   local reply = {code, until_moment(deadline(object)), object.epoch, object.state.phase}
   remember(object, request, table.concat(reply, ' '))
-  finish(object)
+  save_and_announce(object)
   return reply
 end)
 end
 do
-local GATE, advance, ask, deadline = lib[223], lib[224], lib[225], lib[227]
+local GATE, deadline, fail_if_overdue, request_evaluation = lib[223], lib[225], lib[226], lib[227]
 local MAKES = lib[46]
-local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[179],
-  lib[183], lib[185], lib[187], lib[188], lib[189], lib[191], lib[192]
-local latch_for = lib[196]
-local function stay(object, request)
-  register(object, request)
-  local asked = ask(object)
-  local next_change = look_again(object, deadline(object), request)
-  if asked + UNATTENDED_AFTER <= NOW then
-    return next_change, 1
-  elseif asked < math.huge then
-    local moment = until_moment(asked + UNATTENDED_AFTER)
-    next_change = next_change < 0 and moment or math.min(next_change, moment)
+local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
+  lib[178], lib[182], lib[183], lib[184], lib[185], lib[188]
+local save_and_announce, unregister_waiter = lib[189], lib[193]
+local load_latch = lib[197]
+local ONLY_CYCLE = 1 -- the reply has the form of barrier_wait's, but a gate has no cycles
+local CODE_OF_PHASE = {Open = 'open', Failed = 'failed'} -- in any other phase, the wait goes on
+local function keep_waiting(object, request)
+  register_waiter(object, request)
+  local asked_at = request_evaluation(object)
+  local unattended_at = asked_at + UNATTENDED_AFTER
+  local next_change = ms_until_next_poll(object, deadline(object), request)
+  if unattended_at <= NOW then
+    return next_change, true
   end
-  return next_change, 0
+  if asked_at < math.huge then
+    local ms_until_unattended = until_moment(unattended_at)
+    if next_change < 0 or ms_until_unattended < next_change then
+      next_change = ms_until_unattended
+    end
+  end
+  return next_change, false
+end
+local function deadline_or_decided_ms(object, code)
+  if code == 'open' then
+    return ms_since_opening(object, 'opened')
+  elseif code == 'failed' then
+    return math.max(0, NOW - number(object, 'failed'))
+  end
+  return until_moment(deadline(object))
 end
 operation('gate_wait', GROWS, function()
-  local request = ARGV[1]
-  local object = latch_for(MAKES, GATE)
-  if not object.epoch then
+  local request = ARGV[1] -- `register_waiter` reads `who`
+  local object = load_latch(GATE, MAKES)
+  if not object.epoch then -- the gate does not exist
     await_creation(object, request)
     return {'absent', -1, '', 0, 0, 0, -1, '', '', 0}
   end
-  advance(object)
-  local code = ({Open = 'open', Failed = 'failed'})[object.state.phase] or 'waiting'
-  local next_change, unattended = -1, 0
+  fail_if_overdue(object)
+  local code = CODE_OF_PHASE[object.state.phase] or 'waiting'
+  local next_change, is_unattended = -1, false
   if code == 'waiting' then
-    next_change, unattended = stay(object, request)
+    next_change, is_unattended = keep_waiting(object, request)
   else
-    unregister(object, request)
+    unregister_waiter(object, request)
   end
-  tell_progress(object, number(object, 'met'), number(object, 'total'), object.state.reason)
-  finish(object)
-  local span = until_moment(deadline(object))
-  if code == 'open' then
-    span = open_for(object, 'opened')
-  elseif code == 'failed' then
-    span = math.max(0, NOW - number(object, 'failed'))
-  end
+  local met, total = number(object, 'met'), number(object, 'total') -- conditions
+  publish_progress(object, met, total, object.state.reason)
+  save_and_announce(object)
   return {
-    code, next_change, object.epoch, 1, number(object, 'met'), number(object, 'total'), span,
-    object.state.reason or '', object.state.phase, unattended,
+    code, next_change, object.epoch, ONLY_CYCLE, met, total, deadline_or_decided_ms(object, code),
+    object.state.reason or '', object.state.phase, is_unattended and 1 or 0,
   }
 end)
 end
 do
-local GATE, advance = lib[223], lib[224]
-local finish = lib[183]
-local latch_for = lib[196]
+local GATE, fail_if_overdue = lib[223], lib[226]
+local save_and_announce = lib[189]
+local load_latch = lib[197]
 local snapshot = lib[204]
 operation('gate_read', FREES, function()
   local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
-  local object = latch_for(nil, GATE)
-  if not object.epoch then
+  local object = load_latch(GATE)
+  if not object.epoch then -- the gate does not exist
     return {'absent', -1}
   end
-  advance(object)
-  finish(object)
+  fail_if_overdue(object)
+  save_and_announce(object)
   return snapshot(object, GATE, waiters_limit, {})
 end)
 end
@@ -9385,34 +9759,35 @@ do
 local GATE = lib[223]
 local reset = lib[198]
 operation('gate_reset', FREES, function()
-  return reset(ARGV[1], ARGV[2], GATE)
+  return reset(GATE)
 end)
 end
 do
-local GATE, set_deadline = lib[223], lib[229]
+local GATE, set_deadline = lib[223], lib[228]
 local import = lib[195]
+local function revive(object)
+  set_deadline(object)
+  return ''
+end
 operation('gate_import', GROWS, function()
-  return import(GATE, function(object)
-    set_deadline(object)
-    return ''
-  end)
+  return import(GATE, revive)
 end)
 end
 do
-local GATE, change_cluster, deadline = lib[223], lib[226], lib[227]
+local GATE, change_cluster, deadline = lib[223], lib[224], lib[225]
 local keys = lib[49]
-local finish, is_whole = lib[183], lib[193]
-local latch_for = lib[196]
+local is_parent, save_and_announce = lib[181], lib[189]
+local load_latch = lib[197]
 operation('gate_inherit', FREES, function()
-  local object = latch_for(nil, GATE)
+  local object = load_latch(GATE)
   if not object.epoch then
     return {'absent', -1}
   end
-  change_cluster(object)
-  if is_whole(object) then
+  change_cluster(object) -- discards the verdict, and starts the timeout again
+  if is_parent(object) then
     keys.renew_version(object)
   end
-  finish(object)
+  save_and_announce(object)
   return {'updated', until_moment(deadline(object))}
 end)
 end
@@ -9494,22 +9869,23 @@ end
 do
 local announce = lib[29]
 local MENTIONS = lib[47]
-local finish, latch, unregister = lib[183], lib[184], lib[192]
+local read_latch, save_and_announce, unregister_waiter = lib[187], lib[189], lib[193]
 local kind_of_latch = lib[231]
-local latch_for = lib[196]
+local load_latch = lib[197]
 local function leave_once(request)
-  local object = latch()
-  unregister(object, request)
+  local object = read_latch()
+  unregister_waiter(object, request)
   if object.changed then
     announce(object)
   end
 end
 operation('latch_leave', FREES, function()
-  local request, kind = ARGV[1], kind_of_latch()
+  local request = ARGV[1]
+  local kind = kind_of_latch() -- nil for a Once
   if kind then
-    local object = latch_for(MENTIONS, kind)
-    unregister(object, request)
-    finish(object)
+    local object = load_latch(kind, MENTIONS) -- creates no missing key, and refuses no call
+    unregister_waiter(object, request)
+    save_and_announce(object)
   else
     leave_once(request)
   end
@@ -9518,13 +9894,14 @@ end)
 end
 do
 local MENTIONS = lib[47]
-local finish = lib[183]
+local save_and_announce = lib[189]
 local kind_of_latch = lib[231]
-local latch_for = lib[196]
+local load_latch = lib[197]
 operation('latch_keep', FREES, function()
-  local object = latch_for(MENTIONS, kind_of_latch())
+  local object = load_latch(kind_of_latch(), MENTIONS)
   object.used = true
-  finish(object)
-  return {object.epoch and 'updated' or 'absent', -1}
+  save_and_announce(object)
+  local exists = object.epoch
+  return {exists and 'updated' or 'absent', -1}
 end)
 end

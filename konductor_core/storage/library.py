@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_aa773f5a3a"
+NAME: Final = "konductor_5ff72e7f60"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -2,13 +2,13 @@
 -- hash `called`, which every release clears and expires with its object. No id begins with a space.
 -- A note counts only in the cycle in which it was written, except for `notes.last`.
 --
--- The topics, each with its id and its value. lib/participants explains work, attempts and pools.
+-- The topics, each with its id and its value:
 --   counted     work or uid -> its pool, the uid of the attempt that counts, or 'adopted'
 --   tried       uid -> nothing: it has been reported
 --   pool        pool -> how many pieces of its work count
 --   attempt     attempt -> how many pieces of its pool's work it has done
 --   added       attempt -> the unnamed members that it has added to a wait group, and not finished
---   present     arrival -> the pod with which it stands or falls: see barrier_withdraw
+--   present     arrival -> the pod that has made it, and takes it back when it leaves: see barrier_withdraw
 --   failure     work -> what `coming.failure` returns
 --   withdrawn   work -> nothing: its arrival was taken back, because it is done again
 --   adopted     'until' -> the score up to which `adopt` in lib/participants has read
@@ -22,38 +22,42 @@
 
 local notes = {}
 
-do
-  local function field(topic, id)
-    return ' ' .. topic .. ' ' .. id
-  end
+local function field(topic, id)
+  return ' ' .. topic .. ' ' .. id
+end
 
-  -- Returns the value of a note of any cycle, and that cycle.
-  function notes.last(object, topic, id)
-    local stored = weigh({call('HGET', object.called, field(topic, id))})[1]
-    local cycle, value = string.match(stored or '', '^(%d+) (.*)$')
-    return value, cycle
-  end
+-- Returns the value of a note of any cycle, and that cycle; or nil if there is no such note.
+function notes.last(object, topic, id)
+  local stored = call('HGET', object.called, field(topic, id))
+  weigh({stored})
+  local cycle, value = string.match(stored or '', '^(%d+) (.*)$')
+  return value, cycle
+end
 
-  -- Returns the value of a note of the current cycle.
-  function notes.get(object, topic, id)
-    local value, cycle = notes.last(object, topic, id)
-    return cycle == object.state.cycle and value or nil
+-- Returns the value of a note of the current cycle, or nil.
+function notes.get(object, topic, id)
+  local value, cycle = notes.last(object, topic, id)
+  if cycle ~= object.state.cycle then
+    return nil
   end
+  return value
+end
 
-  -- Returns a note of the current cycle as a number, or 0.
-  function notes.count(object, topic, id)
-    return tonumber(notes.get(object, topic, id) or '') or 0
-  end
+-- Returns a note of the current cycle as a number, or 0.
+function notes.count(object, topic, id)
+  return tonumber(notes.get(object, topic, id) or '') or 0
+end
 
-  function notes.put(object, topic, id, value)
-    call('HSET', object.called, field(topic, id), object.state.cycle .. ' ' .. value)
-  end
+-- Writes a note for the current cycle.
+function notes.put(object, topic, id, value)
+  call('HSET', object.called, field(topic, id), object.state.cycle .. ' ' .. value)
+end
 
-  function notes.add(object, topic, id, count)
-    notes.put(object, topic, id, text(notes.count(object, topic, id) + count))
-  end
+-- Adds `count`, which may be negative, to a note that is a number.
+function notes.add(object, topic, id, count)
+  notes.put(object, topic, id, text(notes.count(object, topic, id) + count))
+end
 
-  function notes.drop(object, topic, id)
-    call('HDEL', object.called, field(topic, id))
-  end
+function notes.drop(object, topic, id)
+  call('HDEL', object.called, field(topic, id))
 end
