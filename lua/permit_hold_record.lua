@@ -4,12 +4,10 @@
 -- KEY: object
 -- ARGV: holder action uid
 -- REPLY: code next_change_ms (field value)*
--- GUARANTEE: never ends a lease while it has a member; a repeated call changes nothing.
+-- GUARANTEE: never ends a lease while a pod or client is its member; a repeated call changes nothing.
 --
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
--- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
--- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
 --@import finish: finish
 --@import hold_pods: hold_pods
@@ -19,20 +17,30 @@
 --@import permits: object_for
 --@import records: FIELDS, records
 
+-- Forgets a pod that has never run its app. If no pod of the hold has, it gives up its lease and waits again.
+local function forget_unstarted_pod(hold, uid)
+  local has_done_no_work = hold_pods.remove_unstarted(hold, uid)
+  if has_done_no_work then
+    holds.let_go(hold, 'its hold has never run')
+    holds.wait_again(hold, true)
+  end
+  hold_records.save(hold)
+end
+
 operation('permit_hold_record', FREES, function()
-  local hold, action = hold_records.load(object_for(USES), ARGV[1]), ARGV[2]
-  if hold.state == 'active' and action == 'unstarted' then
-    if hold_pods.strike(hold, ARGV[3]) then
-      holds.let_go(hold, 'its hold has never run')
-      holds.wait_again(hold, true)
-    end
-    hold_records.save(hold)
-  elseif hold.state and hold.state ~= 'active' and (action == 'resume' or action == 'restart') then
-    holds.wait_again(hold, action == 'restart')
+  local holder, action, uid = unpack(ARGV, 1, 3)
+  local object = object_for(USES) -- creates no missing key of a keyed object, such as `<name>/monday`
+  local hold = hold_records.load(object, holder)
+  local is_known, is_active = hold.state ~= nil, hold.state == 'active'
+  if is_active and action == 'unstarted' then
+    forget_unstarted_pod(hold, uid)
+  elseif is_known and not is_active and (action == 'resume' or action == 'restart') then
+    local from_start = action == 'restart'
+    holds.wait_again(hold, from_start)
     hold_records.save(hold)
   end
   finish()
-  if not hold.state then
+  if not is_known then
     return {ABSENT, -1}
   end
   return {READ, -1, 'holds', records.tabulate({hold}, FIELDS.hold)}

@@ -1,5 +1,5 @@
-#!lua name=konductor_5ff72e7f60
-local LIBRARY = 'konductor_5ff72e7f60'
+#!lua name=konductor_b0f420f8ef
+local LIBRARY = 'konductor_b0f420f8ef'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -2824,8 +2824,8 @@ do
 local MEMBERS_LIMIT = lib[69]
 local membership = lib[113]
 local STEPS_LISTED = 100
-local LEFT_LISTED = 20
-local LINES_PER_STEP = 20
+local LEFT_PODS_LISTED = 20
+local LINES_PER_ITERATION = 20
 local hold_pods = {}
 local function lines_of(list)
   local lines = {}
@@ -2835,95 +2835,126 @@ local function lines_of(list)
     end
     lines[#lines + 1] = line
   end
-  STEPS = STEPS - math.floor(#lines / LINES_PER_STEP)
+  STEPS = STEPS - math.floor(#lines / LINES_PER_ITERATION)
   return lines
 end
-local function read(hold, except)
+local function read_pods(hold, except_uid)
   local pods = {}
   for _, line in ipairs(lines_of(hold.pods)) do
     local uid, name, state, index, step = string.match(line, '^(%S*) (%S*) (%S*) (%S*) (.*)')
-    if uid and uid ~= except then
+    if uid and uid ~= except_uid then
       pods[#pods + 1] = {uid = uid, name = name, state = state, index = index, step = step}
     end
   end
   return pods
 end
-local function write(hold, pods)
+local function write_pods(hold, pods)
   local lines = {}
   for i, pod in ipairs(pods) do
     lines[i] = table.concat({pod.uid, pod.name, pod.state, pod.index, pod.step}, ' ')
   end
-  hold.pods = lines[1] and table.concat(lines, '\n')
+  hold.pods = nil
+  if #lines > 0 then
+    hold.pods = table.concat(lines, '\n')
+  end
+end
+local function do_replacements_wait(hold)
+  local last_asked_at = tonumber(hold.asked) or 0
+  return last_asked_at + CLAIM_WINDOW > NOW
 end
 function hold_pods.update(hold)
-  local is_member, pods, left = hold.pods and hold.lease and membership.pods(hold.lease) or {}, {}, 0
-  for _, pod in ipairs(read(hold)) do
-    local is_listed = true
-    if pod.state == 'replacing' then
-      is_listed = (tonumber(hold.asked) or 0) + CLAIM_WINDOW > NOW
-    elseif is_member[pod.uid] then
-      pod.state = 'joined'
-    elseif left < LEFT_LISTED then
-      pod.state, left = 'left', left + 1
-    else
-      is_listed, hold.unlisted = false, '1'
-    end
-    pods[#pods + 1] = is_listed and pod or nil
+  local member_uids = {}
+  if hold.pods and hold.lease then
+    member_uids = membership.pods(hold.lease)
   end
-  write(hold, pods)
+  local listed_pods, left_count = {}, 0
+  for _, pod in ipairs(read_pods(hold)) do
+    local stays_listed = true
+    if pod.state == 'replacing' then
+      stays_listed = do_replacements_wait(hold)
+    elseif member_uids[pod.uid] then
+      pod.state = 'joined'
+    elseif left_count < LEFT_PODS_LISTED then
+      pod.state = 'left'
+      left_count = left_count + 1
+    else
+      stays_listed = false
+      hold.unlisted = '1'
+    end
+    if stays_listed then
+      listed_pods[#listed_pods + 1] = pod
+    end
+  end
+  write_pods(hold, listed_pods)
 end
 function hold_pods.put(hold, request, state)
-  local before, pods, at = hold.pods, read(hold), 1
-  while pods[at] and pods[at].uid ~= request.uid do
-    at = at + 1
+  local text_before = hold.pods
+  local pods = read_pods(hold)
+  local position = 1
+  while pods[position] and pods[position].uid ~= request.uid do
+    position = position + 1
   end
-  pods[at] = {
-    uid = request.uid, name = string.match(request.pod, '^%S*'), state = state, index = request.index,
-    step = request.step,
-  }
-  write(hold, pods)
-  return hold.pods ~= before
+  local name = string.match(request.pod, '^%S*') -- a space would break the line
+  pods[position] = {uid = request.uid, name = name, state = state, index = request.index, step = request.step}
+  write_pods(hold, pods)
+  return hold.pods ~= text_before
 end
-function hold_pods.strike(hold, uid)
-  local before, pods = hold.pods, read(hold, uid)
-  write(hold, pods)
-  for _, pod in ipairs(pods) do
-    if pod.state ~= 'replacing' then
+function hold_pods.remove_unstarted(hold, uid)
+  local text_before = hold.pods
+  local other_pods = read_pods(hold, uid)
+  write_pods(hold, other_pods)
+  for _, pod in ipairs(other_pods) do
+    local has_joined = pod.state ~= 'replacing'
+    if has_joined then
       return false
     end
   end
-  return hold.pods ~= before and not hold.unlisted
+  local was_listed = hold.pods ~= text_before
+  return was_listed and not hold.unlisted
 end
 function hold_pods.predecessor(hold, request)
-  local names = {}
-  for _, pod in ipairs(request.step ~= '' and read(hold) or {}) do
+  if request.step == '' then
+    return nil
+  end
+  local working_pods = {}
+  for _, pod in ipairs(read_pods(hold)) do
     if pod.state == 'joined' and pod.uid == request.uid then
-      return nil
+      return nil -- the pod has joined before, and repeats its request
     elseif pod.state == 'joined' and pod.step == request.step and pod.index == request.index then
-      names[#names + 1] = pod.name
+      working_pods[#working_pods + 1] = pod.name
     end
   end
-  return #names >= request.parallelism and names[1] or nil
+  if #working_pods >= request.parallelism then
+    return working_pods[1]
+  end
+  return nil
 end
 function hold_pods.is_replaced(hold, uid)
-  for _, pod in ipairs(read(hold)) do
+  for _, pod in ipairs(read_pods(hold)) do
     if pod.uid == uid then
       return hold_pods.predecessor(hold, {uid = uid, step = pod.step, index = pod.index, parallelism = 1}) ~= nil
     end
   end
   return false
 end
-function hold_pods.place_of(hold, step)
-  for place, line in ipairs(lines_of(hold.steps)) do
-    if string.match(line, '^%S* (.*)') == step then
-      return place
+function hold_pods.step_number(hold, step)
+  for position, line in ipairs(lines_of(hold.steps)) do
+    local listed_step = string.match(line, '^%S* (.*)')
+    if listed_step == step then
+      return position
     end
   end
   return nil
 end
 function hold_pods.add_step(hold, job, step)
-  if not hold_pods.place_of(hold, step) and #lines_of(hold.steps) < STEPS_LISTED then
-    hold.steps = (hold.steps and hold.steps .. '\n' or '') .. job .. ' ' .. step
+  if hold_pods.step_number(hold, step) or #lines_of(hold.steps) >= STEPS_LISTED then
+    return
+  end
+  local line = job .. ' ' .. step
+  if hold.steps then
+    hold.steps = hold.steps .. '\n' .. line
+  else
+    hold.steps = line
   end
 end
 lib[114] = hold_pods
@@ -2938,80 +2969,91 @@ local lifecycle, object_named = lib[96], lib[99]
 local FIELDS, records = lib[1], lib[2]
 local slots = lib[83]
 local WEEK = 604800000
-local KEPT, SHOWN = 1000, 50 -- records of an object with all its keys
-local COMPLETE = {Opened = true, JobEnded = true, Unknown = true} -- outcomes that leave no run to continue
+local MOST_RECORDS = 1000 -- of an object with all its keys
+local MOST_SHOWN = 50 -- records in a reply
+local COMPLETE_OUTCOMES = {Opened = true, JobEnded = true, Unknown = true} -- they leave no run to continue
 local ERA = 2 ^ 42 -- more ms than any clock shows
-local SCORE_LEAD = 1000 -- ms by which pods that join at once may push a score ahead of the clock
+local SCORE_LEAD = 1000 -- ms by which pods that join at once may push `hold.seen` ahead of the clock
 local STORED = {'asked', 'checked'}
 for i = 1, #FIELDS.hold do
   STORED[#STORED + 1] = FIELDS.hold[i]
 end
 local hold_records = {}
-local function entry(hold)
+local function entry_of(hold)
   return hold.lock .. '\n' .. hold.holder
 end
-local function key_of(lock, holder)
-  return hold_key({meta = meta_of(lock)}, holder)
+local function record_key(hold)
+  return hold_key({meta = meta_of(hold.lock)}, hold.holder)
 end
-local function index_of(lock)
-  return meta_of(split_id(lock) or lock) .. ':holds'
+local function index_of(object_id)
+  local keyed_object_id = split_id(object_id) -- nil unless the object is a key
+  return meta_of(keyed_object_id or object_id) .. ':holds'
 end
 function hold_records.is_complete(hold)
-  return COMPLETE[hold.outcome or '']
+  return COMPLETE_OUTCOMES[hold.outcome or '']
 end
-function hold_records.tend(hold, score)
+function hold_records.track(hold, score)
   hold.seen = score
-  if score then
-    call('ZADD', holds_key(), text(score), entry(hold))
-    call('PEXPIRE', holds_key(), WEEK)
-  else
-    call('ZREM', holds_key(), entry(hold))
-  end
+  call('ZADD', holds_key(), text(score), entry_of(hold))
+  call('PEXPIRE', holds_key(), WEEK)
 end
-local function read(lock, holder)
-  local hold = {stored = records.load(key_of(lock, holder), STORED)}
-  for name, value in pairs(hold.stored) do
+function hold_records.untrack(hold)
+  hold.seen = nil
+  call('ZREM', holds_key(), entry_of(hold))
+end
+local function read(object_id, holder)
+  local stored = records.load(record_key({lock = object_id, holder = holder}), STORED)
+  local hold = {stored = stored}
+  for name, value in pairs(stored) do
     hold[name] = value
   end
-  hold.lock, hold.holder = lock, holder
+  hold.lock, hold.holder = object_id, holder
   return hold
 end
 local function write(hold)
   for _, name in ipairs(STORED) do
-    if hold[name] and hold[name] ~= hold.stored[name] then
-      call('HSET', key_of(hold.lock, hold.holder), name, hold[name])
-    elseif not hold[name] and hold.stored[name] then
-      call('HDEL', key_of(hold.lock, hold.holder), name)
+    local value, stored_value = hold[name], hold.stored[name]
+    if value and value ~= stored_value then
+      call('HSET', record_key(hold), name, value)
+    elseif not value and stored_value then
+      call('HDEL', record_key(hold), name)
     end
-    hold.stored[name] = hold[name]
+    hold.stored[name] = value
   end
 end
-local function read_entry(listed)
-  local lock, holder = string.match(listed, '^([^\n]*)\n?(.*)')
-  return read(lock, holder)
+local function read_entry(entry)
+  local object_id, holder = string.match(entry, '^([^\n]*)\n?(.*)')
+  return read(object_id, holder)
 end
-local function rank_of(hold)
+local function index_score(hold)
   local moment = tonumber(hold.ended or hold.since) or NOW
   if hold.state == 'active' then
     return moment + ERA
+  elseif hold_records.is_complete(hold) then
+    return moment - ERA
   end
-  return hold_records.is_complete(hold) and moment - ERA or moment
+  return moment
+end
+local function drop_lowest(index)
+  local lowest_entry = members(index, 0, 1)[1]
+  local hold = read_entry(lowest_entry)
+  call('ZREMRANGEBYRANK', index, 0, 0)
+  if hold.state ~= 'active' then
+    call('UNLINK', record_key(hold))
+  end
 end
 function hold_records.save(hold, ttl)
+  ttl = ttl or WEEK
+  hold.since = hold.since or text(NOW)
   local index = index_of(hold.lock)
-  ttl, hold.since = ttl or WEEK, hold.since or text(NOW)
   write(hold)
-  call('PEXPIRE', key_of(hold.lock, hold.holder), text(ttl))
-  call('ZADD', index, text(rank_of(hold)), entry(hold))
+  call('PEXPIRE', record_key(hold), text(ttl))
+  call('ZADD', index, text(index_score(hold)), entry_of(hold))
   if call('PTTL', index) < ttl then
     call('PEXPIRE', index, text(ttl))
   end
-  if call('ZCARD', index) > KEPT then
-    local oldest = read_entry(members(index, 0, 1)[1])
-    call('ZREMRANGEBYRANK', index, 0, 0)
-    if oldest.state ~= 'active' then
-      call('UNLINK', key_of(oldest.lock, oldest.holder))
-    end
+  if call('ZCARD', index) > MOST_RECORDS then
+    drop_lowest(index)
   end
 end
 function hold_records.activate(hold)
@@ -3019,41 +3061,61 @@ function hold_records.activate(hold)
   if hold.state ~= 'active' then
     hold.granted = text(NOW)
   end
-  hold.state, hold.outcome, hold.ended, hold.overtakenby = 'active', nil, nil, nil
+  hold.state = 'active'
+  hold.outcome, hold.ended, hold.overtakenby = nil, nil, nil
   hold.token, hold.slots = lease.token, lease.slots
   hold.room = text(math.max(0, hold.object.permits - (lease.permits or 1)))
 end
+local function parse_event(entry_id, names_and_values)
+  local event = {}
+  for i = 1, #names_and_values, 2 do
+    local name, value = names_and_values[i], names_and_values[i + 1]
+    event[name] = value
+  end
+  event.at = tonumber(string.match(entry_id, '^%d+'))
+  return event
+end
+local function read_grants(object)
+  local grants, from = {}, '-'
+  local most_events = 2 * tonumber(HISTORY_LENGTH) -- Redis trims a stream only approximately
+  for _ = 1, most_events, PAGE do
+    local page = call('XRANGE', object.events, from, '+', 'COUNT', PAGE)
+    for _, stream_entry in ipairs(page) do
+      local entry_id, names_and_values = unpack(stream_entry)
+      local event = parse_event(entry_id, weigh(names_and_values))
+      STEPS = STEPS - 1
+      if event.type == 'granted' then
+        grants[#grants + 1] = event
+      end
+      from = '(' .. entry_id
+    end
+    if #page < PAGE then
+      break
+    end
+  end
+  return grants
+end
 local function grants_of(object)
   if not object.past_grants or object.past_grants.token ~= object.token then
-    object.past_grants = {token = object.token}
-    local from = '-'
-    for _ = 1, 2 * tonumber(HISTORY_LENGTH), PAGE do
-      local page = call('XRANGE', object.events, from, '+', 'COUNT', PAGE)
-      for _, row in ipairs(page) do
-        local event, words = {}, weigh(row[2])
-        for i = 1, #words, 2 do
-          event[words[i]] = words[i + 1]
-        end
-        event.at, from, STEPS = tonumber(string.match(row[1], '^%d+')), '(' .. row[1], STEPS - 1
-        object.past_grants[#object.past_grants + 1] = event.type == 'granted' and event or nil
-      end
-      if #page < PAGE then
-        break
-      end
-    end
+    object.past_grants = read_grants(object)
+    object.past_grants.token = object.token
   end
   return object.past_grants
 end
+local function would_have_excluded(hold, grant)
+  local permits, permits_left = tonumber(grant.permits) or 1, tonumber(hold.room) or 0
+  return permits > permits_left or slots.overlap(grant.slots, hold.slots)
+end
 local function overtaker_of(hold)
-  local token, ended, room = tonumber(hold.token) or 0, tonumber(hold.ended) or 0, tonumber(hold.room) or 0
+  local token, ended = tonumber(hold.token) or 0, tonumber(hold.ended) or 0
   for _, grant in ipairs(grants_of(hold.object)) do
-    local is_later = (tonumber(grant.token) or 0) > token and grant.at + SCORE_LEAD >= ended
-    if is_later and grant.holder ~= hold.holder
-      and ((tonumber(grant.permits) or 1) > room or slots.overlap(grant.slots, hold.slots)) then
+    local is_after_hold = (tonumber(grant.token) or 0) > token and grant.at + SCORE_LEAD >= ended
+    if is_after_hold and grant.holder ~= hold.holder and would_have_excluded(hold, grant) then
       return grant.holder
     end
   end
-  if hold.slots and hold.lease and not slots.overlap(hold.lease.slots, hold.slots) then
+  local has_other_slots = hold.slots and hold.lease and not slots.overlap(hold.lease.slots, hold.slots)
+  if has_other_slots then
     return 'other slots than ' .. hold.slots .. ' (paused, taken or removed)'
   end
   return nil
@@ -3063,75 +3125,119 @@ local function may_be_overtaken(hold)
 end
 local function update_state(hold)
   local is_held = hold.lease and hold.lease.is_hold
-  if (is_held and hold.token ~= hold.lease.token) or (hold.seen and not hold.token) then
-    hold.unlisted, hold.token = '1', '0' -- 0.2.0 has begun it, or the record is lost
-    hold_pods.add_step(hold, '', '')
+  local is_tracked = hold.seen
+  local has_unrecorded_lease = is_held and hold.token ~= hold.lease.token
+  local lacks_record = is_tracked and not hold.token
+  if has_unrecorded_lease or lacks_record then
+    hold.unlisted, hold.token = '1', '0'
+    hold_pods.add_step(hold, '', '') -- a step without a name stands for their work
   end
   if is_held then
     hold_records.activate(hold)
-  elseif hold.seen then
-    local last_held, is_superseded = legacy.read_hold_score(hold.seen)
-    hold.state, hold.ended = is_superseded and 'superseded' or 'lost', hold.ended or text(last_held)
-  elseif hold.state and hold.state ~= 'waiting' and not hold.outcome then -- a controller of 0.2.0 has ended it
-    hold.state, hold.outcome, hold.ended, hold.overtakenby = 'finished', 'Unknown', hold.ended or text(NOW), nil
+  elseif is_tracked then
+    local last_held_at, is_superseded = legacy.read_hold_score(hold.seen)
+    hold.state = is_superseded and 'superseded' or 'lost'
+    hold.ended = hold.ended or text(last_held_at)
+  elseif hold.state and hold.state ~= 'waiting' and not hold.outcome then
+    hold.state, hold.outcome = 'finished', 'Unknown'
+    hold.ended = hold.ended or text(NOW)
+    hold.overtakenby = nil
   end
 end
-local function forget_loss(hold)
-  local epoch = hold.object.epoch and tonumber(lifecycle.former_epoch(hold.object))
-  local lost_at = hold.seen and legacy.read_hold_score(hold.seen) or tonumber(hold.ended)
-  if epoch and lost_at and lost_at < math.floor(epoch / 1000) then
+local function superseded_at(hold)
+  if not hold.seen then
+    return tonumber(hold.ended)
+  end
+  local moment = legacy.read_hold_score(hold.seen)
+  return moment
+end
+local function forget_loss_after_reset(hold)
+  local exists = hold.object.epoch
+  if not exists then
+    return
+  end
+  local reset_at_us = tonumber(lifecycle.former_epoch(hold.object)) -- or when the mutex was created
+  local lost_at = superseded_at(hold)
+  if reset_at_us and lost_at and lost_at < math.floor(reset_at_us / 1000) then
     hold.state = hold.outcome and 'finished' or 'waiting'
-    hold_records.tend(hold, nil)
+    hold_records.untrack(hold)
   end
 end
 function hold_records.load(object, holder)
   local hold = read(object.id, holder)
-  local is_live = score_of(call('ZSCORE', object.leases, holder) or '0') > NOW
-  hold.object, hold.lease = object, is_live and membership.read(object, holder) or nil
-  hold.seen = tonumber(call('ZSCORE', holds_key(), entry(hold)) or '')
+  hold.object = object
+  local has_live_lease = score_of(call('ZSCORE', object.leases, holder) or '0') > NOW
+  if has_live_lease then
+    hold.lease = membership.read(object, holder)
+  end
+  hold.seen = tonumber(call('ZSCORE', holds_key(), entry_of(hold)) or '')
   update_state(hold)
   if hold.state == 'superseded' then
-    forget_loss(hold)
+    forget_loss_after_reset(hold)
   end
   hold_pods.update(hold)
   if may_be_overtaken(hold) and hold.checked ~= text(object.token) then
-    hold.overtakenby, hold.checked = overtaker_of(hold), text(object.token)
+    hold.overtakenby = overtaker_of(hold)
+    hold.checked = text(object.token)
   end
-  if hold.stored.state then
-    write(hold)
+  local has_record = hold.stored.state
+  if has_record then
+    write(hold) -- keeps the record's TTL
   elseif hold.state then
     hold_records.save(hold)
   end
   return hold
 end
+local function may_be_outdated(hold)
+  local has_joined_pods = string.find(hold.pods or '', ' joined ', 1, true)
+  return has_joined_pods or not hold_records.is_complete(hold)
+end
+local function is_abandoned(hold)
+  local is_queued = call('HGET', hold.object.waiting, hold.holder)
+  return hold.state == 'waiting' and not hold.ended and not hold.lease and not is_queued
+end
+local function hold_to_show(index, entry)
+  local hold = read_entry(entry)
+  if not hold.state or index_of(hold.lock) ~= index then -- the record has expired, or a user has written the entry
+    return nil
+  end
+  if may_be_outdated(hold) and may_go_on() then
+    hold = hold_records.load(object_named(hold.lock), hold.holder)
+    if is_abandoned(hold) then
+      return nil
+    end
+  end
+  return hold
+end
 function hold_records.tabulate(object, limit)
   local index, rows = index_of(object.id), {}
-  for _, listed in ipairs(members(index, 0, math.min(limit, SHOWN), 'REV')) do
-    local hold = read_entry(listed)
-    local is_listed = hold.state and index_of(hold.lock) == index
-    local has_pods = string.find(hold.pods or '', ' joined ', 1, true)
-    if is_listed and (has_pods or not hold_records.is_complete(hold)) and may_go_on() then
-      hold = hold_records.load(object_named(hold.lock), hold.holder)
-      local is_queued = call('HGET', hold.object.waiting, hold.holder)
-      is_listed = hold.state ~= 'waiting' or hold.ended or hold.lease or is_queued -- else its pods have gone
-    end
-    if is_listed then
+  for _, entry in ipairs(members(index, 0, math.min(limit, MOST_SHOWN), 'REV')) do
+    local hold = hold_to_show(index, entry)
+    if hold then
       rows[#rows + 1] = hold
     else
-      call('ZREM', index, listed)
+      call('ZREM', index, entry)
     end
   end
   return records.tabulate(rows, FIELDS.hold)
 end
-function hold_records.restore(row)
-  local known = read(row.lock, row.holder)
-  if known.granted or (row.state == 'waiting' and not row.ended) then
+function hold_records.restore(hold)
+  local present = read(hold.lock, hold.holder)
+  local has_begun_again = present.granted
+  local has_never_begun = hold.state == 'waiting' and not hold.ended
+  if has_begun_again or has_never_begun then
     return
   end
-  row.stored = known.stored
-  hold_records.save(row)
-  if row.state ~= 'waiting' and not row.outcome then
-    hold_records.tend(row, row.state == 'superseded' and legacy.superseded_score() or tonumber(row.ended) or NOW)
+  hold.stored = present.stored
+  hold_records.save(hold)
+  local was_tracked = hold.state ~= 'waiting' and not hold.outcome
+  if not was_tracked then
+    return
+  end
+  if hold.state == 'superseded' then
+    hold_records.track(hold, legacy.superseded_score())
+  else
+    hold_records.track(hold, tonumber(hold.ended) or NOW)
   end
 end
 lib[115] = hold_records
@@ -3144,136 +3250,197 @@ local legacy = lib[3]
 local member_name = lib[72]
 local membership = lib[113]
 local holds_key = lib[11]
-local OF_BARRIERS = {Opened = true, Failed = true, Deleted = true}
+local BARRIER_OUTCOMES = {Opened = true, Failed = true, Deleted = true}
 local holds = {}
-function holds.let_go(hold, why)
+function holds.let_go(hold, reason)
   hold.object.changed = true
-  if hold.state == 'active' then
-    call('HDEL', hold.lease.key, 'hold')
-    hold.lease.is_hold, hold.ended = false, text(NOW)
-    if not membership.settle(hold.lease) then
-      record(hold.object, 'released', hold.holder, hold.token, '', why)
-    end
+  if hold.state ~= 'active' then
+    return
+  end
+  call('HDEL', hold.lease.key, 'hold')
+  hold.lease.is_hold = false
+  hold.ended = text(NOW)
+  local lease_lives_on = membership.settle(hold.lease)
+  if not lease_lives_on then
+    record(hold.object, 'released', hold.holder, hold.token, '', reason)
   end
 end
-function holds.finish(hold, outcome, ttl)
-  if hold.state == 'active' and OF_BARRIERS[outcome] then
+function holds.finish(hold, outcome, record_ttl)
+  local was_active = hold.state == 'active'
+  if was_active and BARRIER_OUTCOMES[outcome] then
     record(hold.object, 'hold-ended', hold.holder, hold.token, '', outcome)
   end
   holds.let_go(hold, 'its hold has ended')
-  hold.state, hold.outcome = hold.state == 'active' and 'finished' or hold.state, outcome
-  if hold_records.is_complete(hold) then
-    hold.overtakenby = nil
+  if was_active then
+    hold.state = 'finished'
   end
-  hold_records.tend(hold, nil)
-  hold_records.save(hold, ttl)
+  hold.outcome = outcome
+  if hold_records.is_complete(hold) then
+    hold.overtakenby = nil -- no step is left that another holder could have disturbed
+  end
+  hold_records.untrack(hold)
+  hold_records.save(hold, record_ttl)
 end
 function holds.supersede(object, holder, run)
   local hold = hold_records.load(object, holder)
   holds.let_go(hold, 'its hold was superseded')
-  hold.state, hold.outcome, hold.token = 'superseded', nil, hold.token or '0'
+  hold.state = 'superseded'
+  hold.outcome = nil
+  hold.token = hold.token or '0' -- it may never have had a lease
   hold.run = hold.run or run
-  hold_records.tend(hold, legacy.superseded_score())
+  hold_records.track(hold, legacy.superseded_score())
   hold_records.save(hold)
 end
-function holds.wait_again(hold, anew)
-  if hold_records.is_complete(hold) then
-    hold.since, hold.steps, anew = nil, nil, true
+local function forget_run(hold)
+  hold.since = nil
+  hold.steps = nil
+end
+local function forget_pods(hold)
+  hold.pods = nil
+  hold.unlisted = nil
+end
+function holds.wait_again(hold, from_start)
+  local is_complete = hold_records.is_complete(hold)
+  if is_complete then
+    forget_run(hold)
   end
-  if anew then
-    hold.ended, hold.overtakenby, hold.pods, hold.unlisted = nil, nil, nil, nil
+  if from_start or is_complete then
+    hold.ended = nil
+    hold.overtakenby = nil
+    forget_pods(hold)
   end
-  hold.state, hold.outcome, hold.object.changed = 'waiting', nil, true
-  hold_records.tend(hold, nil)
+  hold.state = 'waiting'
+  hold.outcome = nil
+  hold.object.changed = true
+  hold_records.untrack(hold)
 end
 local function is_out_of_turn(hold, request)
-  if not hold.overtakenby or (hold.run and hold.run ~= request.run) then
+  local is_other_run = hold.run and hold.run ~= request.run
+  if not hold.overtakenby or is_other_run then
     return false
   end
-  local place = request.step ~= '' and hold_pods.place_of(hold, request.step)
-  if place == 1 then
+  local step_number = request.step ~= '' and hold_pods.step_number(hold, request.step)
+  if step_number == 1 then
+    return false -- the run starts over
+  end
+  if hold.run then
+    return true
+  end
+  local is_known_step = step_number
+  return is_known_step
+end
+local function needs_rerun(hold, request)
+  local is_tracked = hold.seen -- until its Job or barrier ends
+  if hold.state == 'active' or not is_tracked then
     return false
   end
-  return hold.run or place -- without a run, a new name may be the next run's first step
+  local last_held_at = legacy.read_hold_score(hold.seen)
+  return last_held_at >= request.rerun_at
+end
+local function has_former_lease(hold)
+  local begins_from_start = hold.state == 'waiting' and not hold.ended
+  return begins_from_start and hold.lease and hold.lease.token == hold.token
+end
+local function note_replacement(hold, request)
+  hold.asked = text(NOW)
+  local has_changed = hold_pods.put(hold, request, 'replacing')
+  if has_changed then
+    hold.object.changed = true
+  end
+  hold_records.save(hold)
 end
 local function obstacle(hold, request)
-  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= request.rerun_at
-  if needs_rerun and hold.state == 'superseded' then
+  local is_waiting_for_rerun = needs_rerun(hold, request)
+  if is_waiting_for_rerun and hold.state == 'superseded' then
     return 'superseded'
   elseif is_out_of_turn(hold, request) then
     return 'lost', {overtaken_by = hold.overtakenby}
-  elseif needs_rerun then
+  elseif is_waiting_for_rerun then
     return 'lost'
   end
   local predecessor = hold_pods.predecessor(hold, request)
-  local is_draining = hold.state == 'waiting' and not hold.ended and hold.lease and hold.lease.token == hold.token
-  if predecessor or is_draining then
-    hold.asked = text(NOW)
-    hold.object.changed = hold_pods.put(hold, request, 'replacing') or hold.object.changed
-    hold_records.save(hold)
+  if predecessor or has_former_lease(hold) then
+    note_replacement(hold, request)
     return 'probing', {predecessor = predecessor}
   end
   return nil
 end
 function holds.objection(request)
   for _, item in ipairs(request.items) do
-    if not item.object.window then
+    local is_rate_limit = item.object.window -- which counts starts, and has nothing to hold
+    if not is_rate_limit then
       item.hold_record = hold_records.load(item.object, request.holder)
       local code, remarks = obstacle(item.hold_record, request)
       if code then
         request.remarks = remarks
-        return code, item.object, code == 'probing' and PROBE_WINDOW or nil
+        local ask_again_after = code == 'probing' and PROBE_WINDOW or nil
+        return code, item.object, ask_again_after
       end
     end
   end
   return nil
 end
 function holds.lacking(request)
-  local items = {}
+  local lacking = {}
   for _, item in ipairs(request.items) do
-    if not item.hold_record or item.hold_record.state ~= 'active' then
-      items[#items + 1] = item
+    local is_held = item.hold_record and item.hold_record.state == 'active'
+    if not is_held then
+      lacking[#lacking + 1] = item
     end
   end
-  return #items > 0 and items or request.items
+  if #lacking == 0 then
+    return request.items
+  end
+  return lacking
 end
 function holds.queue(hold, request)
-  if hold.state ~= 'active' and not hold.lease then
-    if hold.state ~= 'waiting' then
-      holds.wait_again(hold, false)
-    end
-    if not hold.ended then
-      hold.run = request.run
-    end
-    hold_records.save(hold)
+  if hold.state == 'active' or hold.lease then
+    return
   end
+  if hold.state ~= 'waiting' then
+    holds.wait_again(hold, false)
+  end
+  local has_interrupted_run = hold.ended -- whose name `is_out_of_turn` still needs
+  if not has_interrupted_run then
+    hold.run = request.run
+  end
+  hold_records.save(hold)
+end
+local function make_hold(lease)
+  membership.share(lease) -- so that it no longer ends with its first pod
+  call('HSET', lease.key, 'hold', '1')
+  lease.is_hold = true
+  membership.settle(lease) -- gives it at least one TTL from now
 end
 function holds.join(hold, request)
   local lease = hold.lease
-  if hold.overtakenby or hold_records.is_complete(hold) then -- this is the first step of a run
-    hold.since, hold.steps = nil, nil
-    if lease.token ~= hold.token then
-      hold.pods, hold.unlisted = nil, nil
+  local begins_run = hold.overtakenby or hold_records.is_complete(hold)
+  if begins_run then
+    forget_run(hold)
+    local is_new_lease = lease.token ~= hold.token -- otherwise pods of the run before are still its members
+    if is_new_lease then
+      forget_pods(hold)
     end
   end
   if not lease.is_hold then
-    membership.share(lease)
-    call('HSET', lease.key, 'hold', '1')
-    lease.is_hold = true
-    membership.settle(lease)
+    make_hold(lease)
   end
   hold.run = request.run
   hold_pods.add_step(hold, request.job, request.step)
   hold_pods.put(hold, request, 'joined')
   hold_records.activate(hold)
-  hold_records.tend(hold, math.max(NOW, (hold.seen or 0) + 1))
+  hold_records.track(hold, math.max(NOW, (hold.seen or 0) + 1))
   hold_records.save(hold)
 end
 function holds.of_pod(object, request)
-  for _, holder in ipairs(call('ZCARD', holds_key()) > 0 and members(object.leases, 0, PAGE) or {}) do
+  local namespace_has_holds = call('ZCARD', holds_key()) > 0
+  if not namespace_has_holds then
+    return nil
+  end
+  local pod_as_member = member_name(request.pod, request.uid, request.node)
+  for _, holder in ipairs(members(object.leases, 0, PAGE)) do
     local lease = membership.read(object, holder)
-    if lease and lease.is_hold
-      and membership.has_client(lease, member_name(request.pod, request.uid, request.node)) then
+    if lease and lease.is_hold and membership.has_client(lease, pod_as_member) then
       return holder
     end
   end
@@ -3289,9 +3456,9 @@ local membership = lib[113]
 local lease_key = lib[15]
 local in_use, lifecycle = lib[94], lib[96]
 local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
-local REVIEWED = 1000 -- further leases become overdue when they are renewed
+local MOST_REVIEWED = 1000 -- leases; further ones become overdue when they are renewed
 local max_hold = {}
-local function mark(object, holder)
+local function mark_overdue(object, holder)
   local lease = membership.read(object, holder)
   membership.set(lease, 'overdue', text(NOW))
   record(object, 'overdue', holder, lease.token, '', object.features.maxhold)
@@ -3301,16 +3468,19 @@ local function mark(object, holder)
 end
 function max_hold.check(object, holder)
   local limit = tonumber(object.features.maxhold)
-  local times = limit and call('HMGET', lease_key(object, holder), 'since', 'overdue', 'hold') or {}
-  local since, overdue = tonumber(times[1] or ''), tonumber(times[2] or '')
-  if overdue and not times[3] then -- functions of earlier releases let a hold take up an overdue lease
-    return math.min(overdue, NOW)
-  elseif not since then
+  if not limit then
     return math.huge
-  elseif since + limit > NOW then
-    return since + limit
   end
-  mark(object, holder)
+  local since, overdue, is_hold = unpack(call('HMGET', lease_key(object, holder), 'since', 'overdue', 'hold'))
+  local granted_at, marked_at = tonumber(since), tonumber(overdue)
+  if marked_at and not is_hold then
+    return math.min(marked_at, NOW)
+  elseif not granted_at then
+    return math.huge
+  elseif granted_at + limit > NOW then
+    return granted_at + limit
+  end
+  mark_overdue(object, holder)
   return NOW
 end
 function max_hold.is_out_of_time(object, holder)
@@ -3318,7 +3488,10 @@ function max_hold.is_out_of_time(object, holder)
 end
 function max_hold.next_moment(object)
   local limit = object.epoch and tonumber(object.features.maxhold)
-  return limit and in_use(object) > 0 and (object.oldest or 0) + limit or math.huge
+  if limit and in_use(object) > 0 then
+    return (object.oldest or 0) + limit
+  end
+  return math.huge
 end
 function lifecycle.review_leases(object)
   local limit = tonumber(object.features.maxhold)
@@ -3327,13 +3500,14 @@ function lifecycle.review_leases(object)
     return
   end
   local oldest = NOW
-  for _, holder in ipairs(members(object.leases, 0, REVIEWED)) do
+  for _, holder in ipairs(members(object.leases, 0, MOST_REVIEWED)) do
     if not may_go_on() then
       return
     end
-    local moment = max_hold.check(object, holder)
-    if moment > NOW then
-      oldest = math.min(oldest, moment - limit)
+    local overdue_at = max_hold.check(object, holder)
+    if overdue_at > NOW then
+      local granted_at = overdue_at - limit
+      oldest = math.min(oldest, granted_at)
     end
   end
   object.oldest = oldest
@@ -5672,35 +5846,44 @@ local USES = lib[48]
 local moment_after = lib[107]
 local membership = lib[113]
 local object_for = lib[98]
-local function keep(hold, known)
+local function keep(hold, callers_seen)
   if hold.state == 'active' then
     membership.prolong(hold.lease, moment_after(hold.lease.ttl))
-    hold_records.tend(hold, NOW)
+    hold_records.track(hold, NOW)
     hold_records.save(hold)
     return 'renewed'
-  elseif hold.seen or (known ~= 0 and not hold.token) then
-    hold_records.tend(hold, hold.seen or known)
-    hold = hold_records.load(hold.object, hold.holder)
-    hold_records.save(hold)
-    return hold.state == 'superseded' and 'superseded' or 'lost'
   end
-  return 'absent'
+  local is_tracked = hold.seen
+  local has_redis_lost_it = callers_seen ~= 0 and not hold.token
+  if not is_tracked and not has_redis_lost_it then
+    return 'absent'
+  end
+  hold_records.track(hold, hold.seen or callers_seen)
+  local reloaded = hold_records.load(hold.object, hold.holder) -- which derives the state from that score
+  hold_records.save(reloaded)
+  return reloaded.state == 'superseded' and 'superseded' or 'lost'
 end
 operation('permit_hold', FREES, function()
-  local action, known, memory = ARGV[2], whole(3, 'seen', -2 ^ 53), whole(4, 'memory', 1)
-  local hold = hold_records.load(object_for(USES), ARGV[1])
+  local holder, action = unpack(ARGV, 1, 2)
+  local callers_seen = whole(3, 'seen', -2 ^ 53)
+  local record_ttl = whole(4, 'memory', 1)
+  local object = object_for(USES) -- creates no missing key of a keyed object, such as `<name>/monday`
+  local hold = hold_records.load(object, holder)
+  local is_tracked = hold.seen
   local code = 'released'
   if action == 'keep' then
-    code = keep(hold, known)
-  elseif hold.seen and hold.seen ~= known then
-    code = 'unchanged'
+    code = keep(hold, callers_seen)
+  elseif is_tracked and hold.seen ~= callers_seen then
+    code = 'unchanged' -- a pod has joined since the controller decided to end the hold
   elseif action == 'give-up' then
     holds.let_go(hold, 'its hold was given up')
-  elseif hold.seen then
-    holds.finish(hold, action, memory)
+  elseif is_tracked then
+    holds.finish(hold, action, record_ttl)
   end
   finish()
-  return {code, -1, text(hold.seen or known), hold.lease and hold.lease.ttl or 0, text(tonumber(hold.granted) or NOW)}
+  local lease_ttl = hold.lease and hold.lease.ttl
+  local granted_at = tonumber(hold.granted) or NOW
+  return {code, -1, text(hold.seen or callers_seen), lease_ttl or 0, text(granted_at)}
 end)
 end
 do
@@ -5711,20 +5894,28 @@ local holds = lib[116]
 local USES = lib[48]
 local object_for = lib[98]
 local FIELDS, records = lib[1], lib[2]
+local function forget_unstarted_pod(hold, uid)
+  local has_done_no_work = hold_pods.remove_unstarted(hold, uid)
+  if has_done_no_work then
+    holds.let_go(hold, 'its hold has never run')
+    holds.wait_again(hold, true)
+  end
+  hold_records.save(hold)
+end
 operation('permit_hold_record', FREES, function()
-  local hold, action = hold_records.load(object_for(USES), ARGV[1]), ARGV[2]
-  if hold.state == 'active' and action == 'unstarted' then
-    if hold_pods.strike(hold, ARGV[3]) then
-      holds.let_go(hold, 'its hold has never run')
-      holds.wait_again(hold, true)
-    end
-    hold_records.save(hold)
-  elseif hold.state and hold.state ~= 'active' and (action == 'resume' or action == 'restart') then
-    holds.wait_again(hold, action == 'restart')
+  local holder, action, uid = unpack(ARGV, 1, 3)
+  local object = object_for(USES) -- creates no missing key of a keyed object, such as `<name>/monday`
+  local hold = hold_records.load(object, holder)
+  local is_known, is_active = hold.state ~= nil, hold.state == 'active'
+  if is_active and action == 'unstarted' then
+    forget_unstarted_pod(hold, uid)
+  elseif is_known and not is_active and (action == 'resume' or action == 'restart') then
+    local from_start = action == 'restart'
+    holds.wait_again(hold, from_start)
     hold_records.save(hold)
   end
   finish()
-  if not hold.state then
+  if not is_known then
     return {'absent', -1}
   end
   return {'read', -1, 'holds', records.tabulate({hold}, FIELDS.hold)}
@@ -6883,84 +7074,107 @@ local recall = lib[43]
 local lost_leases = {}
 function lost_leases.check(leases)
   for _, lease in ipairs(leases or {}) do
-    if not (lease.holder and lease.token and lease.since and lease.ttl) or (lease.permits or '0') == '0' then
+    local has_permits = lease.permits and lease.permits ~= '0'
+    if not (lease.holder and lease.token and lease.since and lease.ttl and has_permits) then
       error('KONDUCTOR a lease must have a holder, a token, a start, a ttl and permits')
     end
   end
 end
-local function was_released(object, lease, member)
-  local since = tonumber(lease.since)
-  if not member then
-    return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= since
+local function was_released(object, lease)
+  local released_at = tonumber(recall(object, 'released/' .. lease.holder)) or 0
+  return released_at >= tonumber(lease.since)
+end
+local function has_left(object, lease, member)
+  local granted_at = tonumber(lease.since)
+  return membership.left_at(object, lease.holder, member) >= granted_at
+    or membership.left_at(object, lease.holder, client_of(member)) >= granted_at
+end
+local function remaining_members(object, lease)
+  local remaining = {}
+  for member in string.gmatch(lease.members or '', '[^\n]+') do
+    if #remaining == MEMBERS_LIMIT then
+      break
+    end
+    local is_gone = may_go_on() and has_left(object, lease, member)
+    if not is_gone then
+      remaining[#remaining + 1] = member
+    end
   end
-  return membership.left_at(object, lease.holder, member) >= since
-    or membership.left_at(object, lease.holder, client_of(member)) >= since
+  return remaining
 end
 function lost_leases.is_in_use(object, lease)
   if was_released(object, lease) then
     return false
-  elseif not lease.members and not lease.hold then
-    return not was_released(object, lease, member_name(lease.pod, lease.uid, lease.node, lease.client))
   end
-  lease.left, lease.pod, lease.uid, lease.node, lease.client = {}, nil, nil, nil, nil -- a shared lease names no pod
-  for member in string.gmatch(lease.members or '', '[^\n]+') do
-    if #lease.left == MEMBERS_LIMIT then
-      break
-    end
-    lease.left[#lease.left + 1] = not (may_go_on() and was_released(object, lease, member)) and member or nil
+  local is_shared = lease.members or lease.hold
+  if not is_shared then
+    local only_member = member_name(lease.pod, lease.uid, lease.node, lease.client)
+    return not has_left(object, lease, only_member)
   end
-  return lease.hold or #lease.left > 0
+  lease.pod, lease.uid, lease.node, lease.client = nil, nil, nil, nil
+  lease.remaining_members = remaining_members(object, lease)
+  return lease.hold or #lease.remaining_members > 0
 end
 local function call_off_wait(object, lease)
-  local request = call('HGET', object.waiting, lease.holder)
-  if request then
+  local request_id = call('HGET', object.waiting, lease.holder)
+  if request_id then
     leave_queue(object, lease.holder)
-    wake(request, 'look')
+    wake(request_id, 'look')
+  end
+end
+local function write_hash(lease_hash, lease, moment)
+  local fields = {request = '', shared = lease.remaining_members and '1'}
+  for _, field in ipairs(FIELDS.holder) do
+    fields[field] = lease[field]
+  end
+  local pod_field, uid_field = pod_fields(lease.holder) -- a holder from another namespace has fields of its own
+  fields.holder, fields.pod, fields.uid = nil, nil, nil
+  fields[pod_field], fields[uid_field], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
+  call('UNLINK', lease_hash)
+  records.write(lease_hash, fields)
+  for _, member in ipairs(lease.remaining_members or {}) do
+    call('HSET', lease_hash, MEMBER .. member, end_of(moment))
   end
 end
 function lost_leases.bring_back(object, lease)
-  local moment, lease_hash = moment_after(tonumber(lease.ttl)), lease_key(object, lease.holder)
-  local span = object.span
+  local moment = moment_after(tonumber(lease.ttl))
+  local lease_hash = lease_key(object, lease.holder)
+  local longest_lease_before = object.span
   call_off_wait(object, lease)
   add_lease(object, lease.holder, moment)
   if lease.permits ~= '1' then
     set_permits(object, lease.holder, tonumber(lease.permits), 1)
   end
-  local fields = {request = '', shared = lease.left and '1'}
-  for _, field in ipairs(FIELDS.holder) do
-    fields[field] = lease[field]
-  end
-  local pod, uid = pod_fields(lease.holder)
-  fields.holder, fields.pod, fields.uid = nil, nil, nil
-  fields[pod], fields[uid], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
-  call('UNLINK', lease_hash)
-  records.write(lease_hash, fields)
-  for _, member in ipairs(lease.left or {}) do
-    call('HSET', lease_hash, MEMBER .. member, end_of(moment))
-  end
+  write_hash(lease_hash, lease, moment)
   if lease.hold then
-    hold_records.tend({lock = object.id, holder = lease.holder}, NOW)
+    hold_records.track({lock = object.id, holder = lease.holder}, NOW) -- so that the controller renews it
   end
   if moment ~= math.huge then
     call('PEXPIREAT', lease_hash, text(moment))
   end
-  if lease.grace then
-    object.span = span -- as in permit_bind
+  local is_bound = lease.grace
+  if is_bound then
+    object.span = longest_lease_before
   end
   object.token = math.max(object.token, tonumber(lease.token))
 end
-function lost_leases.bring_back_bound(parent, leases)
-  if not leases or parent.window then
+local function belongs_to(new_object, lease)
+  local object_id = lease.object or ''
+  if new_object.keyed then
+    local parent_id = split_id(object_id)
+    return parent_id == new_object.id
+  end
+  return object_id == new_object.id
+end
+function lost_leases.bring_back_bound(new_object, leases)
+  local is_rate_limit = new_object.window
+  if not leases or is_rate_limit then
     return
   end
-  save(parent) -- a key reads its spec from the hash
+  save(new_object) -- a key reads its spec from the hash
   for _, lease in ipairs(leases) do
-    local id = lease.object or ''
-    if parent.keyed then
-      id = split_id(id)
-    end
-    if id == parent.id then -- else the new resource is keyed and the old one was not, or the reverse
-      local object = object_named(lease.object, MAKES)
+    if belongs_to(new_object, lease) then
+      local object = object_named(lease.object, MAKES) -- creates a missing key
       if lost_leases.is_in_use(object, lease) then
         drop_lease(object, lease.holder)
         lost_leases.bring_back(object, lease)

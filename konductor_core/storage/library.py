@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_5ff72e7f60"
+NAME: Final = "konductor_b0f420f8ef"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

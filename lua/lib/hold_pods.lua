@@ -12,8 +12,8 @@
 --@export hold_pods
 
 local STEPS_LISTED = 100
-local LEFT_LISTED = 20
-local LINES_PER_STEP = 20
+local LEFT_PODS_LISTED = 20
+local LINES_PER_ITERATION = 20
 
 local hold_pods = {}
 
@@ -27,96 +27,123 @@ local function lines_of(list)
     end
     lines[#lines + 1] = line
   end
-  STEPS = STEPS - math.floor(#lines / LINES_PER_STEP)
+  STEPS = STEPS - math.floor(#lines / LINES_PER_ITERATION)
   return lines
 end
 
--- Returns the pods of a hold, without the one that has the uid `except`.
-local function read(hold, except)
+-- Returns the pods of a hold as a list of tables, without the one that has `except_uid`.
+local function read_pods(hold, except_uid)
   local pods = {}
   for _, line in ipairs(lines_of(hold.pods)) do
     local uid, name, state, index, step = string.match(line, '^(%S*) (%S*) (%S*) (%S*) (.*)')
-    if uid and uid ~= except then
+    if uid and uid ~= except_uid then
       pods[#pods + 1] = {uid = uid, name = name, state = state, index = index, step = step}
     end
   end
   return pods
 end
 
-local function write(hold, pods)
+-- Sets `hold.pods` from a list of pods, or to nil for an empty list.
+local function write_pods(hold, pods)
   local lines = {}
   for i, pod in ipairs(pods) do
     lines[i] = table.concat({pod.uid, pod.name, pod.state, pod.index, pod.step}, ' ')
   end
-  hold.pods = lines[1] and table.concat(lines, '\n')
+  hold.pods = nil
+  if #lines > 0 then
+    hold.pods = table.concat(lines, '\n')
+  end
 end
 
--- Notes which pods have left the lease. Pods that are `replacing` repeat their acquire while they wait, which sets
--- `hold.asked`. If none has done so for CLAIM_WINDOW, a few seconds, they count as gone and are dropped.
+-- True if pods that are `replacing` still wait. They repeat their acquire meanwhile, which sets `hold.asked`, and count
+-- as gone if none has done so for CLAIM_WINDOW, a few seconds.
+local function do_replacements_wait(hold)
+  local last_asked_at = tonumber(hold.asked) or 0
+  return last_asked_at + CLAIM_WINDOW > NOW
+end
+
+-- Brings the states of a hold's pods up to date with the members of its lease. Drops replacements that are gone, and
+-- pods that have left beyond the first LEFT_PODS_LISTED.
 function hold_pods.update(hold)
-  -- `is_member` is the set of the uids that are members of the lease now.
-  local is_member, pods, left = hold.pods and hold.lease and membership.pods(hold.lease) or {}, {}, 0
-  for _, pod in ipairs(read(hold)) do
-    local is_listed = true
-    if pod.state == 'replacing' then
-      is_listed = (tonumber(hold.asked) or 0) + CLAIM_WINDOW > NOW
-    elseif is_member[pod.uid] then
-      pod.state = 'joined'
-    elseif left < LEFT_LISTED then
-      pod.state, left = 'left', left + 1
-    else
-      is_listed, hold.unlisted = false, '1'
-    end
-    pods[#pods + 1] = is_listed and pod or nil
+  local member_uids = {}
+  if hold.pods and hold.lease then
+    member_uids = membership.pods(hold.lease)
   end
-  write(hold, pods)
+  local listed_pods, left_count = {}, 0
+  for _, pod in ipairs(read_pods(hold)) do
+    local stays_listed = true
+    if pod.state == 'replacing' then
+      stays_listed = do_replacements_wait(hold)
+    elseif member_uids[pod.uid] then
+      pod.state = 'joined'
+    elseif left_count < LEFT_PODS_LISTED then
+      pod.state = 'left'
+      left_count = left_count + 1
+    else
+      stays_listed = false
+      hold.unlisted = '1'
+    end
+    if stays_listed then
+      listed_pods[#listed_pods + 1] = pod
+    end
+  end
+  write_pods(hold, listed_pods)
 end
 
 -- Lists the pod of a request with a state. A pod that is listed already keeps its position. Returns true if that is
 -- a change.
 function hold_pods.put(hold, request, state)
-  local before, pods, at = hold.pods, read(hold), 1
-  while pods[at] and pods[at].uid ~= request.uid do
-    at = at + 1
+  local text_before = hold.pods
+  local pods = read_pods(hold)
+  local position = 1
+  while pods[position] and pods[position].uid ~= request.uid do
+    position = position + 1
   end
-  pods[at] = {
-    uid = request.uid, name = string.match(request.pod, '^%S*'), state = state, index = request.index,
-    step = request.step,
-  }
-  write(hold, pods)
-  return hold.pods ~= before
+  local name = string.match(request.pod, '^%S*') -- a space would break the line
+  pods[position] = {uid = request.uid, name = name, state = state, index = request.index, step = request.step}
+  write_pods(hold, pods)
+  return hold.pods ~= text_before
 end
 
 -- Takes a pod off the list that has never run its app. Returns true if it was listed, and the hold has had no other pod
 -- that joined: the hold has then done no work, and can give its lease back.
-function hold_pods.strike(hold, uid)
-  local before, pods = hold.pods, read(hold, uid)
-  write(hold, pods)
-  for _, pod in ipairs(pods) do
-    if pod.state ~= 'replacing' then
+function hold_pods.remove_unstarted(hold, uid)
+  local text_before = hold.pods
+  local other_pods = read_pods(hold, uid)
+  write_pods(hold, other_pods)
+  for _, pod in ipairs(other_pods) do
+    local has_joined = pod.state ~= 'replacing'
+    if has_joined then
       return false
     end
   end
-  return hold.pods ~= before and not hold.unlisted
+  local was_listed = hold.pods ~= text_before
+  return was_listed and not hold.unlisted
 end
 
--- Returns the name of a pod that a request must wait for, or nil. That is a joined pod with the same step and index, if
--- `request.parallelism` of them have joined already.
+-- Returns the name of a pod that must end before the pod of a request may join, or nil. At most `request.parallelism`
+-- pods may do the same work at once, which is the same completion index of the same step.
 function hold_pods.predecessor(hold, request)
-  local names = {}
-  for _, pod in ipairs(request.step ~= '' and read(hold) or {}) do
+  if request.step == '' then
+    return nil
+  end
+  local working_pods = {}
+  for _, pod in ipairs(read_pods(hold)) do
     if pod.state == 'joined' and pod.uid == request.uid then
-      return nil
+      return nil -- the pod has joined before, and repeats its request
     elseif pod.state == 'joined' and pod.step == request.step and pod.index == request.index then
-      names[#names + 1] = pod.name
+      working_pods[#working_pods + 1] = pod.name
     end
   end
-  return #names >= request.parallelism and names[1] or nil
+  if #working_pods >= request.parallelism then
+    return working_pods[1]
+  end
+  return nil
 end
 
 -- True if a pod has left the lease, and another one does its work now.
 function hold_pods.is_replaced(hold, uid)
-  for _, pod in ipairs(read(hold)) do
+  for _, pod in ipairs(read_pods(hold)) do
     if pod.uid == uid then
       -- Ask whom the pod would have to wait for if it joined again. That is nobody while it is still joined itself.
       return hold_pods.predecessor(hold, {uid = uid, step = pod.step, index = pod.index, parallelism = 1}) ~= nil
@@ -125,11 +152,12 @@ function hold_pods.is_replaced(hold, uid)
   return false
 end
 
--- Returns the place of a step among those of a hold, or nil.
-function hold_pods.place_of(hold, step)
-  for place, line in ipairs(lines_of(hold.steps)) do
-    if string.match(line, '^%S* (.*)') == step then
-      return place
+-- Returns the position of a step among those of a hold, from 1, or nil if it is not listed.
+function hold_pods.step_number(hold, step)
+  for position, line in ipairs(lines_of(hold.steps)) do
+    local listed_step = string.match(line, '^%S* (.*)')
+    if listed_step == step then
+      return position
     end
   end
   return nil
@@ -137,7 +165,13 @@ end
 
 -- Appends a step, unless it is listed or the list is full.
 function hold_pods.add_step(hold, job, step)
-  if not hold_pods.place_of(hold, step) and #lines_of(hold.steps) < STEPS_LISTED then
-    hold.steps = (hold.steps and hold.steps .. '\n' or '') .. job .. ' ' .. step
+  if hold_pods.step_number(hold, step) or #lines_of(hold.steps) >= STEPS_LISTED then
+    return
+  end
+  local line = job .. ' ' .. step
+  if hold.steps then
+    hold.steps = hold.steps .. '\n' .. line
+  else
+    hold.steps = line
   end
 end

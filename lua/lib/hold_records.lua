@@ -1,20 +1,16 @@
--- Stores the records of holds, which are leases that outlast their pods: see lib/holds. Keeps:
--- - `<object>:hold:<holder>`, the hash with the record of a hold at one object. models/holds.py has its fields. It
---   outlives the lease, the epoch and the object, and has a TTL.
--- - `<object>:holds`, the *index*: a zset of up to KEPT records of an object and its keys, in the order of `rank_of`.
--- - `<namespace>:holds`, a zset with each hold from its grant until its Job or barrier has ended. The controller renews
---   and ends those holds, and 0.2.0 knows only this list. A score says when the lease was last known to be held, and is
---   negative for a superseded hold.
+-- Stores the records of holds. A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has
+-- opened; lib/holds has its states. Keeps:
+-- - `<object>:hold:<holder>`, the hash with the record of a hold at one object. It has a TTL, and outlives the lease
+--   and a reset or deletion of the object.
+-- - `<object>:holds`, the *index*: a zset of up to MOST_RECORDS records of an object, in the order of `index_score`.
+--   All keys of a keyed object, such as `orders` in `mutex/table/orders`, share one index.
+-- - `<namespace>:holds`, a zset of the *tracked* holds: each from its grant until its Job or barrier has ended. The
+--   controller renews and ends those holds, and 0.2.0 knows only this list. `hold.seen` is the score.
 --
 -- A record grants nothing, and may be outdated: a lease can end, and another begin, in functions that know nothing of
 -- holds. `load` brings it up to date. After that, a hold is `active` exactly if its holder has a live lease with
 -- `hold`.
 --
--- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
--- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
--- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
--- A *run* is one execution of a pipeline, such as tonight's.
--- A *slot* is a permit with a name, such as that of a test database.
 -- `may_go_on` is false once the call has used up STEPS, its budget of loop iterations.
 -- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
@@ -29,12 +25,42 @@
 --@export hold_records
 
 local WEEK = 604800000
-local KEPT, SHOWN = 1000, 50 -- records of an object with all its keys
-local COMPLETE = {Opened = true, JobEnded = true, Unknown = true} -- outcomes that leave no run to continue
+local MOST_RECORDS = 1000 -- of an object with all its keys
+local MOST_SHOWN = 50 -- records in a reply
+local COMPLETE_OUTCOMES = {Opened = true, JobEnded = true, Unknown = true} -- they leave no run to continue
 local ERA = 2 ^ 42 -- more ms than any clock shows
-local SCORE_LEAD = 1000 -- ms by which pods that join at once may push a score ahead of the clock
+local SCORE_LEAD = 1000 -- ms by which pods that join at once may push `hold.seen` ahead of the clock
 
--- `asked` is when a replacement last asked, and `checked` the object's token when its history was last searched.
+-- The fields of `hold`, the table that `load` returns. lib/holds and lib/hold_pods change it, and `save` stores it.
+--
+-- The record. Each field is text under the name that it has in Redis, or nil. A moment is in ms since 1970.
+--   lock         The id of the object, such as 'mutex/staging'.
+--   holder       The name under which the hold's pods share the lease.
+--   state        'waiting', 'active', 'finished', 'lost' or 'superseded'. Nil if no such hold is known.
+--   run          The `konductor.io/run` of its pods, which names one execution of a pipeline.
+--   outcome      How its Job or barrier has ended, such as 'Opened' or 'Failed'. Nil until then.
+--   since        The moment of its first request.
+--   granted      The moment at which it last became active.
+--   ended        The moment at which it was last active. Nil while it is, and while it waits to begin from the start.
+--   token        The fencing token of its last lease, or '0' if that is not known.
+--   slots        The slots, which are named permits, of that lease.
+--   room         The number of permits that this lease has left to other holders.
+--   overtakenby  The first holder since `ended` that this lease would have kept out. It may have changed what the lock
+--                protects, so the run cannot continue in the middle.
+--   checked      The object's last token when its history was searched for such a holder.
+--   steps        Its Jobs, one on each line: see lib/hold_pods.
+--   pods         Its pods, one on each line: see lib/hold_pods.
+--   unlisted     '1' if it has had pods that `pods` lacks.
+--   asked        The moment at which a pod last asked that waits to replace an earlier pod.
+--
+-- Only for this call.
+--   stored       The record as Redis has it, so that `write` can tell what has changed.
+--   object       The opened object.
+--   lease        The holder's live lease as `membership.read` returns it, also after the end of the hold. Or nil.
+--   seen         Its score among the tracked holds, as a number, or nil if it is not tracked. That is the moment at
+--                which the lease was last known to be held, and is negative for a superseded hold.
+
+-- The fields of the record: those of the model in models/holds.py, and two that no status shows.
 local STORED = {'asked', 'checked'}
 for i = 1, #FIELDS.hold do
   STORED[#STORED + 1] = FIELDS.hold[i]
@@ -42,89 +68,105 @@ end
 
 local hold_records = {}
 
--- Returns the member under which both sorted sets list a hold. `hold.lock` is the id of its object.
-local function entry(hold)
+-- Returns the member under which both sorted sets list a hold, such as 'mutex/db\nnightly'.
+local function entry_of(hold)
   return hold.lock .. '\n' .. hold.holder
 end
 
-local function key_of(lock, holder)
-  return hold_key({meta = meta_of(lock)}, holder)
+-- Returns the Redis key of a record.
+local function record_key(hold)
+  return hold_key({meta = meta_of(hold.lock)}, hold.holder)
 end
 
--- Returns the Redis key of the index that lists the holds of an object. A key shares that of its keyed object.
-local function index_of(lock)
-  return meta_of(split_id(lock) or lock) .. ':holds'
+-- Returns the Redis key of the index that lists the holds of an object.
+local function index_of(object_id)
+  local keyed_object_id = split_id(object_id) -- nil unless the object is a key
+  return meta_of(keyed_object_id or object_id) .. ':holds'
 end
 
 -- True if a hold has ended with an outcome that leaves no run to continue.
 function hold_records.is_complete(hold)
-  return COMPLETE[hold.outcome or '']
+  return COMPLETE_OUTCOMES[hold.outcome or '']
 end
 
--- Puts a hold on the list of the namespace, or without a score takes it off.
-function hold_records.tend(hold, score)
+-- Lists a hold among those that the controller renews and ends. `score` becomes `hold.seen`.
+function hold_records.track(hold, score)
   hold.seen = score
-  if score then
-    call('ZADD', holds_key(), text(score), entry(hold))
-    call('PEXPIRE', holds_key(), WEEK)
-  else
-    call('ZREM', holds_key(), entry(hold))
-  end
+  call('ZADD', holds_key(), text(score), entry_of(hold))
+  call('PEXPIRE', holds_key(), WEEK)
 end
 
--- Returns a record as it is stored. `stored` has a second copy, so that `write` can tell what has changed.
-local function read(lock, holder)
-  local hold = {stored = records.load(key_of(lock, holder), STORED)}
-  for name, value in pairs(hold.stored) do
+-- Takes a hold off that list, so that the controller no longer renews or ends it.
+function hold_records.untrack(hold)
+  hold.seen = nil
+  call('ZREM', holds_key(), entry_of(hold))
+end
+
+-- Returns a record as it is stored, which may be outdated.
+local function read(object_id, holder)
+  local stored = records.load(record_key({lock = object_id, holder = holder}), STORED)
+  local hold = {stored = stored}
+  for name, value in pairs(stored) do
     hold[name] = value
   end
-  hold.lock, hold.holder = lock, holder
+  hold.lock, hold.holder = object_id, holder
   return hold
 end
 
+-- Writes the fields of a record that have changed.
 local function write(hold)
   for _, name in ipairs(STORED) do
-    if hold[name] and hold[name] ~= hold.stored[name] then
-      call('HSET', key_of(hold.lock, hold.holder), name, hold[name])
-    elseif not hold[name] and hold.stored[name] then
-      call('HDEL', key_of(hold.lock, hold.holder), name)
+    local value, stored_value = hold[name], hold.stored[name]
+    if value and value ~= stored_value then
+      call('HSET', record_key(hold), name, value)
+    elseif not value and stored_value then
+      call('HDEL', record_key(hold), name)
     end
-    hold.stored[name] = hold[name]
+    hold.stored[name] = value
   end
 end
 
--- Returns the record that an entry of an object's index names.
-local function read_entry(listed)
-  -- 'mutex/db\nnightly' -> 'mutex/db', 'nightly'
-  local lock, holder = string.match(listed, '^([^\n]*)\n?(.*)')
-  return read(lock, holder)
+-- Returns the record that an entry of an index names.
+local function read_entry(entry)
+  local object_id, holder = string.match(entry, '^([^\n]*)\n?(.*)')
+  return read(object_id, holder)
 end
 
--- Returns the score of a record in the index: active holds come first and complete ones last, each the newest first.
-local function rank_of(hold)
+-- Returns the score of a record in the index. Active holds have the highest scores and complete ones the lowest, and
+-- among equals the newest is highest. A status shows the highest, and a full index drops the lowest.
+local function index_score(hold)
   local moment = tonumber(hold.ended or hold.since) or NOW
   if hold.state == 'active' then
     return moment + ERA
+  elseif hold_records.is_complete(hold) then
+    return moment - ERA
   end
-  return hold_records.is_complete(hold) and moment - ERA or moment
+  return moment
 end
 
--- Saves a record, and keeps it for `ttl` ms or a week. Beyond the limit, the object forgets the last of its index.
+-- Drops the entry with the lowest score from an index, and deletes its record unless the hold is active.
+local function drop_lowest(index)
+  local lowest_entry = members(index, 0, 1)[1]
+  local hold = read_entry(lowest_entry)
+  call('ZREMRANGEBYRANK', index, 0, 0)
+  if hold.state ~= 'active' then
+    call('UNLINK', record_key(hold))
+  end
+end
+
+-- Saves a record and lists it in the index. Redis keeps it for `ttl` ms, or else for a week.
 function hold_records.save(hold, ttl)
+  ttl = ttl or WEEK
+  hold.since = hold.since or text(NOW)
   local index = index_of(hold.lock)
-  ttl, hold.since = ttl or WEEK, hold.since or text(NOW)
   write(hold)
-  call('PEXPIRE', key_of(hold.lock, hold.holder), text(ttl))
-  call('ZADD', index, text(rank_of(hold)), entry(hold))
+  call('PEXPIRE', record_key(hold), text(ttl))
+  call('ZADD', index, text(index_score(hold)), entry_of(hold))
   if call('PTTL', index) < ttl then
     call('PEXPIRE', index, text(ttl))
   end
-  if call('ZCARD', index) > KEPT then
-    local oldest = read_entry(members(index, 0, 1)[1])
-    call('ZREMRANGEBYRANK', index, 0, 0)
-    if oldest.state ~= 'active' then
-      call('UNLINK', key_of(oldest.lock, oldest.holder))
-    end
+  if call('ZCARD', index) > MOST_RECORDS then
+    drop_lowest(index)
   end
 end
 
@@ -134,46 +176,72 @@ function hold_records.activate(hold)
   if hold.state ~= 'active' then
     hold.granted = text(NOW)
   end
-  hold.state, hold.outcome, hold.ended, hold.overtakenby = 'active', nil, nil, nil
+  hold.state = 'active'
+  hold.outcome, hold.ended, hold.overtakenby = nil, nil, nil
   hold.token, hold.slots = lease.token, lease.slots
   hold.room = text(math.max(0, hold.object.permits - (lease.permits or 1)))
 end
 
--- Returns the grants in an object's history, read once for each token.
+-- Returns an entry of a history as a table of its fields, with the moment `at`. `entry_id` is '<moment>-<number>'.
+local function parse_event(entry_id, names_and_values)
+  local event = {}
+  for i = 1, #names_and_values, 2 do
+    local name, value = names_and_values[i], names_and_values[i + 1]
+    event[name] = value
+  end
+  event.at = tonumber(string.match(entry_id, '^%d+'))
+  return event
+end
+
+-- Returns the events `granted` in an object's history, the oldest first.
+local function read_grants(object)
+  local grants, from = {}, '-'
+  local most_events = 2 * tonumber(HISTORY_LENGTH) -- Redis trims a stream only approximately
+  for _ = 1, most_events, PAGE do
+    local page = call('XRANGE', object.events, from, '+', 'COUNT', PAGE)
+    for _, stream_entry in ipairs(page) do
+      local entry_id, names_and_values = unpack(stream_entry)
+      local event = parse_event(entry_id, weigh(names_and_values))
+      STEPS = STEPS - 1
+      if event.type == 'granted' then
+        grants[#grants + 1] = event
+      end
+      from = '(' .. entry_id
+    end
+    if #page < PAGE then
+      break
+    end
+  end
+  return grants
+end
+
+-- Returns what `read_grants` does. The history is read again only after a further grant, which changes the token.
 local function grants_of(object)
   if not object.past_grants or object.past_grants.token ~= object.token then
-    object.past_grants = {token = object.token}
-    local from = '-'
-    for _ = 1, 2 * tonumber(HISTORY_LENGTH), PAGE do
-      local page = call('XRANGE', object.events, from, '+', 'COUNT', PAGE)
-      for _, row in ipairs(page) do
-        local event, words = {}, weigh(row[2])
-        for i = 1, #words, 2 do
-          event[words[i]] = words[i + 1]
-        end
-        event.at, from, STEPS = tonumber(string.match(row[1], '^%d+')), '(' .. row[1], STEPS - 1
-        object.past_grants[#object.past_grants + 1] = event.type == 'granted' and event or nil
-      end
-      if #page < PAGE then
-        break
-      end
-    end
+    object.past_grants = read_grants(object)
+    object.past_grants.token = object.token
   end
   return object.past_grants
 end
 
--- Returns the first holder since the end of a hold that could not have had its grant beside the hold's lease, or nil.
--- If the hold has a lease again, but none of its former slots, it returns a phrase that says so.
+-- True if a hold's last lease would have kept out a grant: that took more permits than were left, or one of its slots.
+local function would_have_excluded(hold, grant)
+  local permits, permits_left = tonumber(grant.permits) or 1, tonumber(hold.room) or 0
+  return permits > permits_left or slots.overlap(grant.slots, hold.slots)
+end
+
+-- Returns the value for `hold.overtakenby`: the first holder since the end of a hold that its lease would have kept
+-- out, or nil. If the hold has a lease again, but none of its former slots, it returns a phrase that says so.
 local function overtaker_of(hold)
-  local token, ended, room = tonumber(hold.token) or 0, tonumber(hold.ended) or 0, tonumber(hold.room) or 0
+  local token, ended = tonumber(hold.token) or 0, tonumber(hold.ended) or 0
   for _, grant in ipairs(grants_of(hold.object)) do
-    local is_later = (tonumber(grant.token) or 0) > token and grant.at + SCORE_LEAD >= ended
-    if is_later and grant.holder ~= hold.holder
-      and ((tonumber(grant.permits) or 1) > room or slots.overlap(grant.slots, hold.slots)) then
+    local is_after_hold = (tonumber(grant.token) or 0) > token and grant.at + SCORE_LEAD >= ended
+    if is_after_hold and grant.holder ~= hold.holder and would_have_excluded(hold, grant) then
       return grant.holder
     end
   end
-  if hold.slots and hold.lease and not slots.overlap(hold.lease.slots, hold.slots) then
+  local has_other_slots = hold.slots and hold.lease and not slots.overlap(hold.lease.slots, hold.slots)
+  if has_other_slots then
     return 'other slots than ' .. hold.slots .. ' (paused, taken or removed)'
   end
   return nil
@@ -184,86 +252,147 @@ local function may_be_overtaken(hold)
   return hold.ended and hold.steps and not hold.overtakenby and not hold_records.is_complete(hold)
 end
 
--- Sets the state from the lease and from the list of the namespace.
+-- Derives the state of a hold from its lease, and from whether the controller tracks it.
 local function update_state(hold)
   local is_held = hold.lease and hold.lease.is_hold
-  if (is_held and hold.token ~= hold.lease.token) or (hold.seen and not hold.token) then
-    hold.unlisted, hold.token = '1', '0' -- 0.2.0 has begun it, or the record is lost
-    hold_pods.add_step(hold, '', '')
+  local is_tracked = hold.seen
+
+  -- 0.2.0, which keeps no records, has begun the hold, or its record is lost. So its earlier pods are not known.
+  local has_unrecorded_lease = is_held and hold.token ~= hold.lease.token
+  local lacks_record = is_tracked and not hold.token
+  if has_unrecorded_lease or lacks_record then
+    hold.unlisted, hold.token = '1', '0'
+    hold_pods.add_step(hold, '', '') -- a step without a name stands for their work
   end
+
   if is_held then
     hold_records.activate(hold)
-  elseif hold.seen then
-    local last_held, is_superseded = legacy.read_hold_score(hold.seen)
-    hold.state, hold.ended = is_superseded and 'superseded' or 'lost', hold.ended or text(last_held)
-  elseif hold.state and hold.state ~= 'waiting' and not hold.outcome then -- a controller of 0.2.0 has ended it
-    hold.state, hold.outcome, hold.ended, hold.overtakenby = 'finished', 'Unknown', hold.ended or text(NOW), nil
+  elseif is_tracked then
+    -- Its Job or barrier has not ended, but its lease has.
+    local last_held_at, is_superseded = legacy.read_hold_score(hold.seen)
+    hold.state = is_superseded and 'superseded' or 'lost'
+    hold.ended = hold.ended or text(last_held_at)
+  elseif hold.state and hold.state ~= 'waiting' and not hold.outcome then
+    -- A controller of 0.2.0 has ended it, and has left the record as it was.
+    hold.state, hold.outcome = 'finished', 'Unknown'
+    hold.ended = hold.ended or text(NOW)
+    hold.overtakenby = nil
   end
 end
 
--- Lets a superseded hold compete again if its mutex was reset since. An epoch is its start in microseconds.
-local function forget_loss(hold)
-  local epoch = hold.object.epoch and tonumber(lifecycle.former_epoch(hold.object))
-  local lost_at = hold.seen and legacy.read_hold_score(hold.seen) or tonumber(hold.ended)
-  if epoch and lost_at and lost_at < math.floor(epoch / 1000) then
+-- Returns the moment at which a hold was superseded, or nil if that is not known.
+local function superseded_at(hold)
+  if not hold.seen then
+    return tonumber(hold.ended)
+  end
+  local moment = legacy.read_hold_score(hold.seen)
+  return moment
+end
+
+-- Lets a superseded hold compete again if its mutex was reset since.
+local function forget_loss_after_reset(hold)
+  local exists = hold.object.epoch
+  if not exists then
+    return
+  end
+  local reset_at_us = tonumber(lifecycle.former_epoch(hold.object)) -- or when the mutex was created
+  local lost_at = superseded_at(hold)
+  if reset_at_us and lost_at and lost_at < math.floor(reset_at_us / 1000) then
     hold.state = hold.outcome and 'finished' or 'waiting'
-    hold_records.tend(hold, nil)
+    hold_records.untrack(hold)
   end
 end
 
--- Returns a hold as it is now; it has no `state` if it is not known. `lease` is the holder's, also after the end of
--- the hold, and `seen` its score in the list of the namespace.
+-- Returns the hold of a holder at an object as it is now, and stores what has changed in its record.
 function hold_records.load(object, holder)
   local hold = read(object.id, holder)
-  local is_live = score_of(call('ZSCORE', object.leases, holder) or '0') > NOW
-  hold.object, hold.lease = object, is_live and membership.read(object, holder) or nil
-  hold.seen = tonumber(call('ZSCORE', holds_key(), entry(hold)) or '')
+  hold.object = object
+  local has_live_lease = score_of(call('ZSCORE', object.leases, holder) or '0') > NOW
+  if has_live_lease then
+    hold.lease = membership.read(object, holder)
+  end
+  hold.seen = tonumber(call('ZSCORE', holds_key(), entry_of(hold)) or '')
+
   update_state(hold)
   if hold.state == 'superseded' then
-    forget_loss(hold)
+    forget_loss_after_reset(hold)
   end
   hold_pods.update(hold)
+  -- Only a new grant can overtake a hold, and each grant changes the object's token.
   if may_be_overtaken(hold) and hold.checked ~= text(object.token) then
-    hold.overtakenby, hold.checked = overtaker_of(hold), text(object.token)
+    hold.overtakenby = overtaker_of(hold)
+    hold.checked = text(object.token)
   end
-  if hold.stored.state then
-    write(hold)
+
+  local has_record = hold.stored.state
+  if has_record then
+    write(hold) -- keeps the record's TTL
   elseif hold.state then
     hold_records.save(hold)
   end
   return hold
 end
 
--- Returns the records of an object and its keys as a table for a reply, or nil. It opens those keys.
+-- True if a record may differ from what `load` would make of it. That of a complete hold without pods is final.
+local function may_be_outdated(hold)
+  local has_joined_pods = string.find(hold.pods or '', ' joined ', 1, true)
+  return has_joined_pods or not hold_records.is_complete(hold)
+end
+
+-- True if a hold has never begun its work, and no pod waits for its lock any more.
+local function is_abandoned(hold)
+  local is_queued = call('HGET', hold.object.waiting, hold.holder)
+  return hold.state == 'waiting' and not hold.ended and not hold.lease and not is_queued
+end
+
+-- Returns the hold that an entry of an index names, or nil if the index should drop the entry.
+local function hold_to_show(index, entry)
+  local hold = read_entry(entry)
+  if not hold.state or index_of(hold.lock) ~= index then -- the record has expired, or a user has written the entry
+    return nil
+  end
+  if may_be_outdated(hold) and may_go_on() then
+    hold = hold_records.load(object_named(hold.lock), hold.holder)
+    if is_abandoned(hold) then
+      return nil
+    end
+  end
+  return hold
+end
+
+-- Returns up to `limit` holds of an object and its keys as a table for a reply, or nil if there are none. It opens
+-- those keys, and drops obsolete entries from the index.
 function hold_records.tabulate(object, limit)
   local index, rows = index_of(object.id), {}
-  for _, listed in ipairs(members(index, 0, math.min(limit, SHOWN), 'REV')) do
-    local hold = read_entry(listed)
-    local is_listed = hold.state and index_of(hold.lock) == index
-    local has_pods = string.find(hold.pods or '', ' joined ', 1, true)
-    if is_listed and (has_pods or not hold_records.is_complete(hold)) and may_go_on() then
-      hold = hold_records.load(object_named(hold.lock), hold.holder)
-      local is_queued = call('HGET', hold.object.waiting, hold.holder)
-      is_listed = hold.state ~= 'waiting' or hold.ended or hold.lease or is_queued -- else its pods have gone
-    end
-    if is_listed then
+  for _, entry in ipairs(members(index, 0, math.min(limit, MOST_SHOWN), 'REV')) do
+    local hold = hold_to_show(index, entry)
+    if hold then
       rows[#rows + 1] = hold
     else
-      call('ZREM', index, listed)
+      call('ZREM', index, entry)
     end
   end
   return records.tabulate(rows, FIELDS.hold)
 end
 
--- Restores a record from a status, unless the hold has begun anew since. One without its lease counts as lost.
-function hold_records.restore(row)
-  local known = read(row.lock, row.holder)
-  if known.granted or (row.state == 'waiting' and not row.ended) then
+-- Restores a record that Redis has lost, from the status of its custom resource. A hold that was active counts as lost
+-- unless its lease is restored too.
+function hold_records.restore(hold)
+  local present = read(hold.lock, hold.holder)
+  local has_begun_again = present.granted
+  local has_never_begun = hold.state == 'waiting' and not hold.ended
+  if has_begun_again or has_never_begun then
     return
   end
-  row.stored = known.stored
-  hold_records.save(row)
-  if row.state ~= 'waiting' and not row.outcome then
-    hold_records.tend(row, row.state == 'superseded' and legacy.superseded_score() or tonumber(row.ended) or NOW)
+  hold.stored = present.stored
+  hold_records.save(hold)
+  local was_tracked = hold.state ~= 'waiting' and not hold.outcome
+  if not was_tracked then
+    return
+  end
+  if hold.state == 'superseded' then
+    hold_records.track(hold, legacy.superseded_score())
+  else
+    hold_records.track(hold, tonumber(hold.ended) or NOW)
   end
 end

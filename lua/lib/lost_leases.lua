@@ -1,6 +1,7 @@
 -- Brings back leases that were granted before: from an object's last status, and from the pods that they are bound to.
 --
--- Keeps no Redis key of its own, but writes leases as lib/leases does. Here, `lease` is a record from the arguments.
+-- Keeps no Redis key of its own, but writes leases as lib/leases does. Here, `lease` is a table of texts from the
+-- arguments, with the fields of a lease's hash, and `holder`, `members` (one on each line) and `object`.
 -- - A restored lease has its old token, and the object's token becomes at least that, so later grants get greater ones.
 -- - It is restored even if it does not fit, because its holder may still be at work.
 -- - It is not restored if a *tombstone*, `<object>:did:released/<holder>`, shows that it was released in the last
@@ -8,7 +9,6 @@
 --
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
 -- A *bound* lease has no expiry: the controller releases it when its pod has ended.
--- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
@@ -28,98 +28,133 @@
 
 local lost_leases = {}
 
--- Fails for an incomplete lease, so call it before the first write.
+-- Fails if one of a list of leases is incomplete, so call it before the first write. The list may be nil.
 function lost_leases.check(leases)
   for _, lease in ipairs(leases or {}) do
-    if not (lease.holder and lease.token and lease.since and lease.ttl) or (lease.permits or '0') == '0' then
+    local has_permits = lease.permits and lease.permits ~= '0'
+    if not (lease.holder and lease.token and lease.since and lease.ttl and has_permits) then
       error('KONDUCTOR a lease must have a holder, a token, a start, a ttl and permits')
     end
   end
 end
 
--- True if the holder, or one of its members, released the lease while the object was missing; that left a tombstone.
-local function was_released(object, lease, member)
-  local since = tonumber(lease.since)
-  if not member then
-    return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= since
-  end
-  return membership.left_at(object, lease.holder, member) >= since
-    or membership.left_at(object, lease.holder, client_of(member)) >= since
+-- True if a tombstone shows that the whole lease was released by its holder's name while the object was missing.
+local function was_released(object, lease)
+  local released_at = tonumber(recall(object, 'released/' .. lease.holder)) or 0
+  return released_at >= tonumber(lease.since)
 end
 
--- True unless a lease was released. A shared one gets `left`, the list of its members that remain.
+-- True if a tombstone shows that a member, or its whole client, has left the lease while the object was missing.
+local function has_left(object, lease, member)
+  local granted_at = tonumber(lease.since)
+  return membership.left_at(object, lease.holder, member) >= granted_at
+    or membership.left_at(object, lease.holder, client_of(member)) >= granted_at
+end
+
+-- Returns the members of a shared lease that have not left it. Those that the call has no steps left to check stay.
+local function remaining_members(object, lease)
+  local remaining = {}
+  for member in string.gmatch(lease.members or '', '[^\n]+') do
+    if #remaining == MEMBERS_LIMIT then
+      break
+    end
+    local is_gone = may_go_on() and has_left(object, lease, member)
+    if not is_gone then
+      remaining[#remaining + 1] = member
+    end
+  end
+  return remaining
+end
+
+-- True unless a lease was released, or all its members have left. Prepares a shared lease for `bring_back`: it gets
+-- `remaining_members`, and names no single pod.
 function lost_leases.is_in_use(object, lease)
   if was_released(object, lease) then
     return false
-  elseif not lease.members and not lease.hold then
-    return not was_released(object, lease, member_name(lease.pod, lease.uid, lease.node, lease.client))
   end
-  lease.left, lease.pod, lease.uid, lease.node, lease.client = {}, nil, nil, nil, nil -- a shared lease names no pod
-  for member in string.gmatch(lease.members or '', '[^\n]+') do
-    if #lease.left == MEMBERS_LIMIT then
-      break
-    end
-    lease.left[#lease.left + 1] = not (may_go_on() and was_released(object, lease, member)) and member or nil
+  local is_shared = lease.members or lease.hold
+  if not is_shared then
+    local only_member = member_name(lease.pod, lease.uid, lease.node, lease.client)
+    return not has_left(object, lease, only_member)
   end
-  return lease.hold or #lease.left > 0
+  lease.pod, lease.uid, lease.node, lease.client = nil, nil, nil, nil
+  lease.remaining_members = remaining_members(object, lease)
+  return lease.hold or #lease.remaining_members > 0
 end
 
--- Sends a waiter with the name of a restored lease to ask again; it continues with that lease.
+-- Takes a waiter with the name of a restored lease out of the queue. It asks again, and continues with that lease.
 local function call_off_wait(object, lease)
-  local request = call('HGET', object.waiting, lease.holder)
-  if request then
+  local request_id = call('HGET', object.waiting, lease.holder)
+  if request_id then
     leave_queue(object, lease.holder)
-    wake(request, 'look')
+    wake(request_id, 'look')
+  end
+end
+
+-- Writes the hash of a restored lease that ends at `moment`, without a TTL.
+local function write_hash(lease_hash, lease, moment)
+  local fields = {request = '', shared = lease.remaining_members and '1'}
+  for _, field in ipairs(FIELDS.holder) do
+    fields[field] = lease[field]
+  end
+  local pod_field, uid_field = pod_fields(lease.holder) -- a holder from another namespace has fields of its own
+  fields.holder, fields.pod, fields.uid = nil, nil, nil
+  fields[pod_field], fields[uid_field], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
+  call('UNLINK', lease_hash)
+  records.write(lease_hash, fields)
+  for _, member in ipairs(lease.remaining_members or {}) do
+    call('HSET', lease_hash, MEMBER .. member, end_of(moment))
   end
 end
 
 -- Restores a lease for one more TTL. The caller stores `object.token`.
 function lost_leases.bring_back(object, lease)
-  local moment, lease_hash = moment_after(tonumber(lease.ttl)), lease_key(object, lease.holder)
-  local span = object.span
+  local moment = moment_after(tonumber(lease.ttl))
+  local lease_hash = lease_key(object, lease.holder)
+  local longest_lease_before = object.span
   call_off_wait(object, lease)
   add_lease(object, lease.holder, moment)
   if lease.permits ~= '1' then
     set_permits(object, lease.holder, tonumber(lease.permits), 1)
   end
-  local fields = {request = '', shared = lease.left and '1'}
-  for _, field in ipairs(FIELDS.holder) do
-    fields[field] = lease[field]
-  end
-  local pod, uid = pod_fields(lease.holder)
-  fields.holder, fields.pod, fields.uid = nil, nil, nil
-  fields[pod], fields[uid], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
-  call('UNLINK', lease_hash)
-  records.write(lease_hash, fields)
-  for _, member in ipairs(lease.left or {}) do
-    call('HSET', lease_hash, MEMBER .. member, end_of(moment))
-  end
+  write_hash(lease_hash, lease, moment)
   if lease.hold then
-    hold_records.tend({lock = object.id, holder = lease.holder}, NOW)
+    hold_records.track({lock = object.id, holder = lease.holder}, NOW) -- so that the controller renews it
   end
   if moment ~= math.huge then
     call('PEXPIREAT', lease_hash, text(moment))
   end
-  if lease.grace then
-    object.span = span -- as in permit_bind
+  local is_bound = lease.grace
+  if is_bound then
+    -- `span` says for how long a keyed object must grant nothing after a loss of data. A bound lease needs no such
+    -- wait, because it is restored from its pod.
+    object.span = longest_lease_before
   end
   object.token = math.max(object.token, tonumber(lease.token))
 end
 
--- Gives an object that was just created the leases of running pods, before it serves its waiters. Each lease names
--- its `object`, which may be a key. It replaces what is there of its holder, which may be older and have an expiry.
-function lost_leases.bring_back_bound(parent, leases)
-  if not leases or parent.window then
+-- True if a bound lease is one of a new object or of its keys, such as `orders` in `mutex/table/orders`. It is not if
+-- the new resource is keyed and the old one was not, or the reverse.
+local function belongs_to(new_object, lease)
+  local object_id = lease.object or ''
+  if new_object.keyed then
+    local parent_id = split_id(object_id)
+    return parent_id == new_object.id
+  end
+  return object_id == new_object.id
+end
+
+-- Gives an object that was just created, or its keys, the bound leases of running pods, before it serves its waiters.
+-- Each replaces the present lease of its holder, which may be older and have an expiry.
+function lost_leases.bring_back_bound(new_object, leases)
+  local is_rate_limit = new_object.window
+  if not leases or is_rate_limit then
     return
   end
-  save(parent) -- a key reads its spec from the hash
+  save(new_object) -- a key reads its spec from the hash
   for _, lease in ipairs(leases) do
-    local id = lease.object or ''
-    if parent.keyed then
-      id = split_id(id)
-    end
-    if id == parent.id then -- else the new resource is keyed and the old one was not, or the reverse
-      local object = object_named(lease.object, MAKES)
+    if belongs_to(new_object, lease) then
+      local object = object_named(lease.object, MAKES) -- creates a missing key
       if lost_leases.is_in_use(object, lease) then
         drop_lease(object, lease.holder)
         lost_leases.bring_back(object, lease)

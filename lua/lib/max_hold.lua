@@ -1,12 +1,11 @@
 -- `maxHold`: a lease that has lasted so long since its grant becomes *overdue*, which asks its holder to stop. Nothing
--- here ends a lease that has a member.
+-- here ends a lease that a pod or client still uses.
 --
 -- Keeps the field `overdue` of a lease's hash, the moment at which it was marked, and the field `oldest` of the
 -- object's hash. `review_leases` sets that to the earliest grant among the leases that are not overdue, and reads them
 -- again only `maxHold` after that moment.
 --
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
--- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import hold_records: hold_records
@@ -18,12 +17,12 @@
 --@export max_hold
 
 local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
-local REVIEWED = 1000 -- further leases become overdue when they are renewed
+local MOST_REVIEWED = 1000 -- leases; further ones become overdue when they are renewed
 
 local max_hold = {}
 
 -- Asks a holder to stop. Its hold ends, so that the lease does not outlast the pods that it has now.
-local function mark(object, holder)
+local function mark_overdue(object, holder)
   local lease = membership.read(object, holder)
   membership.set(lease, 'overdue', text(NOW))
   record(object, 'overdue', holder, lease.token, '', object.features.maxhold)
@@ -35,16 +34,21 @@ end
 -- Returns when a lease has become overdue, or will; math.huge without a lease or a limit. Marks it if that is now.
 function max_hold.check(object, holder)
   local limit = tonumber(object.features.maxhold)
-  local times = limit and call('HMGET', lease_key(object, holder), 'since', 'overdue', 'hold') or {}
-  local since, overdue = tonumber(times[1] or ''), tonumber(times[2] or '')
-  if overdue and not times[3] then -- functions of earlier releases let a hold take up an overdue lease
-    return math.min(overdue, NOW)
-  elseif not since then
+  if not limit then
     return math.huge
-  elseif since + limit > NOW then
-    return since + limit
   end
-  mark(object, holder)
+  local since, overdue, is_hold = unpack(call('HMGET', lease_key(object, holder), 'since', 'overdue', 'hold'))
+  local granted_at, marked_at = tonumber(since), tonumber(overdue)
+  -- A marked lease is no hold, unless functions of an earlier release have let a hold take it up. Then it is marked
+  -- again below, which ends that hold.
+  if marked_at and not is_hold then
+    return math.min(marked_at, NOW)
+  elseif not granted_at then
+    return math.huge
+  elseif granted_at + limit > NOW then
+    return granted_at + limit
+  end
+  mark_overdue(object, holder)
   return NOW
 end
 
@@ -56,7 +60,10 @@ end
 -- Returns the earliest moment at which another lease of an object can become overdue.
 function max_hold.next_moment(object)
   local limit = object.epoch and tonumber(object.features.maxhold)
-  return limit and in_use(object) > 0 and (object.oldest or 0) + limit or math.huge
+  if limit and in_use(object) > 0 then
+    return (object.oldest or 0) + limit
+  end
+  return math.huge
 end
 
 -- Marks the leases of an opened object that have reached the limit.
@@ -67,13 +74,14 @@ function lifecycle.review_leases(object)
     return
   end
   local oldest = NOW
-  for _, holder in ipairs(members(object.leases, 0, REVIEWED)) do
+  for _, holder in ipairs(members(object.leases, 0, MOST_REVIEWED)) do
     if not may_go_on() then
       return
     end
-    local moment = max_hold.check(object, holder)
-    if moment > NOW then
-      oldest = math.min(oldest, moment - limit)
+    local overdue_at = max_hold.check(object, holder)
+    if overdue_at > NOW then
+      local granted_at = overdue_at - limit
+      oldest = math.min(oldest, granted_at)
     end
   end
   object.oldest = oldest

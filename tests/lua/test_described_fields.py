@@ -15,7 +15,7 @@ TEXT = "\n".join(FILES.values())
 CODE = re.sub(r"""--.*|'[^'\n]*'|"[^"\n]*["]""", "", TEXT)
 """The Lua without its comments and strings."""
 
-CONSTRUCTORS = {"object": "object", "request": "request|NUMBER_OPTIONS|TEXT_OPTIONS", "item": "item"}
+CONSTRUCTORS = {"object": "object", "request": "request|NUMBER_OPTIONS|TEXT_OPTIONS", "item": "item", "hold": "hold"}
 """The variables whose constructors name fields of each table. Options are copied into a request by their names."""
 
 
