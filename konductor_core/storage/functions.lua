@@ -1,5 +1,5 @@
-#!lua name=konductor_b0f420f8ef
-local LIBRARY = 'konductor_b0f420f8ef'
+#!lua name=konductor_a17b103311
+local LIBRARY = 'konductor_a17b103311'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -6124,8 +6124,8 @@ local function first_item(request, test)
   end
   return nil
 end
-local function is_fixed(object)
-  return string.sub(object.id, 1, 6) == 'mutex/' or string.sub(object.id, 1, 8) == 'rwmutex/'
+local function has_fixed_permits(object)
+  return string.sub(object.id, 1, #'mutex/') == 'mutex/' or string.sub(object.id, 1, #'rwmutex/') == 'rwmutex/'
 end
 local function lease_of(request, item)
   local object = item.object
@@ -6141,71 +6141,115 @@ local function lease_of(request, item)
   end_lease(object, holder, ends)
   return nil
 end
+local function is_of_namesake(request, lease)
+  local are_uids_known = lease.uid and request.uid ~= ''
+  return are_uids_known and lease.uid ~= request.uid and lease.pod == request.pod
+end
 local function is_of_predecessor(request, lease)
-  return lease and lease.uid and request.uid ~= '' and lease.uid ~= request.uid and lease.pod == request.pod
-    and (call('PTTL', alive_key(lease.uid)) > 0 or call('HGET', lease.key, 'grace'))
+  if not lease or not is_of_namesake(request, lease) then
+    return false
+  end
+  local is_its_sidecar_running = call('PTTL', alive_key(lease.uid)) > 0
+  if is_its_sidecar_running then
+    return true
+  end
+  return call('HGET', lease.key, 'grace')
+end
+local function has_client_ended(request, lease)
+  if not request.ended or lease.adopted then -- the process from which a lease was adopted may still work
+    return false
+  end
+  return string.find('\n' .. request.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
 end
 local function is_successor(request, lease)
   if not lease.only_client then
     return false
   end
-  return lease.uid and request.uid ~= '' and lease.uid ~= request.uid and lease.pod == request.pod
-    or lease.claimed and (lease.request == request.id or is_parked(lease.request))
-    or request.ended and not lease.adopted
-    and string.find('\n' .. request.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
+  if is_of_namesake(request, lease) then
+    return true
+  end
+  local is_own_grant = lease.claimed and (lease.request == request.id or is_parked(lease.request))
+  return is_own_grant or has_client_ended(request, lease)
 end
 local function predecessors_of(request)
-  local client, names = client_of(request.member), {}
-  if request.ended or client == request.member then
+  local client = client_of(request.member)
+  local is_single_acquire = client ~= request.member -- and not a whole pod or client
+  if request.ended or not is_single_acquire then
     return nil
   end
+  local other_clients = {}
   for _, item in ipairs(request.items) do
     local lease = item.lease
-    if lease.only_client and lease.only_client ~= client and not lease.claimed and not is_successor(request, lease) then
-      names[#names + 1] = lease.only_client
+    local is_of_other_client = lease.only_client and lease.only_client ~= client
+    if is_of_other_client and not lease.claimed and not is_successor(request, lease) then
+      other_clients[#other_clients + 1] = lease.only_client
     end
   end
-  return names[1] and table.concat(names, '\n')
+  if #other_clients == 0 then
+    return nil
+  end
+  return table.concat(other_clients, '\n')
 end
 local function may_shrink(request, lease)
-  return is_successor(request, lease) or lease.only_client == client_of(request.member) and not request.block
+  if is_successor(request, lease) then
+    return true
+  end
+  local is_only_client = lease.only_client == client_of(request.member)
+  return is_only_client and not request.block
 end
-local function growth(request, item)
-  local more = item.permits - item.lease.permits
-  local is_covered = more < 0 and not may_shrink(request, item.lease) and (request.is_hold or not is_fixed(item.object))
-  return is_covered and 0 or more
+local function change_of_permits(request, item)
+  local change = item.permits - item.lease.permits
+  local must_stay_larger = change < 0 and not may_shrink(request, item.lease)
+  if must_stay_larger and (request.is_hold or not has_fixed_permits(item.object)) then
+    return 0
+  end
+  return change
 end
-local function objection(request, item)
-  local object, more = item.object, growth(request, item)
-  if newest.stops(object, item.lease.token) then
-    return 'superseded'
-  elseif membership.is_crowded(item.lease, request.member) then
-    return 'crowded'
-  elseif more ~= 0 and (is_fixed(object) or object.slots or item.lease.slots) then -- a slot's tokens must grow
-    return 'fixed'
-  elseif more > 0 and is_uninvited(request.holder) then
+local function objection_to_growth(request, item, change)
+  local object = item.object
+  if is_uninvited(request.holder) then -- its namespace may no longer use this one's objects
     return 'uninvited'
-  elseif more > 0 and is_too_large(object, item.permits) then
+  elseif is_too_large(object, item.permits) then
     return 'impossible'
-  elseif more > 0 and (has_contender(object, request.holder) or not fits(object, request.holder, more)) then
-    return 'refused'
+  elseif has_contender(object, request.holder) or not fits(object, request.holder, change) then
+    return 'refused' -- a waiter goes first, or the permits are not free
   end
   return nil
 end
+local function objection(request, item)
+  local object, lease = item.object, item.lease
+  local change = change_of_permits(request, item)
+  if newest.stops(object, lease.token) then -- the mutex's `onConflict` has asked this lease to stop
+    return 'superseded'
+  end
+  if membership.is_crowded(lease, request.member) then
+    return 'crowded'
+  end
+  if change ~= 0 and (has_fixed_permits(object) or object.slots or lease.slots) then
+    return 'fixed'
+  end
+  if change > 0 then
+    return objection_to_growth(request, item, change)
+  end
+  return nil
+end
+local function replace_pod(request, lease)
+  local pod_field, uid_field = pod_fields(request.holder) -- a holder from another namespace has fields of its own
+  call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node')
+  for field, value in pairs({[pod_field] = request.pod, [uid_field] = request.uid, node = request.node}) do
+    if value ~= '' then
+      call('HSET', lease.key, field, value)
+    end
+  end
+end
 local function take_over(request, lease, moment)
   set_expiry(lease.object, lease.holder, moment)
-  if lease.listed then
+  if lease.listed then -- it has had several members
     acquires.clear(lease)
     call('HDEL', lease.key, 'listed')
   end
-  if request.uid ~= '' or lease.only_member ~= request.member then -- the lease must not end with an earlier pod
-    local pod, uid = pod_fields(request.holder)
-    call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node')
-    for field, value in pairs({[pod] = request.pod, [uid] = request.uid, node = request.node}) do
-      if value ~= '' then
-        call('HSET', lease.key, field, value)
-      end
-    end
+  if request.uid ~= '' or lease.only_member ~= request.member then
+    replace_pod(request, lease) -- or the controller would end the lease with an earlier pod
   end
   if request.client ~= (lease.client or '') then
     call('HSET', lease.key, 'client', request.client)
@@ -6214,32 +6258,51 @@ local function take_over(request, lease, moment)
     call('HSET', lease.key, 'request', '') -- two requests rely on the lease now, so cancelling one must not end it
   end
 end
+local function confirm_grant(request, lease)
+  local waiter_id = call('HGET', lease.object.waiting, lease.holder)
+  confirm(lease.object, lease.holder, waiter_id)
+  if waiter_id and waiter_id ~= request.id then
+    wake(waiter_id, 'look') -- `confirm` has deleted its messages, and its grant may have been among them
+  end
+end
+local function resize(request, item)
+  local lease = item.lease
+  set_permits(item.object, lease.holder, item.permits, lease.permits)
+  membership.set(lease, 'permits', text(item.permits))
+  record(item.object, 'resized', request.holder, lease.token, text(item.permits), '')
+end
 local function keep_one(request, item)
-  local object, lease, more = item.object, item.lease, growth(request, item)
-  local waiter = lease.claimed and call('HGET', object.waiting, lease.holder)
+  local object, lease = item.object, item.lease
+  local change = change_of_permits(request, item)
   lease.ttl = ttl_for(request, object)
   if lease.claimed then
-    confirm(object, lease.holder, waiter)
+    confirm_grant(request, lease)
   end
-  if waiter and waiter ~= request.id then
-    wake(waiter, 'look') -- its grant may have been among the messages that are gone now
-  end
-  if more ~= 0 then
-    set_permits(object, lease.holder, item.permits, lease.permits)
-    membership.set(lease, 'permits', text(item.permits))
-    record(object, 'resized', request.holder, lease.token, text(item.permits), '')
+  if change ~= 0 then
+    resize(request, item)
   end
   if lease.only_member == request.member or is_successor(request, lease) then
     take_over(request, lease, moment_for(request, object))
-  elseif membership.renew(lease, request.member, moment_for(request, object)) then
-    record(object, 'joined', request.holder, lease.token, '', request.pod)
+  else
+    local is_new_client = membership.renew(lease, request.member, moment_for(request, object))
+    if is_new_client then
+      record(object, 'joined', request.holder, lease.token, '', request.pod)
+    end
   end
   membership.set(lease, 'ttl', text(lease.ttl))
+end
+local function has_own_grant(request)
+  for _, item in ipairs(request.items) do
+    if item.lease.request == request.id then
+      return true
+    end
+  end
+  return false
 end
 local function keep_all(request)
   request.predecessors = predecessors_of(request)
   if request.predecessors then
-    return 'held'
+    return 'held' -- the client checks which of them have ended, and asks again
   end
   for _, item in ipairs(request.items) do
     local code = objection(request, item)
@@ -6253,8 +6316,8 @@ local function keep_all(request)
       keep_one(request, item)
     end
   end
-  if is_parked(request.id) and not first_item(request, function(item) return item.lease.request == request.id end) then
-    call('UNLINK', request_key(request.id)) -- it has followed another request
+  if is_parked(request.id) and not has_own_grant(request) then
+    call('UNLINK', request_key(request.id)) -- it has waited behind another request of its holder, and is done
   end
   return 'granted'
 end

@@ -4,11 +4,10 @@
 -- Keeps no Redis key of its own, but changes `<object>:lease:<holder>`. Once a second request has joined a lease, the
 -- field `request` there is empty, so that cancelling the first one does not end the lease.
 --
--- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
--- A *claim* is a grant that its waiter has not confirmed yet.
--- A *bound* lease has no expiry: the controller releases it when its pod has ended.
+-- A *client* is one process or pod. The *members* of a lease are the pods, or the single acquires of clients, that
+-- share it under one holder name. An *item* is what a request asks of one object. `membership.read` describes the
+-- fields of `lease`; it is `claimed` if it was granted to a waiter that has not confirmed it yet.
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
--- A *slot* is a permit with a name, such as that of a test database.
 
 --@import acquires: acquires
 --@import contenders: has_contender
@@ -33,9 +32,9 @@ local function first_item(request, test)
   return nil
 end
 
--- Mutexes and read-write locks do not change the permits of a lease.
-local function is_fixed(object)
-  return string.sub(object.id, 1, 6) == 'mutex/' or string.sub(object.id, 1, 8) == 'rwmutex/'
+-- True for a mutex or read-write lock, which never changes the permits of a lease.
+local function has_fixed_permits(object)
+  return string.sub(object.id, 1, #'mutex/') == 'mutex/' or string.sub(object.id, 1, #'rwmutex/') == 'rwmutex/'
 end
 
 -- Returns the holder's live lease of an item's object, or nil. A lease that has expired, or lost its hash, is ended.
@@ -54,88 +53,144 @@ local function lease_of(request, item)
   return nil
 end
 
--- True if the lease is that of an earlier pod of the same name which still works, as after a deletion by force. The pod
--- of a bound lease counts as working until the controller releases the lease.
-local function is_of_predecessor(request, lease)
-  return lease and lease.uid and request.uid ~= '' and lease.uid ~= request.uid and lease.pod == request.pod
-    and (call('PTTL', alive_key(lease.uid)) > 0 or call('HGET', lease.key, 'grace'))
+-- True if a lease belongs to an earlier pod with the same name as the pod of a request, as in a StatefulSet.
+local function is_of_namesake(request, lease)
+  local are_uids_known = lease.uid and request.uid ~= ''
+  return are_uids_known and lease.uid ~= request.uid and lease.pod == request.pod
 end
 
--- True if a request takes the place of the lease's only client: of an earlier pod of its name, of a pod that was not
--- scheduled yet, or of a client that the request knows to have `ended`.
+-- True if there is a lease, and it is that of an earlier pod of the same name which still works, as after a deletion by
+-- force.
+local function is_of_predecessor(request, lease)
+  if not lease or not is_of_namesake(request, lease) then
+    return false
+  end
+  local is_its_sidecar_running = call('PTTL', alive_key(lease.uid)) > 0
+  if is_its_sidecar_running then
+    return true
+  end
+  -- A lease with `grace` has no expiry: its pod counts as working until the controller releases the lease.
+  return call('HGET', lease.key, 'grace')
+end
+
+-- True if a request says that the only client of a lease has ended. `request.ended` has one such client on each line.
+local function has_client_ended(request, lease)
+  if not request.ended or lease.adopted then -- the process from which a lease was adopted may still work
+    return false
+  end
+  return string.find('\n' .. request.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
+end
+
+-- True if a request takes the place of the lease's only client, and does not join beside it.
 local function is_successor(request, lease)
   if not lease.only_client then
     return false
   end
-  return lease.uid and request.uid ~= '' and lease.uid ~= request.uid and lease.pod == request.pod
-    or lease.claimed and (lease.request == request.id or is_parked(lease.request))
-    or request.ended and not lease.adopted
-    and string.find('\n' .. request.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
+  if is_of_namesake(request, lease) then
+    return true
+  end
+  -- The grant still waits for this very request, or was made before the request's pod was scheduled.
+  local is_own_grant = lease.claimed and (lease.request == request.id or is_parked(lease.request))
+  return is_own_grant or has_client_ended(request, lease)
 end
 
--- Returns the other clients that hold the leases of a request alone, one on each line. Only the client that asks can
--- tell whether they have ended. Returns nil if it has told that, or if there are none.
+-- Returns the other clients that hold a lease of the request's holder alone, one on each line, or nil. They may be
+-- processes that were killed. Only the asking client can tell that, and then asks again with `request.ended`.
 local function predecessors_of(request)
-  local client, names = client_of(request.member), {}
-  if request.ended or client == request.member then
+  local client = client_of(request.member)
+  local is_single_acquire = client ~= request.member -- and not a whole pod or client
+  if request.ended or not is_single_acquire then
     return nil
   end
+  local other_clients = {}
   for _, item in ipairs(request.items) do
     local lease = item.lease
-    if lease.only_client and lease.only_client ~= client and not lease.claimed and not is_successor(request, lease) then
-      names[#names + 1] = lease.only_client
+    local is_of_other_client = lease.only_client and lease.only_client ~= client
+    if is_of_other_client and not lease.claimed and not is_successor(request, lease) then
+      other_clients[#other_clients + 1] = lease.only_client
     end
   end
-  return names[1] and table.concat(names, '\n')
+  if #other_clients == 0 then
+    return nil
+  end
+  return table.concat(other_clients, '\n')
 end
 
--- True if a request may make its lease smaller. A client decides that for its own acquires, but not with the option
--- `block`.
+-- True if a request may make its lease smaller, because no other client needs the permits. The request of a `with`
+-- block may not: an outer block of the same client may need them.
 local function may_shrink(request, lease)
-  return is_successor(request, lease) or lease.only_client == client_of(request.member) and not request.block
+  if is_successor(request, lease) then
+    return true
+  end
+  local is_only_client = lease.only_client == client_of(request.member)
+  return is_only_client and not request.block
 end
 
--- Returns by how many permits a request changes its lease. Other members may need what it does not.
-local function growth(request, item)
-  local more = item.permits - item.lease.permits
-  local is_covered = more < 0 and not may_shrink(request, item.lease) and (request.is_hold or not is_fixed(item.object))
-  return is_covered and 0 or more
+-- Returns by how many permits a request would change its lease: above 0 to grow it, and below 0 to shrink it.
+local function change_of_permits(request, item)
+  local change = item.permits - item.lease.permits
+  local must_stay_larger = change < 0 and not may_shrink(request, item.lease)
+  -- A reader that meets its holder's write lock is a mistake, and `objection` refuses that change. In a hold, which
+  -- all Jobs of a pipeline share, a later Job may well only read.
+  if must_stay_larger and (request.is_hold or not has_fixed_permits(item.object)) then
+    return 0
+  end
+  return change
 end
 
--- Returns why a request cannot continue the lease, or nil. To grow, it never queues.
-local function objection(request, item)
-  local object, more = item.object, growth(request, item)
-  if newest.stops(object, item.lease.token) then
-    return SUPERSEDED
-  elseif membership.is_crowded(item.lease, request.member) then
-    return CROWDED
-  elseif more ~= 0 and (is_fixed(object) or object.slots or item.lease.slots) then -- a slot's tokens must grow
-    return FIXED
-  elseif more > 0 and is_uninvited(request.holder) then
+-- Returns why a lease cannot grow by `change` permits at once, or nil. To grow, a request never queues.
+local function objection_to_growth(request, item, change)
+  local object = item.object
+  if is_uninvited(request.holder) then -- its namespace may no longer use this one's objects
     return UNINVITED
-  elseif more > 0 and is_too_large(object, item.permits) then
+  elseif is_too_large(object, item.permits) then
     return IMPOSSIBLE
-  elseif more > 0 and (has_contender(object, request.holder) or not fits(object, request.holder, more)) then
-    return REFUSED
+  elseif has_contender(object, request.holder) or not fits(object, request.holder, change) then
+    return REFUSED -- a waiter goes first, or the permits are not free
   end
   return nil
 end
 
--- Makes a request the only member of its lease.
+-- Returns why a request cannot continue the lease of an item, as the code of the reply, or nil.
+local function objection(request, item)
+  local object, lease = item.object, item.lease
+  local change = change_of_permits(request, item)
+  if newest.stops(object, lease.token) then -- the mutex's `onConflict` has asked this lease to stop
+    return SUPERSEDED
+  end
+  if membership.is_crowded(lease, request.member) then
+    return CROWDED
+  end
+  -- A further slot, which is a named permit, would need a greater token than its last holder had.
+  if change ~= 0 and (has_fixed_permits(object) or object.slots or lease.slots) then
+    return FIXED
+  end
+  if change > 0 then
+    return objection_to_growth(request, item, change)
+  end
+  return nil
+end
+
+-- Replaces the pod and the node in the hash of a lease by those of a request.
+local function replace_pod(request, lease)
+  local pod_field, uid_field = pod_fields(request.holder) -- a holder from another namespace has fields of its own
+  call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node')
+  for field, value in pairs({[pod_field] = request.pod, [uid_field] = request.uid, node = request.node}) do
+    if value ~= '' then
+      call('HSET', lease.key, field, value)
+    end
+  end
+end
+
+-- Makes a request the only member of its lease, which then ends at `moment`.
 local function take_over(request, lease, moment)
   set_expiry(lease.object, lease.holder, moment)
-  if lease.listed then
+  if lease.listed then -- it has had several members
     acquires.clear(lease)
     call('HDEL', lease.key, 'listed')
   end
-  if request.uid ~= '' or lease.only_member ~= request.member then -- the lease must not end with an earlier pod
-    local pod, uid = pod_fields(request.holder)
-    call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node')
-    for field, value in pairs({[pod] = request.pod, [uid] = request.uid, node = request.node}) do
-      if value ~= '' then
-        call('HSET', lease.key, field, value)
-      end
-    end
+  if request.uid ~= '' or lease.only_member ~= request.member then
+    replace_pod(request, lease) -- or the controller would end the lease with an earlier pod
   end
   if request.client ~= (lease.client or '') then
     call('HSET', lease.key, 'client', request.client)
@@ -145,29 +200,55 @@ local function take_over(request, lease, moment)
   end
 end
 
+-- Confirms a lease that was granted to a waiter, which may be another request of the same holder.
+local function confirm_grant(request, lease)
+  local waiter_id = call('HGET', lease.object.waiting, lease.holder)
+  confirm(lease.object, lease.holder, waiter_id)
+  if waiter_id and waiter_id ~= request.id then
+    wake(waiter_id, 'look') -- `confirm` has deleted its messages, and its grant may have been among them
+  end
+end
+
+-- Gives a lease the permits that an item asks for.
+local function resize(request, item)
+  local lease = item.lease
+  set_permits(item.object, lease.holder, item.permits, lease.permits)
+  membership.set(lease, 'permits', text(item.permits))
+  record(item.object, 'resized', request.holder, lease.token, text(item.permits), '')
+end
+
 -- Continues the holder's lease: to confirm it, to repeat a reply, after a container restart, to resize it, or as a new
--- member. A waiter may have begun with its grant, so it stays a member for the rest of its claim window.
+-- member.
 local function keep_one(request, item)
-  local object, lease, more = item.object, item.lease, growth(request, item)
-  local waiter = lease.claimed and call('HGET', object.waiting, lease.holder)
+  local object, lease = item.object, item.lease
+  local change = change_of_permits(request, item)
   lease.ttl = ttl_for(request, object)
   if lease.claimed then
-    confirm(object, lease.holder, waiter)
+    confirm_grant(request, lease)
   end
-  if waiter and waiter ~= request.id then
-    wake(waiter, 'look') -- its grant may have been among the messages that are gone now
-  end
-  if more ~= 0 then
-    set_permits(object, lease.holder, item.permits, lease.permits)
-    membership.set(lease, 'permits', text(item.permits))
-    record(object, 'resized', request.holder, lease.token, text(item.permits), '')
+  if change ~= 0 then
+    resize(request, item)
   end
   if lease.only_member == request.member or is_successor(request, lease) then
     take_over(request, lease, moment_for(request, object))
-  elseif membership.renew(lease, request.member, moment_for(request, object)) then
-    record(object, 'joined', request.holder, lease.token, '', request.pod)
+  else
+    -- The other members stay. That includes a waiter that has not confirmed its grant: it may have begun its work.
+    local is_new_client = membership.renew(lease, request.member, moment_for(request, object))
+    if is_new_client then
+      record(object, 'joined', request.holder, lease.token, '', request.pod)
+    end
   end
   membership.set(lease, 'ttl', text(lease.ttl))
+end
+
+-- True if one of the leases of a request was granted to this very request.
+local function has_own_grant(request)
+  for _, item in ipairs(request.items) do
+    if item.lease.request == request.id then
+      return true
+    end
+  end
+  return false
 end
 
 -- Continues all leases or none: each is checked before the first is changed. Returns the code of the reply and, for a
@@ -175,7 +256,7 @@ end
 local function keep_all(request)
   request.predecessors = predecessors_of(request)
   if request.predecessors then
-    return HELD
+    return HELD -- the client checks which of them have ended, and asks again
   end
   for _, item in ipairs(request.items) do
     local code = objection(request, item)
@@ -189,8 +270,8 @@ local function keep_all(request)
       keep_one(request, item)
     end
   end
-  if is_parked(request.id) and not first_item(request, function(item) return item.lease.request == request.id end) then
-    call('UNLINK', request_key(request.id)) -- it has followed another request
+  if is_parked(request.id) and not has_own_grant(request) then
+    call('UNLINK', request_key(request.id)) -- it has waited behind another request of its holder, and is done
   end
   return GRANTED
 end
