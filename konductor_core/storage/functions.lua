@@ -1,5 +1,5 @@
-#!lua name=konductor_a17b103311
-local LIBRARY = 'konductor_a17b103311'
+#!lua name=konductor_9978026618
+local LIBRARY = 'konductor_9978026618'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -28,7 +28,8 @@ local PAGE = 25
 local LONGEST_TEXT = 16777216
 local function read_clock()
   local clock = call('TIME')
-  local micros = clock[1] * 1000000 + clock[2] -- `tonumber` would parse each text twice
+  local seconds, microseconds = clock[1], clock[2]
+  local micros = seconds * 1000000 + microseconds -- `tonumber` would parse each text twice
   return (micros - micros % 1000) / 1000, micros
 end
 local function begin_call(keys, args)
@@ -50,11 +51,17 @@ local function may_go_on()
   return STEPS >= 0
 end
 local function text(number)
-  return string.format(number % 1 == 0 and number < 2 ^ 53 and number > -2 ^ 53 and '%d' or '%.0f', number)
+  if number % 1 == 0 and number < 2 ^ 53 and number > -2 ^ 53 then
+    return string.format('%d', number)
+  end
+  return string.format('%.0f', number)
 end
 local function weigh(values)
   for i = 1, #values do
-    TEXT = TEXT - (values[i] and #values[i] or 0)
+    local value = values[i]
+    if value then
+      TEXT = TEXT - #value
+    end
   end
   if TEXT < 0 then
     error('WRONGTYPE ' .. KEY .. ' has more text than an object', 0)
@@ -68,7 +75,7 @@ local function read_pages(limit, read)
     for i = 1, #page do
       list[#list + 1] = page[i]
     end
-    if #page < PAGE then -- or half as many, with their scores
+    if #page < PAGE then -- the last page. With scores, one that is over half full takes another, empty read
       break
     end
   end
@@ -77,13 +84,18 @@ end
 local function members(key, rank, limit, option)
   return read_pages(limit, function(from, count)
     local first, last = rank + from, rank + from + count - 1
-    return option and call('ZRANGE', key, first, last, option) or call('ZRANGE', key, first, last)
+    if option then
+      return call('ZRANGE', key, first, last, option)
+    end
+    return call('ZRANGE', key, first, last)
   end)
 end
 local function members_between(key, least, most, limit, option)
   return read_pages(limit, function(from, count)
-    return option and call('ZRANGEBYSCORE', key, least, most, option, 'LIMIT', from, count)
-      or call('ZRANGEBYSCORE', key, least, most, 'LIMIT', from, count)
+    if option then
+      return call('ZRANGEBYSCORE', key, least, most, option, 'LIMIT', from, count)
+    end
+    return call('ZRANGEBYSCORE', key, least, most, 'LIMIT', from, count)
   end)
 end
 local function score_of(value)
@@ -124,27 +136,37 @@ end
 local function thrifty_commands()
   local has_freed = false
   local function refusal(command)
-    has_freed = has_freed or FREEING[command]
-    return GROWING[command] and not has_freed and {err = "OOM command not allowed when used memory > 'maxmemory'."}
+    if FREEING[command] then
+      has_freed = true
+    end
+    if GROWING[command] and not has_freed then
+      return {err = "OOM command not allowed when used memory > 'maxmemory'."}
+    end
+    return nil
   end
-  return function(command, ...)
-    local refused = refusal(command)
-    if refused then
-      error(refused)
+  local function thrifty_call(command, ...)
+    local oom_error = refusal(command)
+    if oom_error then
+      error(oom_error)
     end
     return redis.call(command, ...)
-  end, function(command, ...)
+  end
+  local function thrifty_try(command, ...)
     return refusal(command) or redis.pcall(command, ...)
   end
+  return thrifty_call, thrifty_try
 end
 local function provide(name, flags, commands, run, shortcut)
   redis.register_function{
     function_name = LIBRARY .. '_' .. name, flags = flags,
     callback = function(keys, args)
       call, try = commands()
-      local reply = shortcut and keys[1] and shortcut(keys[1], args)
-      if reply then
-        return reply
+      local key = keys[1]
+      if shortcut and key then
+        local reply = shortcut(key, args)
+        if reply then
+          return reply
+        end
       end
       begin_call(keys, args)
       return run()
@@ -154,8 +176,10 @@ end
 local OPERATIONS = {}
 local function operation(name, frees, run, shortcut)
   OPERATIONS[name] = run
-  provide(name, frees and {'allow-oom'} or {}, all_commands, run, shortcut)
-  if not frees then
+  if frees then
+    provide(name, {'allow-oom'}, all_commands, run, shortcut)
+  else
+    provide(name, {}, all_commands, run, shortcut)
     provide(name .. '_at_maxmemory', {'allow-oom'}, thrifty_commands, run)
   end
 end
@@ -1947,7 +1971,7 @@ local forget, remember = lib[40], lib[44]
 local shares = lib[67]
 local slots = lib[83]
 local EXPIRY_BATCHES = 200
-local LONGEST_CALM = 3600000
+local LONGEST_CALM = 3600000 -- ms for which `review` may be skipped
 local OBJECTS_LIMIT = 100
 local WEIGHT_OF_ENDLESS = 2 ^ 40
 local TYPES = {
@@ -1956,16 +1980,28 @@ local TYPES = {
 local lifecycle = {}
 local STARTED = -2
 local function entry_of(object, request)
-  return object.window and request.holder .. '#' .. (request.reserved or request.id) or request.holder
+  if object.window then
+    return request.holder .. '#' .. (request.reserved or request.id)
+  end
+  return request.holder
 end
 local function in_use(object)
   object.count = object.count or call('ZCARD', object.leases)
   return object.count + object.extra
 end
 local function fits(object, holder, permits)
-  return object.epoch and not object.done and not object.pause and object.permits - in_use(object) >= permits
-    and (not object.cap or shares.allow(object, holder, permits))
-    and (not object.slots or #slots.idle(object) >= permits)
+  local is_granting = object.epoch and not object.done and not object.pause
+  local has_free_permits = is_granting and object.permits - in_use(object) >= permits
+  if not has_free_permits then
+    return false
+  end
+  if object.cap and not shares.allow(object, holder, permits) then -- the holder's namespace would exceed its share
+    return false
+  end
+  if object.slots then -- named permits, of which some may be paused
+    return #slots.idle(object) >= permits
+  end
+  return true
 end
 local function is_too_large(object, permits)
   return object.permits > 0 and permits > math.min(object.permits, object.cap or permits)
@@ -1978,8 +2014,8 @@ local function expect_end(object, moment)
 end
 local function next_expiry(object)
   if not object.ends then
-    local first = call('ZRANGE', object.leases, '0', '0', 'WITHSCORES')
-    object.ends = first[2] and score_of(first[2]) or math.huge
+    local _, first_end = unpack(call('ZRANGE', object.leases, '0', '0', 'WITHSCORES'))
+    object.ends = first_end and score_of(first_end) or math.huge
   end
   return object.ends
 end
@@ -1996,10 +2032,12 @@ local function drop_lease(object, holder)
     return false
   end
   call('UNLINK', lease_key(object, holder), spare_key(object, holder), acquire_keys(object.meta, holder))
-  object.count = object.count and object.count - 1
-  object.ends = false
+  if object.count then
+    object.count = object.count - 1
+  end
+  object.ends = false -- to be read again
   object.changed = true
-  local permits = object.extra > 0 and call('HGET', object.weights, holder)
+  local permits = object.extra > 0 and call('HGET', object.weights, holder) -- false for a lease of one permit
   if permits then
     call('HDEL', object.weights, holder)
     object.extra = object.extra - (tonumber(permits) - 1)
@@ -2024,13 +2062,13 @@ local function return_lease(object, holder)
 end
 local function end_lease(object, holder, expiry)
   drop_lease(object, holder)
-  local request = object.waiters > 0 and call('HGET', object.waiting, holder)
-  if request then
+  local was_unconfirmed = object.waiters > 0 and call('HGET', object.waiting, holder)
+  if was_unconfirmed then
     call('HDEL', object.waiting, holder)
     object.waiters = object.waiters - 1
     object.lapsed = true
     record(object, 'lapsed', holder, '', '', expiry)
-  elseif not object.window then
+  elseif not object.window then -- at a rate limit, every start ends so
     object.expiries = object.expiries + 1
     set(object, 'expiries', text(object.expiries))
     remember(object, 'expired/' .. holder, object.epoch or '')
@@ -2039,21 +2077,23 @@ local function end_lease(object, holder, expiry)
 end
 local function expire(object)
   for _ = 1, EXPIRY_BATCHES do
-    local due = members_between(object.leases, '-inf', text(NOW), PAGE, 'WITHSCORES')
-    for i = 1, #due, 2 do
+    local holders_and_ends = members_between(object.leases, '-inf', text(NOW), PAGE, 'WITHSCORES')
+    for i = 1, #holders_and_ends, 2 do
       if not may_go_on() then
         return
       end
-      if object.window or not prolong_for_grace(object, due[i], due[i + 1]) then
-        end_lease(object, due[i], due[i + 1])
+      local holder, expiry = holders_and_ends[i], holders_and_ends[i + 1]
+      local is_prolonged = not object.window and prolong_for_grace(object, holder, expiry)
+      if not is_prolonged then
+        end_lease(object, holder, expiry)
       end
     end
-    if #due < 2 * PAGE then
+    if #holders_and_ends < 2 * PAGE then
       break
     end
   end
 end
-local function look(object)
+local function review(object)
   object.waiters = call('HLEN', object.waiting)
   if object.waiters == 0 then
     check_types(object, TYPES)
@@ -2070,10 +2110,22 @@ local function look(object)
     set(object, 'calm', text(object.calm))
   end
 end
+local function last_expiry(object)
+  if object.count == 0 then
+    return 0
+  end
+  local _, last_end = unpack(call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES'))
+  return last_end and score_of(last_end) or 0
+end
 local function used_until(object)
-  local last = object.count ~= 0 and call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES')[2]
-  local busy_until = math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted)
-  local ends = math.max(busy_until, object.own_pause and object.own_pause.ends or 0)
+  local busy_until = math.max(last_expiry(object), 0, object.wanted)
+  if object.waiters > 0 then
+    busy_until = math.max(busy_until, NOW + WAITER_TTL)
+  end
+  local ends = busy_until
+  if object.own_pause then
+    ends = math.max(busy_until, object.own_pause.ends)
+  end
   if ends == math.huge and object.is_orphan then
     return ends, math.max(busy_until, NOW + MEMORY_TTL)
   end
@@ -2088,48 +2140,69 @@ local function renew_ttls(object, ends, margin)
   })
   keys.note_longest(object, object.span or 0)
 end
-local function keep(object)
+local function needs_new_ttls(object, needed_until, margin)
+  local unused_expiry = NOW + object.keyttl
+  local is_kept_long_enough = object.kept >= math.max(unused_expiry, needed_until)
+  local is_kept_no_longer = object.kept <= unused_expiry + margin -- than needed, as after the release of a long lease
+  if not is_kept_long_enough or not is_kept_no_longer then
+    return true
+  end
+  local may_lack_ttls = object.has_new_parts or object.waiters > 0 -- the call may have created `weights` or the queue
+  local has_given_long_lease = (object.span or 0) > object.ttl -- which `renew_ttls` reports to the parent
+  return may_lack_ttls or has_given_long_lease
+end
+local function conclude_key(object)
   local holders = in_use(object) - object.extra
   local ends, needed_until = used_until(object)
-  local ttl = object.keyttl
-  local margin = ttl / 4
-  local is_kept = object.kept >= math.max(NOW + ttl, needed_until) and object.kept <= NOW + ttl + margin
-  if not is_kept or object.has_new_parts or object.waiters > 0 or (object.span or 0) > object.ttl then
+  local margin = object.keyttl / 4
+  if needs_new_ttls(object, needed_until, margin) then
     renew_ttls(object, needed_until, margin)
   elseif holders == 1 then
-    call('PEXPIREAT', object.leases, text(object.kept)) -- this may be the first lease since a while
+    call('PEXPIREAT', object.leases, text(object.kept)) -- Redis has deleted the empty set, and its TTL with it
   end
-  local count = holders + object.waiters + (object.own_pause and 1 or 0)
-    + (ends == math.huge and WEIGHT_OF_ENDLESS or 0)
-  key_lists.note_use(object, count, not object.done and ends)
+  local users = holders + object.waiters
+  if object.own_pause then
+    users = users + 1
+  end
+  if ends == math.huge then
+    users = users + WEIGHT_OF_ENDLESS
+  end
+  local in_use_until = not object.done and ends -- false for a Once that is done
+  key_lists.note_use(object, users, in_use_until)
 end
 local function expire_queue(object)
   for _, part in ipairs({object.queue, object.ageing, object.waiting}) do
     call('PEXPIRE', part, WAITER_TTL, 'NX')
   end
 end
-local function conclude(object)
-  if (object.limit or object.paused or object.pause or object.slots) and object.epoch then
+local function conclude_existing(object)
+  local has_pauses_or_slots = object.limit or object.paused or object.pause or object.slots -- or had them until now
+  if has_pauses_or_slots then
     limits.save(object)
   end
-  if object.parent and object.epoch and (object.changed or object.used) then
-    keep(object)
-  elseif object.waiters > 0 and object.changed and (object.parent or not object.epoch) then
-    expire_queue(object)
+  if object.parent and (object.changed or object.used) then
+    conclude_key(object)
   end
-  if object.cap and object.epoch then
+  if object.cap then
     shares.save(object)
+  end
+end
+local function conclude(object)
+  if object.epoch then
+    conclude_existing(object)
+  elseif object.waiters > 0 and object.changed then
+    expire_queue(object)
   end
   save(object)
 end
 local function terms_of(object)
   if not object.terms then
-    local m = call('HMGET', object.meta, 'policy', 'bypass', 'watched', 'waited', 'longest', 'offered',
-      'guarded', 'several')
+    local policy, bypass, watched, waited, longest, offered, guarded, several = unpack(call('HMGET', object.meta,
+      'policy', 'bypass', 'watched', 'waited', 'longest', 'offered', 'guarded', 'several'))
     object.terms = {
-      policy = m[1], bypass = tonumber(m[2]) or 0, watched = tonumber(m[3]) or 0, waited = tonumber(m[4]) or 0,
-      longest = tonumber(m[5]) or 0, offered = tonumber(m[6]) or 0, guarded = tonumber(m[7]) or 0,
-      several = m[8],
+      policy = policy, bypass = tonumber(bypass) or 0, watched = tonumber(watched) or 0, waited = tonumber(waited) or 0,
+      longest = tonumber(longest) or 0, offered = tonumber(offered) or 0, guarded = tonumber(guarded) or 0,
+      several = several,
     }
   end
   return object.terms
@@ -2137,7 +2210,7 @@ end
 local read_hash = plain.reader{
   'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'keyed', 'kept', 'wanted', 'shares',
 }
-local function open(id, meta, use)
+local function read_object(id, meta)
   local values, features = read_hash(meta)
   local epoch, permits, ttl, token, extra, grants, expiries, calm, keyed, kept, wanted, sums = unpack(values)
   local object = {
@@ -2151,21 +2224,26 @@ local function open(id, meta, use)
     waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0,
     has_new_spec = false,
   }
+  return object, sums, token
+end
+local function open(id, meta, use)
+  local object, stored_sums, stored_token = read_object(id, meta)
+  local features = object.features
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object
   OBJECTS[id] = object
   if features.limit or features.paused or object.parent then
-    limits.load(object, features.limit, features.paused)
+    limits.load(object, features.limit, features.paused) -- pauses, slots, and what a key inherits
   end
   if object.cap then
-    shares.load(object, sums, token)
+    shares.load(object, stored_sums, stored_token)
   end
   if object.calm <= NOW then
-    look(object)
+    review(object)
   end
   keys.follow(object, use, lifecycle)
   if features.maxhold and object.epoch then
-    lifecycle.review_leases(object)
+    lifecycle.review_leases(object) -- marks those that have exceeded maxHold
   end
   return object
 end
@@ -2213,7 +2291,14 @@ local function moment_after(ttl)
   return ttl == 0 and math.huge or NOW + ttl
 end
 local function ttl_for(request, object)
-  return object.window or request.ttl < 0 and object.ttl or request.ttl
+  if object.window then
+    return object.window -- a start counts until it has left the window
+  end
+  local asks_for_default = request.ttl < 0
+  if asks_for_default and object.ttl then -- a key whose parent has a damaged `ttl` has none
+    return object.ttl
+  end
+  return request.ttl
 end
 local function moment_for(request, object)
   return moment_after(ttl_for(request, object))
@@ -2223,11 +2308,12 @@ local function note_span(object, moment)
     object.span = math.max(object.span or 0, moment - NOW)
   end
 end
-local function keep_endless(object, key)
-  if object.epoch then
-    call('PERSIST', key)
+local function keep_endless(object, redis_key)
+  local exists = object.epoch
+  if exists then
+    call('PERSIST', redis_key)
   else
-    call('PEXPIRE', key, MEMORY_TTL)
+    call('PEXPIRE', redis_key, MEMORY_TTL)
   end
 end
 local function set_expiry(object, holder, moment)
@@ -2241,19 +2327,19 @@ local function set_expiry(object, holder, moment)
     expect_end(object, moment)
   end
   note_span(object, moment)
-  object.ends = false
+  object.ends = false -- the first expiry must be read again
   object.changed = true
 end
-local function set_permits(object, holder, permits, before)
+local function set_permits(object, holder, permits, permits_before)
   if permits == 1 then
     call('HDEL', object.weights, holder)
   else
     call('HSET', object.weights, holder, text(permits))
   end
-  object.extra = object.extra + permits - before
-  object.has_new_parts = true
+  object.extra = object.extra + permits - permits_before
+  object.has_new_parts = true -- `weights` may be new, and so lack the TTL of its key
   if object.cap then
-    shares.add(object, holder, permits - before)
+    shares.add(object, holder, permits - permits_before)
   end
   set(object, 'extra', text(object.extra))
 end
@@ -2261,26 +2347,30 @@ local function add_lease(object, holder, moment)
   if call('ZADD', object.leases, 'NX', end_of(moment), holder) == 0 then
     return false
   end
-  object.count = object.count and object.count + 1
-  object.ends = object.ends and math.min(object.ends, moment)
+  if object.count then
+    object.count = object.count + 1
+  end
+  if object.ends then
+    object.ends = math.min(object.ends, moment)
+  end
   if object.cap then
     shares.add(object, holder, 1)
   end
   if guest_of(holder) then
-    set(object, 'shared', '1')
+    set(object, 'shared', '1') -- a holder from another namespace has used the object
   end
   note_span(object, moment)
   expect_end(object, moment)
   return true
 end
-local function owner_fields(request, claimed)
-  local fields = claimed and {'claim', '1'} or {}
-  local pod, uid = pod_fields(request.holder)
+local function owner_fields(request, is_unconfirmed)
+  local fields = is_unconfirmed and {'claim', '1'} or {}
+  local pod_field, uid_field = pod_fields(request.holder) -- a holder from another namespace has fields of its own
   if request.pod ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = pod, request.pod
+    fields[#fields + 1], fields[#fields + 2] = pod_field, request.pod
   end
   if request.uid ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = uid, request.uid
+    fields[#fields + 1], fields[#fields + 2] = uid_field, request.uid
   end
   if request.node ~= '' then
     fields[#fields + 1], fields[#fields + 2] = 'node', request.node
@@ -2291,12 +2381,13 @@ local function owner_fields(request, claimed)
   return fields
 end
 local function count_transition(object, holder)
-  local m = call('HMGET', object.meta, 'last', 'transitions')
-  if m[1] ~= holder then
-    set(object, 'last', holder)
-    if m[1] then
-      set(object, 'transitions', text((tonumber(m[2]) or 0) + 1))
-    end
+  local last_holder, transitions = unpack(call('HMGET', object.meta, 'last', 'transitions'))
+  if last_holder == holder then
+    return
+  end
+  set(object, 'last', holder)
+  if last_holder then
+    set(object, 'transitions', text((tonumber(transitions) or 0) + 1))
   end
 end
 local function grant_fields(request)
@@ -2309,35 +2400,36 @@ local function grant_fields(request)
   end
   return fields
 end
-local function describe_lease(object, request, permits, moment, claimed)
+local function describe_lease(object, request, permits, moment, is_unconfirmed)
   object.token = math.max(object.token + 1, NOW_US)
   object.grants = object.grants + 1
-  if string.sub(object.id, 1, 6) == 'lease/' then
+  local is_lease_resource = string.sub(object.id, 1, #'lease/') == 'lease/'
+  if is_lease_resource then
     count_transition(object, request.holder)
   end
-  local holder, token, count = entry_of(object, request), text(object.token), text(permits)
-  local ends = end_of(moment)
+  local holder = entry_of(object, request)
+  local token, permits_text, ends = text(object.token), text(permits), end_of(moment)
   if permits ~= 1 then
     set_permits(object, holder, permits, 1)
   end
   local lease_hash = lease_key(object, holder)
-  call('HSET', lease_hash, 'token', token, 'permits', count, 'since', text(NOW),
-    'ttl', text(ttl_for(request, object)), 'request', request.id, unpack(owner_fields(request, claimed)))
-  local named = object.slots and slots.take(object, permits, holder)
-  if named then
-    call('HSET', lease_hash, 'slots', named)
+  call('HSET', lease_hash, 'token', token, 'permits', permits_text, 'since', text(NOW),
+    'ttl', text(ttl_for(request, object)), 'request', request.id, unpack(owner_fields(request, is_unconfirmed)))
+  local slot_names = object.slots and slots.take(object, permits, holder) -- slots are permits with names
+  if slot_names then
+    call('HSET', lease_hash, 'slots', slot_names)
   end
   if moment ~= math.huge then
     call('PEXPIREAT', lease_hash, ends)
   end
   set(object, 'token', token)
   set(object, 'grants', text(object.grants))
-  record(object, 'granted', request.holder, token, count, ends, '', named, grant_fields(request))
+  record(object, 'granted', request.holder, token, permits_text, ends, '', slot_names, grant_fields(request))
   return token
 end
-local function grant(object, request, permits, moment, claimed)
+local function grant(object, request, permits, moment, is_unconfirmed)
   add_lease(object, entry_of(object, request), moment)
-  return describe_lease(object, request, permits, moment, claimed)
+  return describe_lease(object, request, permits, moment, is_unconfirmed)
 end
 lib[103] = add_lease
 lib[104] = describe_lease
@@ -3555,52 +3647,79 @@ local read_members = lib[73]
 local guest_of, is_parked, lease_key, request_key, wake_key = lib[8], lib[14], lib[15], lib[20], lib[26]
 local entry_of, object_named = lib[90], lib[99]
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
+local HIGHEST_PRIORITY = 1000
 local LONGEST_ITEMS = 50000 -- characters
 local CHARACTERS_PER_STEP = 500
-local ID_LENGTH = 32
+local LISTENER_ID_LENGTH = 32
 local PROMOTED_AT_ONCE = 1000
 local function order_of(request)
-  local band = request.aged <= NOW and 0 or 1001 - request.priority
+  local band = 0
+  local has_aged = request.aged <= NOW
+  if not has_aged then
+    band = 1 + HIGHEST_PRIORITY - request.priority
+  end
   return text(band * BAND + request.seq)
 end
+local function parse_items(items_text)
+  STEPS = STEPS - math.floor(#items_text / CHARACTERS_PER_STEP)
+  local items = {}
+  for word in string.gmatch(string.sub(items_text, 1, LONGEST_ITEMS), '%S+') do
+    local object_id, permits = string.match(word, '^(.-)=(%d+)$')
+    if object_id then
+      items[#items + 1] = {id = object_id, permits = tonumber(permits)}
+    end
+  end
+  return items
+end
 local function read_request(id)
-  local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
-    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work', 'format',
-    'competitor', 'hold', 'winner', 'listener')
-  if not r[1] then
+  local holder, items, priority, seq, since, aged, ttl,
+    pod, uid, node, look, moves, guest_pod, guest_uid,
+    client, followed, time, work, format, competitor, hold, winner, listener = unpack(call('HMGET', request_key(id),
+    'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl',
+    'pod', 'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid',
+    'client', 'followed', 'time', 'work', 'format', 'competitor', 'hold', 'winner', 'listener'))
+  if not holder then
     return nil
   end
   local request = {
-    id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
-    aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
-    look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
-    work = r[18] or '', format = r[19], competitor = r[20], is_hold = r[21] and true, winner = r[22],
-    listener = r[23],
+    id = id, holder = holder, items = parse_items(items), priority = tonumber(priority), seq = tonumber(seq),
+    since = tonumber(since), aged = tonumber(aged), ttl = tonumber(ttl),
+    pod = guest_pod or pod, uid = guest_uid or uid, node = node, look = tonumber(look), moves = tonumber(moves),
+    client = client or '', followed = followed, time = tonumber(time), work = work or '', format = format,
+    competitor = competitor, is_hold = hold ~= false, winner = winner, listener = listener,
   }
-  STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
-  for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
-    local object, permits = string.match(item, '^(.-)=(%d+)$')
-    request.items[#request.items + 1] = object and {id = object, permits = tonumber(permits)}
-  end
   return request
 end
-local function followers_of(id)
-  local followers = {}
-  for _, follower in ipairs(call('HGET', request_key(id), 'followed') and read_members(request_key(id)) or {}) do
-    followers[#followers + 1] = call('HGET', request_key(follower.name), 'holder') and follower or nil
-  end
-  return followers
-end
-local function waiter_row(request, id)
-  for _, item in ipairs(request and request.items or {}) do
-    if item.id == id then
-      return {
-        object = id, holder = request.holder, request = request.id, permits = text(item.permits),
-        priority = text(request.priority), since = text(request.since), pod = request.pod,
-      }
+local function item_for(request, object_id)
+  for _, item in ipairs(request.items) do
+    if item.id == object_id then
+      return item
     end
   end
   return nil
+end
+local function followers_of(id)
+  local followers = {}
+  if not call('HGET', request_key(id), 'followed') then
+    return followers
+  end
+  for _, follower in ipairs(read_members(request_key(id))) do
+    local is_alive = call('HGET', request_key(follower.name), 'holder')
+    if is_alive then
+      followers[#followers + 1] = follower
+    end
+  end
+  return followers
+end
+local function waiter_row(request, object_id)
+  local item = request and item_for(request, object_id)
+  if not item then
+    return nil
+  end
+  return {
+    object = object_id, holder = request.holder, request = request.id, permits = text(item.permits),
+    priority = text(request.priority), since = text(request.since), pod = request.pod,
+  }
 end
 local function wake_followers(id)
   for _, follower in ipairs(followers_of(id)) do
@@ -3621,122 +3740,146 @@ local function leave_queue(object, holder, keep_mark)
     forget_waiter(object, holder)
   end
 end
-local function confirm(object, holder, request)
+local function confirm(object, holder, request_id)
   call('HDEL', lease_key(object, holder), 'claim')
   forget_waiter(object, holder)
-  if request then
-    if guest_of(holder) then
-      copy_pod(request_key(request), lease_key(object, holder))
-    end
-    wake_followers(request)
-    call('UNLINK', request_key(request), wake_key(request))
+  if not request_id then
+    return
   end
+  if guest_of(holder) then
+    copy_pod(request_key(request_id), lease_key(object, holder))
+  end
+  wake_followers(request_id)
+  call('UNLINK', request_key(request_id), wake_key(request_id))
 end
 local function is_listening(listener)
   LISTENING = LISTENING or {}
   if LISTENING[listener] == nil then
-    LISTENING[listener] = try('PUBLISH', PREFIX .. 'listener:' .. string.sub(listener, 1, ID_LENGTH), '') ~= 0
+    local channel = PREFIX .. 'listener:' .. string.sub(listener, 1, LISTENER_ID_LENGTH)
+    local subscribers_or_error = try('PUBLISH', channel, '')
+    LISTENING[listener] = subscribers_or_error ~= 0
   end
   return LISTENING[listener]
 end
 local function may_read_late(id)
-  local slow, listener = unpack(call('HMGET', request_key(id), 'slow', 'listener'))
+  local is_slow, listener = unpack(call('HMGET', request_key(id), 'slow', 'listener'))
   if listener then
     return is_listening(listener)
   end
-  return slow
+  return is_slow
 end
-local function gone_from(id, told)
-  local left = call('PTTL', wake_key(id))
-  if id == CALLER or WOKEN and WOKEN[id] or left < 0 or left >= WAITER_TTL then -- the clock may tick during a call
+local function gone_from(id, told_at)
+  local message_ttl = call('PTTL', wake_key(id))
+  local has_message = message_ttl >= 0
+  local is_message_new = message_ttl >= WAITER_TTL or (WOKEN and WOKEN[id])
+  if id == CALLER or not has_message or is_message_new then
     return nil
-  elseif may_read_late(id) then
+  end
+  if may_read_late(id) then
     return math.huge
   end
-  local called = NOW + call('PTTL', request_key(id)) - WAITER_TTL
-  return math.max(called, told) + BLOCKED_AFTER
+  local called_at = NOW + call('PTTL', request_key(id)) - WAITER_TTL
+  return math.max(called_at, told_at) + BLOCKED_AFTER
 end
 local function is_dead(object, id)
   if not object.lapsed or id == CALLER or is_parked(id) then
     return false
   end
-  local planned = tonumber(call('HGET', request_key(id), 'look') or '') or 0
+  local planned_look = tonumber(call('HGET', request_key(id), 'look')) or 0
   local silent_for = WAITER_TTL - call('PTTL', request_key(id))
-  return planned > 0 and planned + CLAIM_WINDOW <= NOW or silent_for >= HEARTBEAT + CLAIM_WINDOW
-    or (gone_from(id, 0) or math.huge) <= NOW
+  local has_missed_look = planned_look > 0 and planned_look + CLAIM_WINDOW <= NOW
+  local has_missed_heartbeat = silent_for >= HEARTBEAT + CLAIM_WINDOW
+  if has_missed_look or has_missed_heartbeat then
+    return true
+  end
+  local gone_at = gone_from(id, 0)
+  return gone_at ~= nil and gone_at <= NOW
 end
 local function invite_back(id)
   wake(id, 'look')
   call('HDEL', request_key(id), 'listener')
   try('HSET', request_key(id), 'slow', '1')
 end
-local function mentions(request, object)
-  for _, item in ipairs(request.items) do
-    if item.id == object.id then
-      return true
-    end
-  end
-  return false
-end
 local function is_too_old(object, request)
   return object.slots and not request.format and not is_parked(request.id)
 end
-local function skip(object, holder, why)
+local function skip(object, holder, reason)
   leave_queue(object, holder)
-  record(object, why and 'ejected' or 'abandoned', holder, '', '', why)
+  if reason then
+    record(object, 'ejected', holder, '', '', reason)
+  else
+    record(object, 'abandoned', holder, '', '')
+  end
   object.skipped = object.skipped + 1
+end
+local function drop_everywhere(object, holder, request, reason)
+  skip(object, holder, reason)
+  for _, item in ipairs(request.items) do
+    local other = object_named(item.id)
+    local entry = entry_of(other, request)
+    if call('HGET', other.waiting, entry) == request.id then
+      skip(other, entry)
+    end
+  end
+  invite_back(request.id)
 end
 local function rename(object, holder, request)
   local entry = entry_of(object, request)
   leave_queue(object, holder)
-  if call('HGET', object.waiting, entry) or call('ZSCORE', object.leases, entry) then
+  local is_taken = call('HGET', object.waiting, entry) or call('ZSCORE', object.leases, entry)
+  if is_taken then
     wake(request.id, 'look')
     return false
   end
   call('ZADD', object.queue, order_of(request), entry)
   call('ZADD', object.ageing, text(request.aged), entry)
-  object.waiters = object.waiters + call('HSET', object.waiting, entry, request.id)
+  local added = call('HSET', object.waiting, entry, request.id)
+  object.waiters = object.waiters + added
   return true
 end
 local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)
-  local is_known = request and mentions(request, object)
-  local why = is_known and is_too_old(object, request) and 'its client is too old for slots: upgrade it'
-  if why then
-    try('HSET', request_key(id), 'cancelled', '1')
-  elseif is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
-    if holder ~= entry_of(object, request) and not rename(object, holder, request) then
-      return nil
-    end
-    return request
+  if not request then
+    skip(object, holder)
+    return nil
   end
-  skip(object, holder, why)
-  for _, item in ipairs(is_known and request.items or {}) do
-    local other = object_named(item.id)
-    local entry = entry_of(other, request)
-    if call('HGET', other.waiting, entry) == id then
-      skip(other, entry)
-    end
-  end
-  if request then
+  if not item_for(request, object.id) then -- users may write anything into the hash of a request
+    skip(object, holder)
     invite_back(id)
+    return nil
   end
-  return nil
+  if is_too_old(object, request) then
+    try('HSET', request_key(id), 'cancelled', '1')
+    drop_everywhere(object, holder, request, 'its client is too old for slots: upgrade it')
+    return nil
+  end
+  local is_abandoned = not request.followed and is_dead(object, id)
+  if is_abandoned or is_uninvited(holder) then
+    drop_everywhere(object, holder, request)
+    return nil
+  end
+  local has_outdated_name = holder ~= entry_of(object, request)
+  if has_outdated_name and not rename(object, holder, request) then
+    return nil
+  end
+  return request
 end
 local function promote(object)
   if object.promoted then
     return
   end
   object.promoted = true
-  for _, holder in ipairs(members_between(object.ageing, '-inf', text(NOW), PROMOTED_AT_ONCE)) do
+  local aged_holders = members_between(object.ageing, '-inf', text(NOW), PROMOTED_AT_ONCE)
+  for _, holder in ipairs(aged_holders) do
     if not may_go_on() then
       return
     end
     local score = call('ZSCORE', object.queue, holder)
-    call('ZREM', object.ageing, holder)
+    call('ZREM', object.ageing, holder) -- comes first: it frees memory, so a full server allows the ZADD
     if score then
-      call('ZADD', object.queue, text(math.fmod(tonumber(score), BAND)), holder)
+      local seq = math.fmod(tonumber(score), BAND)
+      call('ZADD', object.queue, text(seq), holder)
       object.head = nil
     end
   end
@@ -5195,167 +5338,205 @@ local leave_queue = lib[125]
 local next_epoch, recall, remember = lib[42], lib[43], lib[44]
 local shares = lib[67]
 local slots = lib[83]
-do
-  local BATCH = 500
-  local ENDLESS_KEPT = 2000 -- each pod without a sidecar has such a lease
-  local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'} -- fields that a successor takes over
-  local STATE_OF = {cap = 'several', conflict = 'latest', slots = 'slotpauses'} -- fields that go with those of the spec
-  function lifecycle.drop_leases(object)
-    repeat
-      local holders = members(object.leases, 0, BATCH)
-      for _, holder in ipairs(holders) do
-        if not may_go_on() then
-          save(object)
-          return false
-        end
-        drop_lease(object, holder)
-        if not call('ZSCORE', object.queue, holder) then
-          leave_queue(object, holder)
-        end
+local BATCH = 500
+local ENDLESS_KEPT = 2000 -- each pod without a sidecar has a lease without an end
+local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'} -- fields that a successor takes over
+local STATE_OF = {cap = 'several', conflict = 'latest', slots = 'slotpauses'}
+local function run_on_each(redis_keys, command, ...)
+  for _, key in ipairs(redis_keys) do
+    call(command, key, ...)
+  end
+end
+local function holding_parts(object)
+  return {object.meta, object.leases, object.weights}
+end
+local function waiting_parts(object)
+  return {object.queue, object.ageing, object.waiting, object.events}
+end
+local function is_parent(object)
+  return object.keyed and not object.parent
+end
+local function drain(object, sorted_set, remove)
+  repeat
+    local holders = members(sorted_set, 0, BATCH)
+    for _, holder in ipairs(holders) do
+      if not may_go_on() then
+        save(object)
+        return false
       end
-    until #holders == 0
-    return not object.keyed or object.parent or key_lists.end_endless(object)
+      remove(holder)
+    end
+  until #holders == 0
+  return true
+end
+function lifecycle.drop_leases(object)
+  local is_drained = drain(object, object.leases, function(holder)
+    drop_lease(object, holder)
+    local is_queued = call('ZSCORE', object.queue, holder)
+    if not is_queued then
+      leave_queue(object, holder)
+    end
+  end)
+  if not is_drained then
+    return false
   end
-  function lifecycle.dismiss_queue(object, message)
-    repeat
-      local holders = members(object.queue, 0, BATCH)
-      for _, holder in ipairs(holders) do
-        if not may_go_on() then
-          save(object)
-          return false
-        end
-        local request = call('HGET', object.waiting, holder)
-        leave_queue(object, holder)
-        if request then
-          wake(request, message)
-        end
-      end
-    until #holders == 0
-    return true
+  if is_parent(object) then
+    return key_lists.end_endless(object) -- the other leases of keys end with the epoch
   end
-  local function for_endless(object, command, ...)
-    local holders = members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)
-    for _, holder in ipairs(#holders < ENDLESS_KEPT and holders or {}) do
-      for _, key in ipairs({lease_key(object, holder), acquire_keys(object.meta, holder)}) do
-        call(command, key, ...)
-      end
+  return true
+end
+function lifecycle.dismiss_queue(object, message)
+  return drain(object, object.queue, function(holder)
+    local request_id = call('HGET', object.waiting, holder)
+    leave_queue(object, holder)
+    if request_id then
+      wake(request_id, message)
     end
-    return #holders < ENDLESS_KEPT
+  end)
+end
+local function run_on_endless_leases(object, command, ...)
+  local holders = members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)
+  if #holders >= ENDLESS_KEPT then
+    return false
   end
-  function lifecycle.leave_leases(object)
-    if not for_endless(object, 'PEXPIRE', MEMORY_TTL) or (object.keyed and not key_lists.end_endless(object)) then
-      return false
-    end
-    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, unpack(PASSED_ON))
-    call('UNLINK', object.meta)
-    call('HSET', object.meta, 'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra),
-      unpack(object.window and {'window', text(object.window)} or {}))
-    for i, field in ipairs(PASSED_ON) do
-      if kept[i] then
-        call('HSET', object.meta, field, kept[i])
-      end
-    end
-    for _, part in ipairs({object.meta, object.leases, object.weights}) do
-      call('PEXPIRE', part, MEMORY_TTL)
-    end
-    call('SREM', index_key(), object.id)
-    key_lists.leave(object.meta)
-    return true
+  for _, holder in ipairs(holders) do
+    local acquires_by_end, acquires_by_client = acquire_keys(object.meta, holder)
+    run_on_each({lease_key(object, holder), acquires_by_end, acquires_by_client}, command, ...)
   end
-  function lifecycle.former_epoch(object)
-    return call('HGET', object.meta, 'former') or object.epoch
+  return true
+end
+local function strip_hash(object)
+  local former = lifecycle.former_epoch(object)
+  local passed_values = call('HMGET', object.meta, unpack(PASSED_ON))
+  call('UNLINK', object.meta)
+  local fields = {'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra)}
+  if object.window then
+    records.append(fields, {window = text(object.window)})
   end
-  local function take_over_leases(object, former)
-    for_endless(object, 'PERSIST')
-    for _, part in ipairs({object.meta, object.leases, object.weights}) do
-      call('PERSIST', part)
-    end
-    key_lists.take_over(object.meta)
-    call('HSET', object.meta, 'former', former)
-  end
-  function lifecycle.begin_epoch(object, former)
-    object.is_new = not object.epoch
-    if former then
-      take_over_leases(object, former)
-    else
-      lifecycle.drop_leases(object)
-      call('UNLINK', object.leases, object.weights)
-      call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses')
-      slots.define(object, object.slots and object.slots.list)
-      competitors.clear(object)
-      pauses.load(object, false)
-      object.count, object.ends, object.extra, object.newest = 0, false, 0, nil
-    end
-    object.epoch = next_epoch(object)
-    object.token = math.max(object.token, tonumber(recall(object, 'last-token') or '0'))
-    object.grants = 0
-    object.calm = 0
-    object.done = false
-    object.expiries = 0
-    object.kept = 0 -- so that a key is listed again: the end of its parent's epoch has emptied the lists
-    call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
-      'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
-    call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token), 'extra',
-      text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
-    object.fields = {}
-    if object.cap then
-      shares.forget(object)
-    end
-    object.changed = true
-    if object.keyed and not object.parent and not former then
-      keys.end_all(object)
+  call('HSET', object.meta, unpack(fields))
+  for i, field in ipairs(PASSED_ON) do
+    if passed_values[i] then
+      call('HSET', object.meta, field, passed_values[i])
     end
   end
-  function lifecycle.clear(object)
-    lifecycle.drop_leases(object)
-    call('UNLINK', object.meta, object.leases, object.weights)
-    for _, part in ipairs({object.queue, object.ageing, object.waiting, object.events}) do
-      call('PEXPIRE', part, WAITER_TTL)
-    end
-    remember(object, 'last-epoch', object.epoch)
-    remember(object, 'last-token', text(object.token))
-    object.epoch, object.keyed, object.done, object.permits, object.fields = false, false, false, 0, {}
-    pauses.load(object, false)
+end
+function lifecycle.leave_leases(object)
+  if not run_on_endless_leases(object, 'PEXPIRE', MEMORY_TTL) then
+    return false
   end
-  function lifecycle.end_ttls(object)
-    for _, part in ipairs({object.meta, object.queue, object.ageing, object.waiting, object.events}) do
-      call('PERSIST', part)
-    end
+  if object.keyed and not key_lists.end_endless(object) then
+    return false
   end
-  function lifecycle.write_spec(object, spec)
-    records.write(object.meta, spec)
-    local unset = {'narrowed'}
-    for _, field in ipairs(FIELDS.permit_spec) do
-      if not spec[field] then
-        unset[#unset + 1] = field
+  strip_hash(object)
+  run_on_each(holding_parts(object), 'PEXPIRE', MEMORY_TTL)
+  call('SREM', index_key(), object.id)
+  key_lists.leave(object.meta)
+  return true
+end
+function lifecycle.former_epoch(object)
+  return call('HGET', object.meta, 'former') or object.epoch
+end
+local function take_over_leases(object, former)
+  run_on_endless_leases(object, 'PERSIST')
+  run_on_each(holding_parts(object), 'PERSIST')
+  key_lists.take_over(object.meta)
+  call('HSET', object.meta, 'former', former)
+end
+local function discard_leases_and_pauses(object)
+  lifecycle.drop_leases(object)
+  call('UNLINK', object.leases, object.weights)
+  call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses')
+  slots.define(object, object.slots and object.slots.list)
+  competitors.clear(object)
+  pauses.load(object, false)
+  object.count, object.extra = 0, 0
+  object.ends, object.newest = false, nil
+end
+local function write_next_epoch(object)
+  object.epoch = next_epoch(object)
+  local token_before_deletion = tonumber(recall(object, 'last-token') or '0')
+  object.token = math.max(object.token, token_before_deletion)
+  object.grants, object.expiries, object.calm = 0, 0, 0
+  object.done = false
+  object.kept = 0 -- so that a key is listed again: the end of its parent's epoch has emptied the lists
+  call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
+    'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
+  call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token),
+    'extra', text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
+  object.fields = {} -- unsaved changes belong to the epoch before
+end
+function lifecycle.begin_epoch(object, former)
+  object.is_new = not object.epoch
+  if former then
+    take_over_leases(object, former)
+  else
+    discard_leases_and_pauses(object)
+  end
+  write_next_epoch(object)
+  if object.cap then
+    shares.forget(object)
+  end
+  object.changed = true
+  if is_parent(object) and not former then
+    keys.end_all(object)
+  end
+end
+function lifecycle.clear(object)
+  lifecycle.drop_leases(object)
+  call('UNLINK', unpack(holding_parts(object)))
+  run_on_each(waiting_parts(object), 'PEXPIRE', WAITER_TTL)
+  remember(object, 'last-epoch', object.epoch)
+  remember(object, 'last-token', text(object.token))
+  object.epoch, object.keyed, object.done = false, false, false
+  object.permits = 0
+  object.fields = {}
+  pauses.load(object, false)
+end
+function lifecycle.end_ttls(object)
+  call('PERSIST', object.meta)
+  run_on_each(waiting_parts(object), 'PERSIST')
+end
+local function delete_unset_fields(object, spec)
+  local unset = {'narrowed'} -- see lib/limits
+  for _, field in ipairs(FIELDS.permit_spec) do
+    if not spec[field] then
+      unset[#unset + 1] = field
+      if STATE_OF[field] then
         unset[#unset + 1] = STATE_OF[field]
       end
     end
-    call('HDEL', object.meta, unpack(unset))
-    plain.note_spec(object, spec)
-    object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
-    slots.define(object, spec.slots)
-    object.is_hidden = false
-    if (not object.cap) ~= (not spec.cap) then
-      shares.forget(object)
-    end
-    object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
-    object.cap, object.conflict = tonumber(spec.cap or ''), spec.conflict
-    object.has_new_spec = true -- for `serve`: ejecting waiters here would open objects while this one is being opened
   end
-  lifecycle.fields = {}
-  for i = 1, #FIELDS.permit_spec do
-    local field = FIELDS.permit_spec[i]
-    if field ~= 'overrides' and field ~= 'slots' then -- keys have neither
-      lifecycle.fields[#lifecycle.fields + 1] = field
-    end
+  call('HDEL', object.meta, unpack(unset))
+end
+function lifecycle.write_spec(object, spec)
+  records.write(object.meta, spec)
+  delete_unset_fields(object, spec)
+  plain.note_spec(object, spec)
+  object.permits, object.ttl = tonumber(spec.permits), tonumber(spec.ttl)
+  object.terms = nil -- to be read again
+  slots.define(object, spec.slots)
+  object.is_hidden = false
+  local gains_or_loses_cap = (not object.cap) ~= (not spec.cap)
+  if gains_or_loses_cap then
+    shares.forget(object)
   end
-  lifecycle.update = lifecycle.write_spec
-  function lifecycle.create(object, spec)
-    lifecycle.begin_epoch(object)
-    lifecycle.write_spec(object, spec)
-    record(object, 'created', '', '', spec.permits, 'by ' .. spec.owner)
+  object.keyttl, object.window = tonumber(spec.keyttl), tonumber(spec.window)
+  object.cap, object.conflict = tonumber(spec.cap), spec.conflict
+  object.has_new_spec = true -- for `serve`: ejecting waiters here would open objects while this one is being opened
+end
+lifecycle.fields = {}
+for i = 1, #FIELDS.permit_spec do -- `ipairs` does not exist while the library is loaded
+  local field = FIELDS.permit_spec[i]
+  local is_inherited_by_keys = field ~= 'overrides' and field ~= 'slots'
+  if is_inherited_by_keys then
+    lifecycle.fields[#lifecycle.fields + 1] = field
   end
+end
+lifecycle.update = lifecycle.write_spec
+function lifecycle.create(object, spec)
+  lifecycle.begin_epoch(object)
+  lifecycle.write_spec(object, spec)
+  record(object, 'created', '', '', spec.permits, 'by ' .. spec.owner)
 end
 end
 do

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_a17b103311"
+NAME: Final = "konductor_9978026618"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -25,7 +25,8 @@ local LONGEST_TEXT = 16777216
 -- Returns the server's time in milliseconds and in microseconds.
 local function read_clock()
   local clock = call('TIME')
-  local micros = clock[1] * 1000000 + clock[2] -- `tonumber` would parse each text twice
+  local seconds, microseconds = clock[1], clock[2]
+  local micros = seconds * 1000000 + microseconds -- `tonumber` would parse each text twice
   return (micros - micros % 1000) / 1000, micros
 end
 
@@ -55,15 +56,21 @@ local function may_go_on()
 end
 
 -- Formats a number in full. Lua numbers are doubles: tostring and '..' would round a token to 14 digits.
--- A whole number takes half the time as an integer.
+-- A whole number that a double has exactly is formatted as an integer, which takes half the time.
 local function text(number)
-  return string.format(number % 1 == 0 and number < 2 ^ 53 and number > -2 ^ 53 and '%d' or '%.0f', number)
+  if number % 1 == 0 and number < 2 ^ 53 and number > -2 ^ 53 then
+    return string.format('%d', number)
+  end
+  return string.format('%.0f', number)
 end
 
 -- Charges the length of values that were read to TEXT, and returns them. Fails if the call has read too much text.
 local function weigh(values)
   for i = 1, #values do
-    TEXT = TEXT - (values[i] and #values[i] or 0)
+    local value = values[i]
+    if value then
+      TEXT = TEXT - #value
+    end
   end
   if TEXT < 0 then
     error('WRONGTYPE ' .. KEY .. ' has more text than an object', 0)
@@ -79,7 +86,7 @@ local function read_pages(limit, read)
     for i = 1, #page do
       list[#list + 1] = page[i]
     end
-    if #page < PAGE then -- or half as many, with their scores
+    if #page < PAGE then -- the last page. With scores, one that is over half full takes another, empty read
       break
     end
   end
@@ -90,15 +97,20 @@ end
 local function members(key, rank, limit, option)
   return read_pages(limit, function(from, count)
     local first, last = rank + from, rank + from + count - 1
-    return option and call('ZRANGE', key, first, last, option) or call('ZRANGE', key, first, last)
+    if option then
+      return call('ZRANGE', key, first, last, option)
+    end
+    return call('ZRANGE', key, first, last)
   end)
 end
 
 -- Returns up to `limit` members of a sorted set with scores from `least` to `most`. `option` is WITHSCORES or nothing.
 local function members_between(key, least, most, limit, option)
   return read_pages(limit, function(from, count)
-    return option and call('ZRANGEBYSCORE', key, least, most, option, 'LIMIT', from, count)
-      or call('ZRANGEBYSCORE', key, least, most, 'LIMIT', from, count)
+    if option then
+      return call('ZRANGEBYSCORE', key, least, most, option, 'LIMIT', from, count)
+    end
+    return call('ZRANGEBYSCORE', key, least, most, 'LIMIT', from, count)
   end)
 end
 

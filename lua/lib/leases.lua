@@ -4,7 +4,7 @@
 -- the hash with a lease's token, permits and pod.
 -- - Each grant gets a fencing token that is greater than the object's field `token`, and becomes that field. It is also
 --   at least the server's time in microseconds, so tokens still grow after a loss of data, unless the clock goes back.
--- - A lease keeps its token through renewals, changes of size, and new members.
+-- - A lease keeps its token through renewals, changes of size, and when further pods or clients join it.
 -- - The hash expires at the lease's end, so an expired holder in `leases` lacks its hash. Only the deletion or reset of
 --   the object gives the hash another TTL.
 -- - The hash has `claim` while the waiter that it was granted to has not confirmed the grant: see lib/claims.
@@ -12,7 +12,7 @@
 -- A *lease* is the permits that one holder has of one object.
 -- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 -- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
--- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *moment* is a time in ms since 1970, and math.huge means never.
 
 --@import guests: pod_fields
 --@import journal: record, set
@@ -27,9 +27,16 @@ local function moment_after(ttl)
   return ttl == 0 and math.huge or NOW + ttl
 end
 
--- Returns the ttl of a lease. A ttl below zero is the object's own. A start counts until it has left the window.
+-- Returns the TTL in ms of a lease that a request gets of an object.
 local function ttl_for(request, object)
-  return object.window or request.ttl < 0 and object.ttl or request.ttl
+  if object.window then
+    return object.window -- a start counts until it has left the window
+  end
+  local asks_for_default = request.ttl < 0
+  if asks_for_default and object.ttl then -- a key whose parent has a damaged `ttl` has none
+    return object.ttl
+  end
+  return request.ttl
 end
 
 -- Returns when a lease ends that is granted now.
@@ -37,7 +44,8 @@ local function moment_for(request, object)
   return moment_after(ttl_for(request, object))
 end
 
--- Notes the longest time for which this call gives a lease of a key.
+-- Notes the longest time for which this call gives a lease of a key. Its parent records that, and so knows for how long
+-- holders may still work after a loss of data.
 local function note_span(object, moment)
   if object.parent then
     object.span = math.max(object.span or 0, moment - NOW)
@@ -47,15 +55,17 @@ end
 -- Keeps a Redis key of a lease without an end. After the deletion of a custom resource, that Redis key gets a TTL,
 -- which a resource that replaces the deleted one removes. A key of a deleted object still has its epoch, and gets no
 -- such TTL: the new resource does not visit the leases of its keys, so they would expire while they are held.
-local function keep_endless(object, key)
-  if object.epoch then
-    call('PERSIST', key)
+local function keep_endless(object, redis_key)
+  local exists = object.epoch
+  if exists then
+    call('PERSIST', redis_key)
   else
-    call('PEXPIRE', key, MEMORY_TTL)
+    call('PEXPIRE', redis_key, MEMORY_TTL)
   end
 end
 
--- Sets a lease's end in both places. The hash comes first: PEXPIREAT is allowed at maxmemory, and ZADD after it.
+-- Sets a lease's end: as the TTL of its hash, and as its score in `leases`. The hash comes first, because a server at
+-- maxmemory allows PEXPIREAT, and ZADD only after that.
 local function set_expiry(object, holder, moment)
   local lease_hash = lease_key(object, holder)
   if moment == math.huge then
@@ -67,22 +77,22 @@ local function set_expiry(object, holder, moment)
     expect_end(object, moment)
   end
   note_span(object, moment)
-  object.ends = false
+  object.ends = false -- the first expiry must be read again
   object.changed = true
 end
 
--- Changes the permits of a lease that had `before`, in `weights` and in the sums. The lease's hash is left to the
--- caller.
-local function set_permits(object, holder, permits, before)
+-- Changes the permits of a lease in `weights`, in the object's count, and in that of the holder's namespace. The caller
+-- writes the lease's hash.
+local function set_permits(object, holder, permits, permits_before)
   if permits == 1 then
     call('HDEL', object.weights, holder)
   else
     call('HSET', object.weights, holder, text(permits))
   end
-  object.extra = object.extra + permits - before
-  object.has_new_parts = true
+  object.extra = object.extra + permits - permits_before
+  object.has_new_parts = true -- `weights` may be new, and so lack the TTL of its key
   if object.cap then
-    shares.add(object, holder, permits - before)
+    shares.add(object, holder, permits - permits_before)
   end
   set(object, 'extra', text(object.extra))
 end
@@ -92,29 +102,34 @@ local function add_lease(object, holder, moment)
   if call('ZADD', object.leases, 'NX', end_of(moment), holder) == 0 then
     return false
   end
-  object.count = object.count and object.count + 1
-  object.ends = object.ends and math.min(object.ends, moment)
+  -- The number of leases and the first expiry are known only if this call has read them.
+  if object.count then
+    object.count = object.count + 1
+  end
+  if object.ends then
+    object.ends = math.min(object.ends, moment)
+  end
   if object.cap then
     shares.add(object, holder, 1)
   end
   if guest_of(holder) then
-    set(object, 'shared', '1')
+    set(object, 'shared', '1') -- a holder from another namespace has used the object
   end
   note_span(object, moment)
   expect_end(object, moment)
   return true
 end
 
--- Returns fields for the hash of a lease: the pod and the client that hold it, where known, and `claim` if the grant is
--- `claimed`, which means that it still needs to be confirmed.
-local function owner_fields(request, claimed)
-  local fields = claimed and {'claim', '1'} or {}
-  local pod, uid = pod_fields(request.holder)
+-- Returns names and values for the hash of a lease: the pod and the client that hold it, where known, and `claim` if
+-- the waiter still has to confirm the grant.
+local function owner_fields(request, is_unconfirmed)
+  local fields = is_unconfirmed and {'claim', '1'} or {}
+  local pod_field, uid_field = pod_fields(request.holder) -- a holder from another namespace has fields of its own
   if request.pod ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = pod, request.pod
+    fields[#fields + 1], fields[#fields + 2] = pod_field, request.pod
   end
   if request.uid ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = uid, request.uid
+    fields[#fields + 1], fields[#fields + 2] = uid_field, request.uid
   end
   if request.node ~= '' then
     fields[#fields + 1], fields[#fields + 2] = 'node', request.node
@@ -125,18 +140,20 @@ local function owner_fields(request, claimed)
   return fields
 end
 
--- Counts the changes of a Lease object from one holder to another.
+-- Counts the changes of a Lease resource from one holder to another.
 local function count_transition(object, holder)
-  local m = call('HMGET', object.meta, 'last', 'transitions')
-  if m[1] ~= holder then
-    set(object, 'last', holder)
-    if m[1] then
-      set(object, 'transitions', text((tonumber(m[2]) or 0) + 1))
-    end
+  local last_holder, transitions = unpack(call('HMGET', object.meta, 'last', 'transitions'))
+  if last_holder == holder then
+    return
+  end
+  set(object, 'last', holder)
+  if last_holder then
+    set(object, 'transitions', text((tonumber(transitions) or 0) + 1))
   end
 end
 
--- Returns what the event of a grant has beyond the usual fields. Most pods hold under their own name.
+-- Returns further names and values for the event of a grant: the pod, unless it holds under its own name as most do,
+-- and for how long the request has waited.
 local function grant_fields(request)
   local fields = {}
   if request.pod ~= '' and request.pod ~= request.holder then
@@ -148,36 +165,40 @@ local function grant_fields(request)
   return fields
 end
 
--- Gives a lease that `add_lease` has added its token, its permits, its slots and its hash. Returns the token.
-local function describe_lease(object, request, permits, moment, claimed)
+-- Completes a lease that `add_lease` has added, and that ends at `moment`: gives it its token, its permits and its
+-- hash, and records the grant. Returns the token. `is_unconfirmed` is for a grant that a waiter has to confirm.
+local function describe_lease(object, request, permits, moment, is_unconfirmed)
   object.token = math.max(object.token + 1, NOW_US)
   object.grants = object.grants + 1
-  if string.sub(object.id, 1, 6) == 'lease/' then
+  local is_lease_resource = string.sub(object.id, 1, #'lease/') == 'lease/'
+  if is_lease_resource then
     count_transition(object, request.holder)
   end
-  local holder, token, count = entry_of(object, request), text(object.token), text(permits)
-  local ends = end_of(moment)
+  local holder = entry_of(object, request)
+  local token, permits_text, ends = text(object.token), text(permits), end_of(moment)
   if permits ~= 1 then
     set_permits(object, holder, permits, 1)
   end
+
   local lease_hash = lease_key(object, holder)
-  call('HSET', lease_hash, 'token', token, 'permits', count, 'since', text(NOW),
-    'ttl', text(ttl_for(request, object)), 'request', request.id, unpack(owner_fields(request, claimed)))
-  local named = object.slots and slots.take(object, permits, holder)
-  if named then
-    call('HSET', lease_hash, 'slots', named)
+  call('HSET', lease_hash, 'token', token, 'permits', permits_text, 'since', text(NOW),
+    'ttl', text(ttl_for(request, object)), 'request', request.id, unpack(owner_fields(request, is_unconfirmed)))
+  local slot_names = object.slots and slots.take(object, permits, holder) -- slots are permits with names
+  if slot_names then
+    call('HSET', lease_hash, 'slots', slot_names)
   end
   if moment ~= math.huge then
     call('PEXPIREAT', lease_hash, ends)
   end
+
   set(object, 'token', token)
   set(object, 'grants', text(object.grants))
-  record(object, 'granted', request.holder, token, count, ends, '', named, grant_fields(request))
+  record(object, 'granted', request.holder, token, permits_text, ends, '', slot_names, grant_fields(request))
   return token
 end
 
 -- Grants a lease that ends at `moment` to a holder that has none. Returns the token.
-local function grant(object, request, permits, moment, claimed)
+local function grant(object, request, permits, moment, is_unconfirmed)
   add_lease(object, entry_of(object, request), moment)
-  return describe_lease(object, request, permits, moment, claimed)
+  return describe_lease(object, request, permits, moment, is_unconfirmed)
 end

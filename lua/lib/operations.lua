@@ -17,6 +17,7 @@ local FREEING = {
   ZREMRANGEBYRANK = true,
 }
 
+-- Returns `call` and `try` that leave every decision to the server. `try` returns an error in place of raising it.
 local function all_commands()
   return redis.call, redis.pcall
 end
@@ -26,30 +27,42 @@ end
 -- anything new is refused before it has written.
 local function thrifty_commands()
   local has_freed = false
+  -- Returns the error that the server would give for a command, or nil if it may run.
   local function refusal(command)
-    has_freed = has_freed or FREEING[command]
-    return GROWING[command] and not has_freed and {err = "OOM command not allowed when used memory > 'maxmemory'."}
+    if FREEING[command] then
+      has_freed = true
+    end
+    if GROWING[command] and not has_freed then
+      return {err = "OOM command not allowed when used memory > 'maxmemory'."}
+    end
+    return nil
   end
-  return function(command, ...)
-    local refused = refusal(command)
-    if refused then
-      error(refused)
+  local function thrifty_call(command, ...)
+    local oom_error = refusal(command)
+    if oom_error then
+      error(oom_error)
     end
     return redis.call(command, ...)
-  end, function(command, ...)
+  end
+  local function thrifty_try(command, ...)
     return refusal(command) or redis.pcall(command, ...)
   end
+  return thrifty_call, thrifty_try
 end
 
--- Registers one Redis function. `commands` returns its `call` and `try`, and `run` returns its reply.
+-- Registers one Redis function. `commands` returns its `call` and `try`, and `run` returns its reply, unless `shortcut`
+-- is given and has returned one.
 local function provide(name, flags, commands, run, shortcut)
   redis.register_function{
     function_name = LIBRARY .. '_' .. name, flags = flags,
     callback = function(keys, args)
       call, try = commands()
-      local reply = shortcut and keys[1] and shortcut(keys[1], args)
-      if reply then
-        return reply
+      local key = keys[1]
+      if shortcut and key then
+        local reply = shortcut(key, args)
+        if reply then
+          return reply
+        end
       end
       begin_call(keys, args)
       return run()
@@ -63,8 +76,10 @@ local OPERATIONS = {}
 -- Registers an operation. `frees` is FREES or GROWS. `shortcut` may answer a common case first: see lib/shortcuts.
 local function operation(name, frees, run, shortcut)
   OPERATIONS[name] = run
-  provide(name, frees and {'allow-oom'} or {}, all_commands, run, shortcut)
-  if not frees then
+  if frees then
+    provide(name, {'allow-oom'}, all_commands, run, shortcut)
+  else
+    provide(name, {}, all_commands, run, shortcut)
     provide(name .. '_at_maxmemory', {'allow-oom'}, thrifty_commands, run)
   end
 end

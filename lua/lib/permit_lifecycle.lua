@@ -25,195 +25,255 @@
 --@import shares: shares
 --@import slots: slots
 
-do
-  local BATCH = 500
-  local ENDLESS_KEPT = 2000 -- each pod without a sidecar has such a lease
-  local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'} -- fields that a successor takes over
-  local STATE_OF = {cap = 'several', conflict = 'latest', slots = 'slotpauses'} -- fields that go with those of the spec
+local BATCH = 500
+local ENDLESS_KEPT = 2000 -- each pod without a sidecar has a lease without an end
+local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'} -- fields that a successor takes over
+-- For a field of the spec, the field of the state that is deleted with it.
+local STATE_OF = {cap = 'several', conflict = 'latest', slots = 'slotpauses'}
 
-  -- Ends all leases without a message to their holders: their next renewal answers `lost`. Those of keys end with the
-  -- epoch, unless they have no end. Returns false if there are more than one call may end; the client then repeats it.
-  function lifecycle.drop_leases(object)
-    repeat
-      local holders = members(object.leases, 0, BATCH)
-      for _, holder in ipairs(holders) do
-        if not may_go_on() then
-          save(object)
-          return false
-        end
-        drop_lease(object, holder)
-        if not call('ZSCORE', object.queue, holder) then
-          leave_queue(object, holder)
-        end
+-- Runs `command`, PEXPIRE or PERSIST, on each of some Redis keys. `...` is the TTL for PEXPIRE.
+local function run_on_each(redis_keys, command, ...)
+  for _, key in ipairs(redis_keys) do
+    call(command, key, ...)
+  end
+end
+
+-- Returns the Redis keys that tell who holds an object.
+local function holding_parts(object)
+  return {object.meta, object.leases, object.weights}
+end
+
+-- Returns the Redis keys of an object's queue and history. They also exist while requests wait for a missing object.
+local function waiting_parts(object)
+  return {object.queue, object.ageing, object.waiting, object.events}
+end
+
+-- True if an object is keyed, and is not one of the keys.
+local function is_parent(object)
+  return object.keyed and not object.parent
+end
+
+-- Calls `remove(holder)` until a sorted set is empty. If the steps run out first, saves the object and returns false.
+local function drain(object, sorted_set, remove)
+  repeat
+    local holders = members(sorted_set, 0, BATCH)
+    for _, holder in ipairs(holders) do
+      if not may_go_on() then
+        save(object)
+        return false
       end
-    until #holders == 0
-    return not object.keyed or object.parent or key_lists.end_endless(object)
-  end
+      remove(holder)
+    end
+  until #holders == 0
+  return true
+end
 
-  -- Sends queued requests a message after which they ask again. Returns false if there are more than one call may wake.
-  function lifecycle.dismiss_queue(object, message)
-    repeat
-      local holders = members(object.queue, 0, BATCH)
-      for _, holder in ipairs(holders) do
-        if not may_go_on() then
-          save(object)
-          return false
-        end
-        local request = call('HGET', object.waiting, holder)
-        leave_queue(object, holder)
-        if request then
-          wake(request, message)
-        end
-      end
-    until #holders == 0
-    return true
+-- Ends all leases without a message to their holders: their next renewal answers `lost`. Returns false if there are
+-- more than one call may end; the client then repeats the call.
+function lifecycle.drop_leases(object)
+  local is_drained = drain(object, object.leases, function(holder)
+    drop_lease(object, holder)
+    local is_queued = call('ZSCORE', object.queue, holder)
+    if not is_queued then
+      leave_queue(object, holder)
+    end
+  end)
+  if not is_drained then
+    return false
   end
-
-  -- Runs `command`, PEXPIRE or PERSIST, on the Redis keys of each lease without an end. Does nothing, and returns
-  -- false, if there are more such leases than a successor takes over.
-  local function for_endless(object, command, ...)
-    local holders = members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)
-    for _, holder in ipairs(#holders < ENDLESS_KEPT and holders or {}) do
-      for _, key in ipairs({lease_key(object, holder), acquire_keys(object.meta, holder)}) do
-        call(command, key, ...)
-      end
-    end
-    return #holders < ENDLESS_KEPT
+  if is_parent(object) then
+    return key_lists.end_endless(object) -- the other leases of keys end with the epoch
   end
+  return true
+end
 
-  -- Deletes the object of a custom resource but for its leases, its pause and the lists of its keys. A successor that
-  -- is created within a minute takes them over; until then, holders can renew and release. Returns false if there are
-  -- too many.
-  function lifecycle.leave_leases(object)
-    if not for_endless(object, 'PEXPIRE', MEMORY_TTL) or (object.keyed and not key_lists.end_endless(object)) then
-      return false
+-- Empties the queue, and sends each request a message after which it asks again. Returns false if there are more
+-- requests than one call may wake.
+function lifecycle.dismiss_queue(object, message)
+  return drain(object, object.queue, function(holder)
+    local request_id = call('HGET', object.waiting, holder)
+    leave_queue(object, holder)
+    if request_id then
+      wake(request_id, message)
     end
-    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, unpack(PASSED_ON))
-    call('UNLINK', object.meta)
-    call('HSET', object.meta, 'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra),
-      unpack(object.window and {'window', text(object.window)} or {}))
-    for i, field in ipairs(PASSED_ON) do
-      if kept[i] then
-        call('HSET', object.meta, field, kept[i])
-      end
-    end
-    for _, part in ipairs({object.meta, object.leases, object.weights}) do
-      call('PEXPIRE', part, MEMORY_TTL)
-    end
-    call('SREM', index_key(), object.id)
-    key_lists.leave(object.meta)
-    return true
+  end)
+end
+
+-- Runs `command`, PEXPIRE or PERSIST, on the Redis keys of each lease without an end. Does nothing, and returns false,
+-- if there are more such leases than a successor takes over.
+local function run_on_endless_leases(object, command, ...)
+  local holders = members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)
+  if #holders >= ENDLESS_KEPT then
+    return false
   end
-
-  -- Returns the first of the epochs whose leases a new one would take over, or false if there is none.
-  function lifecycle.former_epoch(object)
-    return call('HGET', object.meta, 'former') or object.epoch
+  for _, holder in ipairs(holders) do
+    local acquires_by_end, acquires_by_client = acquire_keys(object.meta, holder)
+    run_on_each({lease_key(object, holder), acquires_by_end, acquires_by_client}, command, ...)
   end
+  return true
+end
 
-  -- Keeps the leases of the epochs since `former`. Those of keys are kept at their next use, see `keys.follow`.
-  local function take_over_leases(object, former)
-    for_endless(object, 'PERSIST')
-    for _, part in ipairs({object.meta, object.leases, object.weights}) do
-      call('PERSIST', part)
-    end
-    key_lists.take_over(object.meta)
-    call('HSET', object.meta, 'former', former)
+-- Replaces the hash of an object by one without an epoch, which has only what its holders and a successor need.
+local function strip_hash(object)
+  local former = lifecycle.former_epoch(object)
+  local passed_values = call('HMGET', object.meta, unpack(PASSED_ON))
+  call('UNLINK', object.meta)
+  local fields = {'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra)}
+  if object.window then
+    records.append(fields, {window = text(object.window)})
   end
-
-  -- Starts a new epoch with counters at zero. Nothing is held, except for the leases of the epochs since `former`, if
-  -- that is given. Waiters continue to wait. Tokens and epochs still grow after a deletion, even if the clock has gone
-  -- back.
-  function lifecycle.begin_epoch(object, former)
-    object.is_new = not object.epoch
-    if former then
-      take_over_leases(object, former)
-    else
-      lifecycle.drop_leases(object)
-      call('UNLINK', object.leases, object.weights)
-      call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses')
-      slots.define(object, object.slots and object.slots.list)
-      competitors.clear(object)
-      pauses.load(object, false)
-      object.count, object.ends, object.extra, object.newest = 0, false, 0, nil
-    end
-    object.epoch = next_epoch(object)
-    object.token = math.max(object.token, tonumber(recall(object, 'last-token') or '0'))
-    object.grants = 0
-    object.calm = 0
-    object.done = false
-    object.expiries = 0
-    object.kept = 0 -- so that a key is listed again: the end of its parent's epoch has emptied the lists
-    call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
-      'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
-    call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token), 'extra',
-      text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
-    object.fields = {}
-    if object.cap then
-      shares.forget(object)
-    end
-    object.changed = true
-    if object.keyed and not object.parent and not former then
-      keys.end_all(object)
+  call('HSET', object.meta, unpack(fields))
+  for i, field in ipairs(PASSED_ON) do
+    if passed_values[i] then
+      call('HSET', object.meta, field, passed_values[i])
     end
   end
+end
 
-  -- Ends the epoch of an object that does not exist any more. Its waiters continue to wait for a new one.
-  function lifecycle.clear(object)
-    lifecycle.drop_leases(object)
-    call('UNLINK', object.meta, object.leases, object.weights)
-    for _, part in ipairs({object.queue, object.ageing, object.waiting, object.events}) do
-      call('PEXPIRE', part, WAITER_TTL)
-    end
-    remember(object, 'last-epoch', object.epoch)
-    remember(object, 'last-token', text(object.token))
-    object.epoch, object.keyed, object.done, object.permits, object.fields = false, false, false, 0, {}
-    pauses.load(object, false)
+-- Deletes the object of a custom resource, except for its leases, its pause and the lists of its keys. A successor that
+-- is created within a minute takes them over; until then, holders can renew and release. Returns false, without
+-- deleting the object, if it has too many leases without an end.
+function lifecycle.leave_leases(object)
+  if not run_on_endless_leases(object, 'PEXPIRE', MEMORY_TTL) then
+    return false
   end
-
-  -- Removes the TTLs of a new object. Its queue and its history have one if requests waited for it, and its hash has
-  -- one if a deleted custom resource has left it.
-  function lifecycle.end_ttls(object)
-    for _, part in ipairs({object.meta, object.queue, object.ageing, object.waiting, object.events}) do
-      call('PERSIST', part)
-    end
+  if object.keyed and not key_lists.end_endless(object) then
+    return false
   end
+  strip_hash(object)
+  run_on_each(holding_parts(object), 'PEXPIRE', MEMORY_TTL)
+  call('SREM', index_key(), object.id)
+  key_lists.leave(object.meta)
+  return true
+end
 
-  -- Gives the object a spec, which includes its owner and labels.
-  function lifecycle.write_spec(object, spec)
-    records.write(object.meta, spec)
-    local unset = {'narrowed'}
-    for _, field in ipairs(FIELDS.permit_spec) do
-      if not spec[field] then
-        unset[#unset + 1] = field
+-- Returns the first of the epochs whose leases a new one would take over, or false if there is none.
+function lifecycle.former_epoch(object)
+  return call('HGET', object.meta, 'former') or object.epoch
+end
+
+-- Keeps the leases of the epochs since `former`. A key keeps its own at its next use: see `keys.follow`.
+local function take_over_leases(object, former)
+  run_on_endless_leases(object, 'PERSIST')
+  run_on_each(holding_parts(object), 'PERSIST')
+  key_lists.take_over(object.meta)
+  call('HSET', object.meta, 'former', former)
+end
+
+-- Ends the leases and pauses of earlier epochs, and forgets their competitors.
+local function discard_leases_and_pauses(object)
+  lifecycle.drop_leases(object)
+  call('UNLINK', object.leases, object.weights)
+  call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses')
+  slots.define(object, object.slots and object.slots.list)
+  competitors.clear(object)
+  pauses.load(object, false)
+  object.count, object.extra = 0, 0
+  object.ends, object.newest = false, nil
+end
+
+-- Stores the next epoch, with its counters at zero and without the result of a Once. The epoch and the token still grow
+-- after a deletion, even if the clock has gone back.
+local function write_next_epoch(object)
+  object.epoch = next_epoch(object)
+  local token_before_deletion = tonumber(recall(object, 'last-token') or '0')
+  object.token = math.max(object.token, token_before_deletion)
+  object.grants, object.expiries, object.calm = 0, 0, 0
+  object.done = false
+  object.kept = 0 -- so that a key is listed again: the end of its parent's epoch has emptied the lists
+  call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
+    'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
+  call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token),
+    'extra', text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
+  object.fields = {} -- unsaved changes belong to the epoch before
+end
+
+-- Starts a new epoch. If `former` is given, the leases of the epochs since that one stay; otherwise nothing is held.
+-- Waiters continue to wait.
+function lifecycle.begin_epoch(object, former)
+  object.is_new = not object.epoch
+  if former then
+    take_over_leases(object, former)
+  else
+    discard_leases_and_pauses(object)
+  end
+  write_next_epoch(object)
+  if object.cap then
+    shares.forget(object)
+  end
+  object.changed = true
+  if is_parent(object) and not former then
+    keys.end_all(object)
+  end
+end
+
+-- Ends the epoch of an object that does not exist any more. Its waiters continue to wait for a new one.
+function lifecycle.clear(object)
+  lifecycle.drop_leases(object)
+  call('UNLINK', unpack(holding_parts(object)))
+  run_on_each(waiting_parts(object), 'PEXPIRE', WAITER_TTL)
+  remember(object, 'last-epoch', object.epoch)
+  remember(object, 'last-token', text(object.token))
+  object.epoch, object.keyed, object.done = false, false, false
+  object.permits = 0
+  object.fields = {}
+  pauses.load(object, false)
+end
+
+-- Removes the TTLs of a new object. Its hash has one if a deleted custom resource has left it, and its queue and its
+-- history have one if requests waited for it.
+function lifecycle.end_ttls(object)
+  call('PERSIST', object.meta)
+  run_on_each(waiting_parts(object), 'PERSIST')
+end
+
+-- Deletes the fields that a new spec does not have, with the state that belongs to them.
+local function delete_unset_fields(object, spec)
+  local unset = {'narrowed'} -- see lib/limits
+  for _, field in ipairs(FIELDS.permit_spec) do
+    if not spec[field] then
+      unset[#unset + 1] = field
+      if STATE_OF[field] then
         unset[#unset + 1] = STATE_OF[field]
       end
     end
-    call('HDEL', object.meta, unpack(unset))
-    plain.note_spec(object, spec)
-    object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
-    slots.define(object, spec.slots)
-    object.is_hidden = false
-    if (not object.cap) ~= (not spec.cap) then
-      shares.forget(object)
-    end
-    object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
-    object.cap, object.conflict = tonumber(spec.cap or ''), spec.conflict
-    object.has_new_spec = true -- for `serve`: ejecting waiters here would open objects while this one is being opened
   end
+  call('HDEL', object.meta, unpack(unset))
+end
 
-  -- The kind of all objects that grant permits, for `keys.follow`.
-  lifecycle.fields = {}
-  for i = 1, #FIELDS.permit_spec do
-    local field = FIELDS.permit_spec[i]
-    if field ~= 'overrides' and field ~= 'slots' then -- keys have neither
-      lifecycle.fields[#lifecycle.fields + 1] = field
-    end
+-- Gives an object a spec, which includes its owner and labels: in Redis, and in the opened object.
+function lifecycle.write_spec(object, spec)
+  records.write(object.meta, spec)
+  delete_unset_fields(object, spec)
+  plain.note_spec(object, spec)
+  object.permits, object.ttl = tonumber(spec.permits), tonumber(spec.ttl)
+  object.terms = nil -- to be read again
+  slots.define(object, spec.slots)
+  object.is_hidden = false
+  local gains_or_loses_cap = (not object.cap) ~= (not spec.cap)
+  if gains_or_loses_cap then
+    shares.forget(object)
   end
-  lifecycle.update = lifecycle.write_spec
+  object.keyttl, object.window = tonumber(spec.keyttl), tonumber(spec.window)
+  object.cap, object.conflict = tonumber(spec.cap), spec.conflict
+  object.has_new_spec = true -- for `serve`: ejecting waiters here would open objects while this one is being opened
+end
 
-  function lifecycle.create(object, spec)
-    lifecycle.begin_epoch(object)
-    lifecycle.write_spec(object, spec)
-    record(object, 'created', '', '', spec.permits, 'by ' .. spec.owner)
+-- With `fields`, `update`, `create` and `clear`, `lifecycle` is the `kind` that `keys.follow` takes.
+lifecycle.fields = {}
+for i = 1, #FIELDS.permit_spec do -- `ipairs` does not exist while the library is loaded
+  local field = FIELDS.permit_spec[i]
+  local is_inherited_by_keys = field ~= 'overrides' and field ~= 'slots'
+  if is_inherited_by_keys then
+    lifecycle.fields[#lifecycle.fields + 1] = field
   end
+end
+
+lifecycle.update = lifecycle.write_spec
+
+-- Creates an object with a spec, and records that in its history.
+function lifecycle.create(object, spec)
+  lifecycle.begin_epoch(object)
+  lifecycle.write_spec(object, spec)
+  record(object, 'created', '', '', spec.permits, 'by ' .. spec.owner)
 end

@@ -14,9 +14,7 @@
 --
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
--- A *slot* is a permit with a name, such as that of a test database.
--- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
--- The *grace period* is the time after an outage in which pods may still renew leases that have expired.
+-- The fields of `object` are described above `open`, at the end of this file.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import grace: prolong_for_grace
@@ -33,7 +31,7 @@
 --@export is_too_large, lifecycle, next_expiry, object_for, object_named, object_of_key, return_lease, terms_of
 
 local EXPIRY_BATCHES = 200
-local LONGEST_CALM = 3600000
+local LONGEST_CALM = 3600000 -- ms for which `review` may be skipped
 local OBJECTS_LIMIT = 100
 -- Added to the count of a key that never expires, which puts it first among the parent's busy keys.
 local WEIGHT_OF_ENDLESS = 2 ^ 40
@@ -51,7 +49,10 @@ local STARTED = -2
 -- Returns the name under which an object lists a request in its queue and its leases: the holder. An object with a
 -- window (a rate limit) counts every request as a *start*, so there each has a name of its own.
 local function entry_of(object, request)
-  return object.window and request.holder .. '#' .. (request.reserved or request.id) or request.holder
+  if object.window then
+    return request.holder .. '#' .. (request.reserved or request.id)
+  end
+  return request.holder
 end
 
 -- Returns the number of permits in use.
@@ -62,9 +63,18 @@ end
 
 -- True if the object can give a holder so many more permits now. It does not ask whether a waiter goes first.
 local function fits(object, holder, permits)
-  return object.epoch and not object.done and not object.pause and object.permits - in_use(object) >= permits
-    and (not object.cap or shares.allow(object, holder, permits))
-    and (not object.slots or #slots.idle(object) >= permits)
+  local is_granting = object.epoch and not object.done and not object.pause
+  local has_free_permits = is_granting and object.permits - in_use(object) >= permits
+  if not has_free_permits then
+    return false
+  end
+  if object.cap and not shares.allow(object, holder, permits) then -- the holder's namespace would exceed its share
+    return false
+  end
+  if object.slots then -- named permits, of which some may be paused
+    return #slots.idle(object) >= permits
+  end
+  return true
 end
 
 -- True if so many permits can never be granted. An object without permits may get any number.
@@ -72,7 +82,7 @@ local function is_too_large(object, permits)
   return object.permits > 0 and permits > math.min(object.permits, object.cap or permits)
 end
 
--- Records that a lease ends at `moment`. The object is calm until then at the latest: see `look`.
+-- Records that a lease ends at `moment`, so that the first call from then on runs `review`, and frees it.
 local function expect_end(object, moment)
   if moment < object.calm then
     object.calm = moment
@@ -84,8 +94,8 @@ end
 -- numeric argument with 17 digits, which takes as long as a whole command.
 local function next_expiry(object)
   if not object.ends then
-    local first = call('ZRANGE', object.leases, '0', '0', 'WITHSCORES')
-    object.ends = first[2] and score_of(first[2]) or math.huge
+    local _, first_end = unpack(call('ZRANGE', object.leases, '0', '0', 'WITHSCORES'))
+    object.ends = first_end and score_of(first_end) or math.huge
   end
   return object.ends
 end
@@ -107,10 +117,12 @@ local function drop_lease(object, holder)
     return false
   end
   call('UNLINK', lease_key(object, holder), spare_key(object, holder), acquire_keys(object.meta, holder))
-  object.count = object.count and object.count - 1
-  object.ends = false
+  if object.count then
+    object.count = object.count - 1
+  end
+  object.ends = false -- to be read again
   object.changed = true
-  local permits = object.extra > 0 and call('HGET', object.weights, holder)
+  local permits = object.extra > 0 and call('HGET', object.weights, holder) -- false for a lease of one permit
   if permits then
     call('HDEL', object.weights, holder)
     object.extra = object.extra - (tonumber(permits) - 1)
@@ -141,13 +153,13 @@ end
 -- keeps the sequence number, in case the waiter returns.
 local function end_lease(object, holder, expiry)
   drop_lease(object, holder)
-  local request = object.waiters > 0 and call('HGET', object.waiting, holder)
-  if request then
+  local was_unconfirmed = object.waiters > 0 and call('HGET', object.waiting, holder)
+  if was_unconfirmed then
     call('HDEL', object.waiting, holder)
     object.waiters = object.waiters - 1
     object.lapsed = true
     record(object, 'lapsed', holder, '', '', expiry)
-  elseif not object.window then
+  elseif not object.window then -- at a rate limit, every start ends so
     object.expiries = object.expiries + 1
     set(object, 'expiries', text(object.expiries))
     remember(object, 'expired/' .. holder, object.epoch or '')
@@ -155,28 +167,30 @@ local function end_lease(object, holder, expiry)
   end
 end
 
--- Frees expired leases, unless the grace period prolongs them. It handles at most 5,000 per call, and the rest counts
--- as in use until the next call.
+-- Frees expired leases. It handles at most 5,000 per call, and the rest counts as in use until the next call.
 local function expire(object)
   for _ = 1, EXPIRY_BATCHES do
-    local due = members_between(object.leases, '-inf', text(NOW), PAGE, 'WITHSCORES')
-    for i = 1, #due, 2 do
+    local holders_and_ends = members_between(object.leases, '-inf', text(NOW), PAGE, 'WITHSCORES')
+    for i = 1, #holders_and_ends, 2 do
       if not may_go_on() then
         return
       end
-      if object.window or not prolong_for_grace(object, due[i], due[i + 1]) then
-        end_lease(object, due[i], due[i + 1])
+      local holder, expiry = holders_and_ends[i], holders_and_ends[i + 1]
+      -- After an outage, a pod that could not renew its lease gets a grace period to do so.
+      local is_prolonged = not object.window and prolong_for_grace(object, holder, expiry)
+      if not is_prolonged then
+        end_lease(object, holder, expiry)
       end
     end
-    if #due < 2 * PAGE then
+    if #holders_and_ends < 2 * PAGE then
       break
     end
   end
 end
 
--- Reads the number of waiters and the next expiry, frees expired leases, and records until when the object is calm:
--- without waiters and without an expiry, so that functions can skip both.
-local function look(object)
+-- Reads the number of waiters and the next expiry, and frees expired leases. Records until when the object is *calm*:
+-- nobody waits and no lease expires, so that calls can skip this function.
+local function review(object)
   object.waiters = call('HLEN', object.waiting)
   if object.waiters == 0 then
     check_types(object, TYPES)
@@ -194,12 +208,26 @@ local function look(object)
   end
 end
 
+-- Returns when the last lease of an object ends, or 0 if it has none.
+local function last_expiry(object)
+  if object.count == 0 then
+    return 0
+  end
+  local _, last_end = unpack(call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES'))
+  return last_end and score_of(last_end) or 0
+end
+
 -- Returns until when a key is in use if no call comes: the end of its last lease, of a wait, or of its pause. The
 -- second result is until when Redis must keep the key.
 local function used_until(object)
-  local last = object.count ~= 0 and call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES')[2]
-  local busy_until = math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted)
-  local ends = math.max(busy_until, object.own_pause and object.own_pause.ends or 0)
+  local busy_until = math.max(last_expiry(object), 0, object.wanted)
+  if object.waiters > 0 then
+    busy_until = math.max(busy_until, NOW + WAITER_TTL)
+  end
+  local ends = busy_until
+  if object.own_pause then
+    ends = math.max(busy_until, object.own_pause.ends)
+  end
   if ends == math.huge and object.is_orphan then
     -- A pause without an end would keep the key of a deleted object for ever. The key only has to last until a
     -- successor calls `key_lists.keep_paused`.
@@ -208,8 +236,8 @@ local function used_until(object)
   return ends, ends
 end
 
--- Lets the parts of a key end by themselves when it is unused, but not before `ends`. They are kept longer than that by
--- `margin`, so that most calls need not renew them.
+-- Gives all Redis keys of a key a TTL, so that they vanish when it is unused for keyTTL, but not before `ends`. They
+-- are kept longer than that by `margin` ms, so that most calls need not renew them.
 local function renew_ttls(object, ends, margin)
   object.kept = math.max(NOW + object.keyttl, ends) + margin
   set(object, 'kept', end_of(object.kept))
@@ -220,21 +248,38 @@ local function renew_ttls(object, ends, margin)
   keys.note_longest(object, object.span or 0)
 end
 
--- Ends a call of a key: renews its TTLs where needed, and counts its holders and waiters. A pause counts as one.
-local function keep(object)
+-- True if the TTLs of a key must be set again, so that it lasts until `needed_until`.
+local function needs_new_ttls(object, needed_until, margin)
+  local unused_expiry = NOW + object.keyttl
+  local is_kept_long_enough = object.kept >= math.max(unused_expiry, needed_until)
+  local is_kept_no_longer = object.kept <= unused_expiry + margin -- than needed, as after the release of a long lease
+  if not is_kept_long_enough or not is_kept_no_longer then
+    return true
+  end
+  local may_lack_ttls = object.has_new_parts or object.waiters > 0 -- the call may have created `weights` or the queue
+  local has_given_long_lease = (object.span or 0) > object.ttl -- which `renew_ttls` reports to the parent
+  return may_lack_ttls or has_given_long_lease
+end
+
+-- Ends a call of a key: renews its TTLs where needed, and tells the parent how busy the key is.
+local function conclude_key(object)
   local holders = in_use(object) - object.extra
   local ends, needed_until = used_until(object)
-  local ttl = object.keyttl
-  local margin = ttl / 4
-  local is_kept = object.kept >= math.max(NOW + ttl, needed_until) and object.kept <= NOW + ttl + margin
-  if not is_kept or object.has_new_parts or object.waiters > 0 or (object.span or 0) > object.ttl then
+  local margin = object.keyttl / 4
+  if needs_new_ttls(object, needed_until, margin) then
     renew_ttls(object, needed_until, margin)
   elseif holders == 1 then
-    call('PEXPIREAT', object.leases, text(object.kept)) -- this may be the first lease since a while
+    call('PEXPIREAT', object.leases, text(object.kept)) -- Redis has deleted the empty set, and its TTL with it
   end
-  local count = holders + object.waiters + (object.own_pause and 1 or 0)
-    + (ends == math.huge and WEIGHT_OF_ENDLESS or 0)
-  key_lists.note_use(object, count, not object.done and ends)
+  local users = holders + object.waiters
+  if object.own_pause then
+    users = users + 1
+  end
+  if ends == math.huge then
+    users = users + WEIGHT_OF_ENDLESS
+  end
+  local in_use_until = not object.done and ends -- false for a Once that is done
+  key_lists.note_use(object, users, in_use_until)
 end
 
 -- Lets the queue of a missing object, or of a key of one, expire. Redis removes a queue with its last waiter, so the
@@ -245,34 +290,50 @@ local function expire_queue(object)
   end
 end
 
--- Saves what the call has changed of one object. It grants and announces nothing: `finish` in lib/finish does all
--- three.
-local function conclude(object)
-  if (object.limit or object.paused or object.pause or object.slots) and object.epoch then
+-- Saves what the call has changed of an object that exists.
+local function conclude_existing(object)
+  local has_pauses_or_slots = object.limit or object.paused or object.pause or object.slots -- or had them until now
+  if has_pauses_or_slots then
     limits.save(object)
   end
   -- The parent may be missing. `keys.follow` leaves the key its epoch then only if the parent is being restored or may
   -- get a successor, and in both cases the key's leases count.
-  if object.parent and object.epoch and (object.changed or object.used) then
-    keep(object)
-  elseif object.waiters > 0 and object.changed and (object.parent or not object.epoch) then
-    expire_queue(object)
+  if object.parent and (object.changed or object.used) then
+    conclude_key(object)
   end
-  if object.cap and object.epoch then
+  if object.cap then
     shares.save(object)
+  end
+end
+
+-- Saves what the call has changed of one object. It grants and announces nothing: `finish` in lib/finish does all
+-- three.
+local function conclude(object)
+  if object.epoch then
+    conclude_existing(object)
+  elseif object.waiters > 0 and object.changed then
+    expire_queue(object)
   end
   save(object)
 end
 
--- Returns the settings that matter only to waiters, read once when needed.
+-- Returns `object.terms`, the fields of the hash that matter only to waiters. They are read once when needed.
+--   policy    'Strict', or 'Backfill' if a request may pass an earlier one that does not fit yet.
+--   bypass    `maxBypass`, the ms after which a waiter goes ahead of all priorities.
+--   watched   The moment at which the first waiters ask again without being woken: see lib/finish.
+--   waited    The sum of all waits in ms.
+--   longest   The longest wait in ms.
+--   offered   The moment since which a grant to a waiter may be unconfirmed, or 0: see lib/claims.
+--   guarded   The moment at which a waiter will check for such grants, or 0.
+--   several   '1' once a request for several objects has queued at an object with a `cap`, or else false.
 local function terms_of(object)
   if not object.terms then
-    local m = call('HMGET', object.meta, 'policy', 'bypass', 'watched', 'waited', 'longest', 'offered',
-      'guarded', 'several')
+    local policy, bypass, watched, waited, longest, offered, guarded, several = unpack(call('HMGET', object.meta,
+      'policy', 'bypass', 'watched', 'waited', 'longest', 'offered', 'guarded', 'several'))
     object.terms = {
-      policy = m[1], bypass = tonumber(m[2]) or 0, watched = tonumber(m[3]) or 0, waited = tonumber(m[4]) or 0,
-      longest = tonumber(m[5]) or 0, offered = tonumber(m[6]) or 0, guarded = tonumber(m[7]) or 0,
-      several = m[8],
+      policy = policy, bypass = tonumber(bypass) or 0, watched = tonumber(watched) or 0, waited = tonumber(waited) or 0,
+      longest = tonumber(longest) or 0, offered = tonumber(offered) or 0, guarded = tonumber(guarded) or 0,
+      several = several,
     }
   end
   return object.terms
@@ -317,8 +378,8 @@ local read_hash = plain.reader{
 --   extra          The number of permits in use beyond one per lease. `set_permits` and `drop_lease` change it.
 --   grants         The number of grants in this epoch. `describe_lease` counts them.
 --   expiries       The number of leases that have expired in this epoch. `end_lease` counts them.
---   calm           The moment until which nobody waits and no lease expires, so that `open` can skip `look`. `look`
---                  moves the moment ahead. `expect_end` moves it back, to 0 for a waiter.
+--   calm           The moment until which nobody waits and no lease expires, so that `open` can skip `review`.
+--                  That moves the moment ahead. `expect_end` moves it back, to 0 for a waiter.
 --   done           The moment at which a Once was completed, as text, or else false. once_complete sets it.
 --
 -- Keyed objects. The first four fields are nil unless the object is a key. `keys.note_parent` sets the first three.
@@ -367,12 +428,12 @@ local read_hash = plain.reader{
 --                  have waiters. lib/shares and lib/contenders set it.
 --
 -- The queue during this call.
---   waiters        The number of entries in `waiting`, which includes unconfirmed grants. It is 0 until `look` counts
---                  the entries. Each function that adds or removes an entry adjusts the number.
---   head_before    The head of the queue when the object was opened, or false for an empty queue. `look` sets it, so it
---                  is nil for a calm object.
---   expiry_before  The moment of the first expiry when the object was opened. `look` sets it, so it is nil for a calm
---                  object.
+--   waiters        The number of entries in `waiting`, which includes unconfirmed grants. It is 0 until `review`
+--                  counts the entries. Each function that adds or removes an entry adjusts the number.
+--   head_before    The head of the queue when the object was opened, or false for an empty queue. `review` sets it, so
+--                  it is nil for a calm object.
+--   expiry_before  The moment of the first expiry when the object was opened. `review` sets it, so it is nil for a
+--                  calm object.
 --   promoted       A flag: the aged waiters have been moved ahead. `promote` sets it, and `enter_queue` clears it when
 --                  an aged request enters.
 --   offers         The number of grants to waiters in this call that must be checked. `note_offer` counts them from 0.
@@ -392,8 +453,8 @@ local read_hash = plain.reader{
 --                  lease is renewed or ended.
 --   head           The holder at the head of the queue, or false for an empty queue. Nil until `head_of` reads it, and
 --                  again after the queue changes.
---   terms          A table of the hash's fields that matter only to waiters. Nil until `terms_of` reads it, and again
---                  after a new spec.
+--   terms          A table of the hash's fields that matter only to waiters, which `terms_of` describes. Nil until
+--                  that reads it, and again after a new spec.
 --   ranks          A table with the ranks of the first waiting holders, from 0. Nil until permit_heartbeat reads it.
 --   newest         A table with the `time`, `work`, `holder` and `stops` of a mutex's newest request. Nil until
 --                  lib/newest reads or replaces it.
@@ -411,9 +472,9 @@ local read_hash = plain.reader{
 --   is_new         A flag: the object did not exist before this call. `lifecycle.begin_epoch` sets it for lib/ejection.
 --   needs_review   A flag: `newest` has changed, so waiters may have lost. lib/conflicts sets and clears it.
 
--- Opens an object and brings it up to date: expired leases end, and a key gets its parent's spec. No function reads an
--- object in another way. For a calm object, only its hash is read. `use` is that of `keys.follow`.
-local function open(id, meta, use)
+-- Returns the table of an object as its hash has it. The second and third result are the stored sums of the namespaces'
+-- permits and the stored token, as text.
+local function read_object(id, meta)
   local values, features = read_hash(meta)
   local epoch, permits, ttl, token, extra, grants, expiries, calm, keyed, kept, wanted, sums = unpack(values)
   local object = {
@@ -427,21 +488,30 @@ local function open(id, meta, use)
     waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0,
     has_new_spec = false,
   }
+  return object, sums, token
+end
+
+-- Opens an object and brings it up to date: expired leases end, and a key gets its parent's spec. No function reads an
+-- object in another way. For a calm object, only its hash is read. `use` says whether a missing key is created, and
+-- whether the call keeps a key alive: see `keys.follow`.
+local function open(id, meta, use)
+  local object, stored_sums, stored_token = read_object(id, meta)
+  local features = object.features
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object
   OBJECTS[id] = object
   if features.limit or features.paused or object.parent then
-    limits.load(object, features.limit, features.paused)
+    limits.load(object, features.limit, features.paused) -- pauses, slots, and what a key inherits
   end
   if object.cap then
-    shares.load(object, sums, token)
+    shares.load(object, stored_sums, stored_token)
   end
   if object.calm <= NOW then
-    look(object)
+    review(object)
   end
   keys.follow(object, use, lifecycle)
   if features.maxhold and object.epoch then
-    lifecycle.review_leases(object)
+    lifecycle.review_leases(object) -- marks those that have exceeded maxHold
   end
   return object
 end
@@ -453,12 +523,13 @@ local function check_count(objects)
   end
 end
 
--- Returns the object that the call is routed by. `use` says what the call does with a key.
+-- Opens the object that KEY names. `use` is that of `open`.
 local function object_for(use)
   return open(id_of(KEY), KEY, use)
 end
 
--- Returns the object that the call is routed by, for a call that only MENTIONS it and so is never refused.
+-- Opens the object that KEY names, for a call that neither creates nor uses a key of a keyed object. So the call is not
+-- refused for naming a key of an object that has none, or the reverse.
 local function object_of_key()
   return object_for(MENTIONS)
 end

@@ -6,13 +6,13 @@
 -- - `<object>:waiting`, a hash of holder -> the id of its request. This *mark* stays after a grant, until the waiter
 --   has confirmed that.
 --
--- A holder has at most one place in a queue (but see `entry_of` for a window). Its further requests for the same
+-- A holder has at most one place in a queue, except at a rate limit: see `entry_of`. Its further requests for the same
 -- permits *follow* the queued one: the hash of that lists them, and they ask again when it is granted. A place can
 -- outlast its request, so `request_of` checks it before any grant.
 --
 -- A waiter has *aged* once it has waited for `maxBypass`, and then goes ahead of all priorities.
--- A *guest* is a namespace that uses the objects of another one, or a holder from such a namespace.
--- A *slot* is a permit with a name, such as that of a test database.
+-- A *guest* is a holder from another namespace, which this one has invited.
+-- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import guests: copy_pod, is_uninvited
@@ -24,63 +24,95 @@
 --@export is_listening, read_request, request_of, waiter_row, wake_followers
 
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
+local HIGHEST_PRIORITY = 1000
 local LONGEST_ITEMS = 50000 -- characters
 local CHARACTERS_PER_STEP = 500
-local ID_LENGTH = 32
+local LISTENER_ID_LENGTH = 32
 local PROMOTED_AT_ONCE = 1000
 
--- Returns the queue order as one score, as text: aged waiters first, then priority, then the namespace's sequence.
+-- Returns the score of a request in a queue, as text. Aged waiters have band 0, and each priority has one of the bands
+-- after that. Within a band, the namespace's sequence decides.
 local function order_of(request)
-  local band = request.aged <= NOW and 0 or 1001 - request.priority
+  local band = 0
+  local has_aged = request.aged <= NOW
+  if not has_aged then
+    band = 1 + HIGHEST_PRIORITY - request.priority
+  end
   return text(band * BAND + request.seq)
+end
+
+-- Returns the objects and permits in a text like 'semaphore/db=2 mutex/deploy=1'. A long text takes steps.
+local function parse_items(items_text)
+  STEPS = STEPS - math.floor(#items_text / CHARACTERS_PER_STEP)
+  local items = {}
+  for word in string.gmatch(string.sub(items_text, 1, LONGEST_ITEMS), '%S+') do
+    local object_id, permits = string.match(word, '^(.-)=(%d+)$')
+    if object_id then
+      items[#items + 1] = {id = object_id, permits = tonumber(permits)}
+    end
+  end
+  return items
 end
 
 -- Returns a request from its hash, or nil if it is forgotten. permit_acquire describes the fields of a request.
 local function read_request(id)
-  local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
-    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work', 'format',
-    'competitor', 'hold', 'winner', 'listener')
-  if not r[1] then
+  local holder, items, priority, seq, since, aged, ttl,
+    pod, uid, node, look, moves, guest_pod, guest_uid,
+    client, followed, time, work, format, competitor, hold, winner, listener = unpack(call('HMGET', request_key(id),
+    'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl',
+    'pod', 'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid',
+    'client', 'followed', 'time', 'work', 'format', 'competitor', 'hold', 'winner', 'listener'))
+  if not holder then
     return nil
   end
   local request = {
-    id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
-    aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
-    look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
-    work = r[18] or '', format = r[19], competitor = r[20], is_hold = r[21] and true, winner = r[22],
-    listener = r[23],
+    id = id, holder = holder, items = parse_items(items), priority = tonumber(priority), seq = tonumber(seq),
+    since = tonumber(since), aged = tonumber(aged), ttl = tonumber(ttl),
+    pod = guest_pod or pod, uid = guest_uid or uid, node = node, look = tonumber(look), moves = tonumber(moves),
+    client = client or '', followed = followed, time = tonumber(time), work = work or '', format = format,
+    competitor = competitor, is_hold = hold ~= false, winner = winner, listener = listener,
   }
-  STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
-  -- The field `items` is like 'semaphore/db=2 mutex/deploy=1'.
-  for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
-    local object, permits = string.match(item, '^(.-)=(%d+)$')
-    request.items[#request.items + 1] = object and {id = object, permits = tonumber(permits)}
-  end
   return request
 end
 
--- Returns the living followers of a request: the `name` of each is its id, and the `value` its member.
-local function followers_of(id)
-  local followers = {}
-  for _, follower in ipairs(call('HGET', request_key(id), 'followed') and read_members(request_key(id)) or {}) do
-    followers[#followers + 1] = call('HGET', request_key(follower.name), 'holder') and follower or nil
-  end
-  return followers
-end
-
--- Returns a request as the snapshot of one of its objects lists it, or nil if it does not name that object.
-local function waiter_row(request, id)
-  for _, item in ipairs(request and request.items or {}) do
-    if item.id == id then
-      return {
-        object = id, holder = request.holder, request = request.id, permits = text(item.permits),
-        priority = text(request.priority), since = text(request.since), pod = request.pod,
-      }
+-- Returns what a request asks of one object, or nil if it does not name that object.
+local function item_for(request, object_id)
+  for _, item in ipairs(request.items) do
+    if item.id == object_id then
+      return item
     end
   end
   return nil
 end
 
+-- Returns the living followers of a request: the `name` of each is its id, and the `value` its member.
+local function followers_of(id)
+  local followers = {}
+  if not call('HGET', request_key(id), 'followed') then
+    return followers
+  end
+  for _, follower in ipairs(read_members(request_key(id))) do
+    local is_alive = call('HGET', request_key(follower.name), 'holder')
+    if is_alive then
+      followers[#followers + 1] = follower
+    end
+  end
+  return followers
+end
+
+-- Returns a request as the snapshot of an object lists it. Returns nil without a request that names the object.
+local function waiter_row(request, object_id)
+  local item = request and item_for(request, object_id)
+  if not item then
+    return nil
+  end
+  return {
+    object = object_id, holder = request.holder, request = request.id, permits = text(item.permits),
+    priority = text(request.priority), since = text(request.since), pod = request.pod,
+  }
+end
+
+-- Lets the followers of a request ask again.
 local function wake_followers(id)
   for _, follower in ipairs(followers_of(id)) do
     wake(follower.name, 'look')
@@ -95,7 +127,7 @@ local function forget_waiter(object, holder)
   end
 end
 
--- Removes a holder from one object's queue. A grant to be confirmed keeps its mark.
+-- Removes a holder from one object's queue. `keep_mark` is for a holder that still has to confirm its grant.
 local function leave_queue(object, holder, keep_mark)
   call('ZREM', object.queue, holder)
   call('ZREM', object.ageing, holder)
@@ -105,18 +137,19 @@ local function leave_queue(object, holder, keep_mark)
   end
 end
 
--- Confirms a grant that was made to a waiter, and forgets the request with the id `request` that has waited. The caller
--- sets the lease's new end.
-local function confirm(object, holder, request)
+-- Confirms a grant that was made to a waiter, and forgets its request, if that is given. The caller sets the lease's
+-- new end.
+local function confirm(object, holder, request_id)
   call('HDEL', lease_key(object, holder), 'claim')
   forget_waiter(object, holder)
-  if request then
-    if guest_of(holder) then
-      copy_pod(request_key(request), lease_key(object, holder))
-    end
-    wake_followers(request)
-    call('UNLINK', request_key(request), wake_key(request))
+  if not request_id then
+    return
   end
+  if guest_of(holder) then
+    copy_pod(request_key(request_id), lease_key(object, holder))
+  end
+  wake_followers(request_id)
+  call('UNLINK', request_key(request_id), wake_key(request_id))
 end
 
 -- True unless the subscription of a listener (see permit_listen) is known to be gone. The Redis users of namespaces may
@@ -124,142 +157,164 @@ end
 local function is_listening(listener)
   LISTENING = LISTENING or {}
   if LISTENING[listener] == nil then
-    LISTENING[listener] = try('PUBLISH', PREFIX .. 'listener:' .. string.sub(listener, 1, ID_LENGTH), '') ~= 0
+    local channel = PREFIX .. 'listener:' .. string.sub(listener, 1, LISTENER_ID_LENGTH)
+    local subscribers_or_error = try('PUBLISH', channel, '')
+    LISTENING[listener] = subscribers_or_error ~= 0
   end
   return LISTENING[listener]
 end
 
--- True if an unread message does not show that its waiter is gone. A listener takes one message after the other. A
--- waiter that was skipped alive has a slow connection or none.
+-- True if a waiter may be alive although it has not read its message. That is so if it has a listener, which takes one
+-- message after the other, or if it was skipped before and has returned: its connection is slow, or it has none.
 local function may_read_late(id)
-  local slow, listener = unpack(call('HMGET', request_key(id), 'slow', 'listener'))
+  local is_slow, listener = unpack(call('HMGET', request_key(id), 'slow', 'listener'))
   if listener then
     return is_listening(listener)
   end
-  return slow
+  return is_slow
 end
 
--- Returns the moment from which an unread message proves that its waiter is gone: math.huge if it never will, and nil
--- for the caller, for a waiter that this call has woken, and if no message is unread. `told` is when the waiter got the
--- message before.
+-- Returns the moment from which an unread message proves that its waiter is gone, or math.huge if it never will.
+-- Returns nil for the caller, and for a waiter without an unread message from an earlier call. `told_at` is when the
+-- waiter got the message before.
 -- Redis serves a blocked client as soon as the function that woke it has ended. So a message that a later function
 -- still finds shows that the waiter's connection is gone, unless the waiter is just about to block.
-local function gone_from(id, told)
-  local left = call('PTTL', wake_key(id))
-  if id == CALLER or WOKEN and WOKEN[id] or left < 0 or left >= WAITER_TTL then -- the clock may tick during a call
+local function gone_from(id, told_at)
+  local message_ttl = call('PTTL', wake_key(id))
+  local has_message = message_ttl >= 0
+  -- The TTL alone may miss a message of this call, because the clock may tick during a call.
+  local is_message_new = message_ttl >= WAITER_TTL or (WOKEN and WOKEN[id])
+  if id == CALLER or not has_message or is_message_new then
     return nil
-  elseif may_read_late(id) then
+  end
+  if may_read_late(id) then
     return math.huge
   end
   -- Each call of the waiter renews the TTL of its request, so the TTL tells when it last called.
-  local called = NOW + call('PTTL', request_key(id)) - WAITER_TTL
-  return math.max(called, told) + BLOCKED_AFTER
+  local called_at = NOW + call('PTTL', request_key(id)) - WAITER_TTL
+  return math.max(called_at, told_at) + BLOCKED_AFTER
 end
 
--- True if a waiter's connection is gone, or if it is a claim window late with its next look or its answer to a probe.
--- Waiters often die together, with their node. So all are checked once a grant was not confirmed.
+-- True if a waiter's connection is gone, or if it is a claim window late with its next look or its heartbeat. Waiters
+-- are checked only once a grant of the object was not confirmed, but then all: they often die together with their node.
 local function is_dead(object, id)
   if not object.lapsed or id == CALLER or is_parked(id) then
     return false
   end
-  local planned = tonumber(call('HGET', request_key(id), 'look') or '') or 0
+  local planned_look = tonumber(call('HGET', request_key(id), 'look')) or 0
   local silent_for = WAITER_TTL - call('PTTL', request_key(id))
-  return planned > 0 and planned + CLAIM_WINDOW <= NOW or silent_for >= HEARTBEAT + CLAIM_WINDOW
-    or (gone_from(id, 0) or math.huge) <= NOW
+  local has_missed_look = planned_look > 0 and planned_look + CLAIM_WINDOW <= NOW
+  local has_missed_heartbeat = silent_for >= HEARTBEAT + CLAIM_WINDOW
+  if has_missed_look or has_missed_heartbeat then
+    return true
+  end
+  local gone_at = gone_from(id, 0)
+  return gone_at ~= nil and gone_at <= NOW
 end
 
--- Tells a skipped waiter to ask again, in case that it lives. It returns to its place then.
+-- Tells a skipped waiter to ask again. If it is alive after all, it then returns to its place.
 local function invite_back(id)
   wake(id, 'look')
   call('HDEL', request_key(id), 'listener')
   try('HSET', request_key(id), 'slow', '1')
 end
 
--- True if a request names an object. Users may write anything into its hash.
-local function mentions(request, object)
-  for _, item in ipairs(request.items) do
-    if item.id == object.id then
-      return true
-    end
-  end
-  return false
-end
-
--- True if a client of an earlier release asks for slots, whose names it could not read.
+-- True if a client of an earlier release asks for slots, which are named permits. It could not read their names.
 local function is_too_old(object, request)
   return object.slots and not request.format and not is_parked(request.id)
 end
 
--- Drops a holder from one queue: as `ejected` with a reason `why`, or else as `abandoned`.
-local function skip(object, holder, why)
+-- Drops a holder from one queue. The history says `ejected` if a reason is given, and otherwise `abandoned`.
+local function skip(object, holder, reason)
   leave_queue(object, holder)
-  record(object, why and 'ejected' or 'abandoned', holder, '', '', why)
+  if reason then
+    record(object, 'ejected', holder, '', '', reason)
+  else
+    record(object, 'abandoned', holder, '', '')
+  end
   object.skipped = object.skipped + 1
 end
 
+-- Drops a request from the queue of `object` and from all its other queues. No other call would drop it there, because
+-- `is_dead` checks only the waiters of an object with a grant that was not confirmed.
+local function drop_everywhere(object, holder, request, reason)
+  skip(object, holder, reason)
+  for _, item in ipairs(request.items) do
+    local other = object_named(item.id)
+    local entry = entry_of(other, request)
+    if call('HGET', other.waiting, entry) == request.id then
+      skip(other, entry)
+    end
+  end
+  invite_back(request.id)
+end
+
 -- Moves a queued request from the name `holder` to the name that `entry_of` gives it now, in the same place. The two
--- differ if the request has queued while the object was missing, or before the object gained or lost its window. A
--- grant removes only the present name from the queue, so under another name the request would be granted repeatedly.
--- Returns false if the name is taken, as by another request of the holder. The request then has to ask again.
+-- differ if the request has queued while the object was missing, or before the object became or ceased to be a rate
+-- limit. A grant removes only the present name from the queue, so under another name the request would be granted
+-- repeatedly. Returns false if the name is taken, as by another request of the holder. The request then asks again.
 local function rename(object, holder, request)
   local entry = entry_of(object, request)
   leave_queue(object, holder)
-  if call('HGET', object.waiting, entry) or call('ZSCORE', object.leases, entry) then
+  local is_taken = call('HGET', object.waiting, entry) or call('ZSCORE', object.leases, entry)
+  if is_taken then
     wake(request.id, 'look')
     return false
   end
   call('ZADD', object.queue, order_of(request), entry)
   call('ZADD', object.ageing, text(request.aged), entry)
-  object.waiters = object.waiters + call('HSET', object.waiting, entry, request.id)
+  local added = call('HSET', object.waiting, entry, request.id)
+  object.waiters = object.waiters + added
   return true
 end
 
--- Returns the living request of a queued holder. Otherwise it drops the holder from the queue, and returns nil. A dead
--- request is dropped from all of its queues: no other call would do so for an object of which no grant has lapsed. So
--- is the request of a guest that is not invited any more. One whose client `is_too_old` is also cancelled.
+-- Returns the living request of a queued holder. If it has none, drops the holder from the queue and returns nil.
 -- The request that is returned stands in the queue under `entry_of`, even if `holder` was another name.
 local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)
-  local is_known = request and mentions(request, object)
-  local why = is_known and is_too_old(object, request) and 'its client is too old for slots: upgrade it'
-  if why then
-    try('HSET', request_key(id), 'cancelled', '1')
-  elseif is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
-    if holder ~= entry_of(object, request) and not rename(object, holder, request) then
-      return nil
-    end
-    return request
+  if not request then
+    skip(object, holder)
+    return nil
   end
-  skip(object, holder, why)
-  for _, item in ipairs(is_known and request.items or {}) do
-    local other = object_named(item.id)
-    local entry = entry_of(other, request)
-    if call('HGET', other.waiting, entry) == id then
-      skip(other, entry)
-    end
-  end
-  if request then
+  if not item_for(request, object.id) then -- users may write anything into the hash of a request
+    skip(object, holder)
     invite_back(id)
+    return nil
   end
-  return nil
+  if is_too_old(object, request) then
+    try('HSET', request_key(id), 'cancelled', '1')
+    drop_everywhere(object, holder, request, 'its client is too old for slots: upgrade it')
+    return nil
+  end
+  local is_abandoned = not request.followed and is_dead(object, id)
+  if is_abandoned or is_uninvited(holder) then
+    drop_everywhere(object, holder, request)
+    return nil
+  end
+  local has_outdated_name = holder ~= entry_of(object, request)
+  if has_outdated_name and not rename(object, holder, request) then
+    return nil
+  end
+  return request
 end
 
--- Moves waiters older than maxBypass ahead of all priorities, in arrival order. The command that frees memory comes
--- first; after it ZADD is allowed at maxmemory too.
+-- Moves the waiters that have aged to band 0, ahead of all priorities and in arrival order. It does so once per call.
 local function promote(object)
   if object.promoted then
     return
   end
   object.promoted = true
-  for _, holder in ipairs(members_between(object.ageing, '-inf', text(NOW), PROMOTED_AT_ONCE)) do
+  local aged_holders = members_between(object.ageing, '-inf', text(NOW), PROMOTED_AT_ONCE)
+  for _, holder in ipairs(aged_holders) do
     if not may_go_on() then
       return
     end
     local score = call('ZSCORE', object.queue, holder)
-    call('ZREM', object.ageing, holder)
+    call('ZREM', object.ageing, holder) -- comes first: it frees memory, so a full server allows the ZADD
     if score then
-      call('ZADD', object.queue, text(math.fmod(tonumber(score), BAND)), holder)
+      local seq = math.fmod(tonumber(score), BAND)
+      call('ZADD', object.queue, text(seq), holder)
       object.head = nil
     end
   end

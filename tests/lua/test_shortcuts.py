@@ -10,7 +10,7 @@ from konductor_core.flows.protocol.named_fields import to_record, to_words
 from tests.support.clocks import FakeClock
 from tools.lua_library import FILES, build
 
-WITHOUT = {**FILES, "lib/operations": FILES["lib/operations"].replace("shortcut and keys[1] and", "false and")}
+WITHOUT = {**FILES, "lib/operations": FILES["lib/operations"].replace("if shortcut and key then", "if false then")}
 OBJECTS = ("semaphore:a", "semaphore:b", "mutex:m", "lease:l", "once:o", "semaphore:keyed", "semaphore:keyed/k")
 READERS = {"string": "get", "hash": "hgetall", "set": "smembers"}
 
