@@ -20,27 +20,28 @@ local plain = {}
 -- Options that make no request special.
 plain.OPTIONS = {block = true, client = true, ended = true, installation = true, time = true, work = true}
 
--- Appends the names that are not ordinary to a list. `ipairs` does not exist while the library is loaded.
+-- Appends those of `names` to a list that are not ordinary. `ipairs` does not exist while the library is loaded.
 local function add_special(list, names)
   for i = 1, #names do
     if not ORDINARY[names[i]] then
       list[#list + 1] = names[i]
     end
   end
-  return list
 end
 
 -- The features of an object: a pause, hidden permits (lib/limits), and any other field of its spec or its state.
-local FEATURES = add_special(add_special({'paused', 'limit'}, FIELDS.permit_spec), FIELDS.permit_state)
+local FEATURES = {'paused', 'limit'}
+add_special(FEATURES, FIELDS.permit_spec)
+add_special(FEATURES, FIELDS.permit_state)
 
--- Returns a function that reads an object's hash in one command. That returns a list with the values of `names`, and
--- the features that the object has, by their names.
+-- Returns a function that reads an object's hash in one command, given its Redis key. That function returns a list that
+-- begins with the values of the fields `names`, and a table of the features that the object has: name -> value.
 function plain.reader(names)
-  local count = #names
+  local first_feature = #names + 1
   add_special(names, FEATURES)
   return function(meta)
     local values, features = call('HMGET', meta, unpack(names)), {}
-    for i = count + 1, #names do
+    for i = first_feature, #names do
       if values[i] then
         features[names[i]] = values[i]
       end
@@ -49,10 +50,10 @@ function plain.reader(names)
   end
 end
 
--- Like `reader`, for a caller that takes only objects without features, except those that it has `handled`. The
--- function returns the values, or nil for any other object.
+-- Returns a function that reads an object's hash in one command, given its Redis key. That function returns a list that
+-- begins with the values of the fields `names`, or nil if the object has a feature that is not in the set `handled`.
 function plain.reader_if_plain(names, handled)
-  local count = #names
+  local first_feature = #names + 1
   for i = 1, #FEATURES do
     if not handled[FEATURES[i]] then
       names[#names + 1] = FEATURES[i]
@@ -60,7 +61,7 @@ function plain.reader_if_plain(names, handled)
   end
   return function(meta)
     local values = call('HMGET', meta, unpack(names))
-    for i = count + 1, #names do
+    for i = first_feature, #names do
       if values[i] then
         return nil
       end
@@ -78,11 +79,14 @@ function plain.note_spec(object, spec)
   end
 end
 
--- True if there are no features but those that a fast path has `handled`: each with true, or with a set of its values.
+-- True if a fast path can deal with all of an object's features. `handled` maps the name of a feature to true, or to
+-- the set of its values that the fast path can deal with, such as `{conflict = {Skip = true}}`.
 function plain.is_plain(features, handled)
   for name, value in pairs(features) do
-    local allowed = (handled or NONE)[name]
-    if not allowed or allowed ~= true and not allowed[value] then
+    local handled_values = (handled or NONE)[name]
+    if not handled_values then
+      return false
+    elseif handled_values ~= true and not handled_values[value] then
       return false
     end
   end

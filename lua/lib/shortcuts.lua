@@ -9,7 +9,7 @@
 --
 -- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
--- A *guest* is a namespace that uses the objects of another one, or a holder from such a namespace.
+-- A *guest* is a holder from another namespace.
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 
 --@import journal: HISTORY_LENGTH, announce_at
@@ -20,28 +20,99 @@
 
 -- Splits 'konductor:{ns}:mutex:db' into prefix, kind and name. A key of a keyed object has a slash, and does not match.
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
-local MEMORY = MEMORY_TTL .. ''
+local AT_SIGN, SLASH = 64, 47 -- the bytes of '@' and '/'
+local FIRST_OPTION = 10 -- its position in the arguments of permit_acquire
+local LONGEST_TTL = 2 ^ 40
+local MEMORY_TTL_TEXT = MEMORY_TTL .. ''
+local NO_NEXT_CHANGE = -1
 
 local read_for_acquire = plain.reader_if_plain({'calm', 'permits', 'ttl', 'token', 'extra', 'grants'}, {})
 local read_for_release = plain.reader_if_plain({'calm', 'extra', 'expiries', 'epoch'}, {conflict = true})
 
--- Returns the client that the options of a request name, or '', and the installation; nil if there are other objects
--- or options.
-local function client_in(args)
+-- True if a request is for one permit at priority 0, and is neither a guest's ('@team-a/x') nor parked ('pod/<uid>').
+local function is_ordinary(request_id, holder, priority, permits)
+  if permits ~= '1' or priority ~= '0' then
+    return false
+  end
+  local may_be_guest = string.byte(holder) == AT_SIGN
+  local may_be_parked = string.byte(request_id, #'pod/') == SLASH
+  return not may_be_guest and not may_be_parked
+end
+
+-- Returns the options `client`, which defaults to '', and `installation`. Returns nil if the request has a further
+-- object, or an option that only the general path handles or refuses.
+local function read_options(args)
   local client, installation = '', nil
-  for i = 10, #args, 2 do
-    if not plain.OPTIONS[args[i]] or not args[i + 1]
-      or args[i] == 'time' and not string.match(args[i + 1], '^%d+$') then
+  for i = FIRST_OPTION, #args, 2 do
+    local option, value = args[i], args[i + 1]
+    if not plain.OPTIONS[option] or not value then
       return nil
+    elseif option == 'time' and not string.match(value, '^%d+$') then
+      return nil
+    elseif option == 'client' then
+      client = value
+    elseif option == 'installation' then
+      installation = value
     end
-    client = args[i] == 'client' and args[i + 1] or client
-    installation = args[i] == 'installation' and args[i + 1] or installation
   end
   return client, installation
 end
 
--- Adds the pod and the client to the hash of a lease, as far as the request names them.
+-- Returns the parts of an object's Redis key: prefix, kind and name. Returns nil for a key of a keyed object, and for a
+-- Lease resource, which counts the changes of its holder.
+local function split_for_acquire(meta)
+  local prefix, kind, name = string.match(meta, PLAIN_KEY)
+  if kind == 'lease' then
+    return nil
+  end
+  return prefix, kind, name
+end
+
+-- Returns the fields of an object that an acquire needs: until when it is calm, its permits, its default TTL as text,
+-- its last token, the permits in use beyond one per lease, and its number of grants. Returns nil if the object is not
+-- plain, or is not marked as calm.
+local function read_counters(meta)
+  local fields = read_for_acquire(meta)
+  if not fields then
+    return nil
+  end
+  local calm, permits, ttl, token, extra, grants = unpack(fields, 1, 6)
+  local calm_until = tonumber(calm) or 0
+  if calm_until == 0 then
+    return nil
+  end
+  return calm_until, tonumber(permits), ttl, tonumber(token), tonumber(extra), tonumber(grants)
+end
+
+-- Returns the TTL of a new lease, as a number and as text. Returns nil unless it is from 1 to LONGEST_TTL.
+local function choose_ttl(asked_ttl, object_ttl)
+  local ttl_text
+  local asks_for_default = asked_ttl == '-1' or asked_ttl == '-2'
+  if asks_for_default then
+    ttl_text = object_ttl
+  else
+    ttl_text = string.match(asked_ttl, '^[1-9]%d*$')
+  end
+  local ttl = tonumber(ttl_text)
+  if not ttl or ttl < 1 or ttl > LONGEST_TTL then
+    return nil
+  end
+  return ttl, ttl_text
+end
+
+-- Returns the token of a new lease, as text: the time in microseconds, unless that is not above the last token.
+local function token_after(last_token)
+  if last_token < NOW_US then
+    return text(NOW_US)
+  end
+  return text(last_token + 1)
+end
+
+-- Adds the pod and the client to the hash of a lease, as far as the request names them. False if it names neither.
 local function note_member(lease_hash, pod, uid, node, client)
+  if pod == '' and uid == '' and node == '' and client == '' then
+    return false
+  end
   local fields = {}
   for field, value in pairs({pod = pod, uid = uid, node = node, client = client}) do
     if value ~= '' then
@@ -49,96 +120,148 @@ local function note_member(lease_hash, pod, uid, node, client)
     end
   end
   call('HSET', lease_hash, unpack(fields))
+  return true
 end
 
-local function record_grant(meta, holder, token, ends, ...)
-  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
-    'token', token, 'permits', '1', 'detail', ends, 'name', '', ...)
+-- Appends an event to the history of an object. `...` are further fields and their values.
+local function add_event(meta, event, holder, token, permits, detail, ...)
+  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', event, 'holder', holder,
+    'token', token, 'permits', permits, 'detail', detail, 'name', '', ...)
+end
+
+-- Appends a grant to the history. The event names the pod only if the holder has another name.
+local function record_grant(meta, holder, token, ends, pod)
+  if pod == '' or pod == holder then
+    add_event(meta, 'granted', holder, token, '1', ends)
+  else
+    add_event(meta, 'granted', holder, token, '1', ends, 'pod', pod)
+  end
+end
+
+-- Stores the token and the number of grants in the object's hash. If the new lease ends while the object was marked as
+-- calm, that calm now lasts only until `ends`.
+local function store_grant(meta, token, grants, ends_during_calm, ends)
+  if ends_during_calm then
+    call('HSET', meta, 'token', token, 'grants', text(grants), 'calm', ends)
+  else
+    call('HSET', meta, 'token', token, 'grants', text(grants))
+  end
 end
 
 -- Returns the reply of permit_acquire, or nil if the general path must decide.
 local function acquire_shortcut(meta, args)
-  local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  local id, holder, asked, client, installation = args[1], args[2], args[5], client_in(args)
-  -- Only one permit (args[9]) at priority 0 (args[4]). A Lease also counts the changes of its holder.
-  if not prefix or kind == 'lease' or not client or args[9] ~= '1' or args[4] ~= '0'
-    or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
+  local request_id, holder, _, priority, asked_ttl, pod, uid, node, asked_permits = unpack(args, 1, FIRST_OPTION - 1)
+  local client, installation = read_options(args)
+  local prefix, kind, name = split_for_acquire(meta)
+  if not prefix or not client or not is_ordinary(request_id, holder, priority, asked_permits) then
     return nil
   end
-  local m = read_for_acquire(meta)
-  local calm = m and tonumber(m[1])
-  if not calm or calm == 0 or call('HLEN', prefix .. 'request:' .. id) > 0 then
+
+  local calm_until, permits, object_ttl, last_token, extra_permits, grants = read_counters(meta)
+  if not calm_until then
     return nil
   end
+  local has_waited = call('HLEN', prefix .. 'request:' .. request_id) > 0
+  if has_waited then
+    return nil
+  end
+
   NOW, NOW_US = read_clock()
-  -- A ttl of -1 or -2 stands for the object's own, m[3].
-  local ttl_text = (asked == '-1' or asked == '-2') and m[3] or string.match(asked, '^[1-9]%d*$')
-  local ttl, permits, last, extra, grants = tonumber(ttl_text), tonumber(m[2]), tonumber(m[4]), tonumber(m[5]),
-    tonumber(m[6])
-  if calm <= NOW or not (ttl and permits and last and extra and grants) or ttl < 1 or ttl > 2 ^ 40 then
+  local ttl, ttl_text = choose_ttl(asked_ttl, object_ttl)
+  local has_all_numbers = ttl and permits and last_token and extra_permits and grants
+  if calm_until <= NOW or not has_all_numbers then
     return nil
   end
   local leases, now, ends = meta .. ':leases', text(NOW), text(NOW + ttl)
-  local used = call('ZCARD', leases) + extra + 1
-  -- The ZADD is the first write. With NX it changes nothing for a holder that has a lease.
-  if used > permits or call('ZADD', leases, 'NX', ends, holder) == 0 then
+  local in_use = call('ZCARD', leases) + extra_permits
+  if in_use + 1 > permits then
     return nil
   end
-  local lease_hash, token = meta .. ':lease:' .. holder, text(last < NOW_US and NOW_US or last + 1)
-  call('HSET', lease_hash, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
-  if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' or client ~= '' then
-    note_member(lease_hash, args[6], args[7], args[8], client)
-    note_pod(prefix, args[7], installation)
+
+  -- The first write. With NX it changes nothing for a holder that has a lease.
+  if call('ZADD', leases, 'NX', ends, holder) == 0 then
+    return nil
+  end
+  local lease_hash, token = meta .. ':lease:' .. holder, token_after(last_token)
+  call('HSET', lease_hash, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', request_id)
+  local has_member = note_member(lease_hash, pod, uid, node, client)
+  if has_member then
+    note_pod(prefix, uid, installation) -- records which installation of Konductor has marked the pod
   end
   call('PEXPIREAT', lease_hash, ends)
-  if args[6] == '' or args[6] == holder then
-    record_grant(meta, holder, token, ends)
-  else
-    record_grant(meta, holder, token, ends, 'pod', args[6])
-  end
-  if NOW + ttl < calm then
-    call('HSET', meta, 'token', token, 'grants', text(grants + 1), 'calm', ends)
-  else
-    call('HSET', meta, 'token', token, 'grants', text(grants + 1))
-  end
+  record_grant(meta, holder, token, ends, pod)
+  local ends_during_calm = NOW + ttl < calm_until
+  store_grant(meta, token, grants + 1, ends_during_calm, ends)
   announce_at(prefix, kind .. '/' .. name, now)
-  return {GRANTED, -1, token, ttl}
+  return {GRANTED, NO_NEXT_CHANGE, token, ttl}
+end
+
+-- Returns the token of a lease that is confirmed and has only one member, which must be `member` if that is given.
+-- Returns nil or false for any other lease.
+local function token_of_sole_member(lease_hash, member)
+  local token, is_unconfirmed, is_shared, pod, uid, node, client, has_several_acquires =
+    unpack(call('HMGET', lease_hash, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client', 'listed'))
+  if is_unconfirmed or is_shared or has_several_acquires then
+    return nil
+  end
+  if member and member ~= member_name(pod, uid, node, client) then
+    return nil
+  end
+  return token
+end
+
+-- Returns until when an object is calm, and its number of expired leases as text. Returns nil unless the object exists,
+-- is plain, is marked as calm, and has only leases of one permit, for which `weights` needs no change.
+local function read_calm(meta)
+  local fields = read_for_release(meta)
+  if not fields then
+    return nil
+  end
+  local calm, extra_permits, expiries, epoch = unpack(fields, 1, 4)
+  local calm_until = tonumber(calm) or 0
+  if not epoch or calm_until == 0 or extra_permits ~= '0' then
+    return nil
+  end
+  return calm_until, expiries
 end
 
 -- Returns the reply of permit_release, or nil if the general path must decide.
 local function release_shortcut(meta, args)
+  local request_id, holder, asked_token, event, detail, member, scope, result = unpack(args, 1, 8)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  if not prefix or #args < 5 or #args > 7 or args[7] == 'retry' then -- further arguments are a result
+  local lacks_arguments = not detail
+  if not prefix or lacks_arguments or result or scope == 'retry' then
     return nil
   end
-  local m = read_for_release(meta)
-  local calm = m and tonumber(m[1])
-  -- With an `extra` of 0, every lease has one permit, so `weights` needs no change.
-  if not calm or calm == 0 or m[2] ~= '0' or not m[4] then
+
+  local calm_until, expiries = read_calm(meta)
+  if not calm_until then
     return nil
   end
-  local holder, token, memory = args[2], args[3], meta .. ':did:' .. args[1]
-  -- A stored reply shows that the call is a retry, which the general path answers.
-  if call('GET', memory) then
+  local reply_key = meta .. ':did:' .. request_id
+  local is_repeated_call = call('GET', reply_key)
+  if is_repeated_call then
     return nil
   end
+
   NOW, NOW_US = read_clock()
   local lease_hash = meta .. ':lease:' .. holder
-  local t = call('HMGET', lease_hash, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client', 'listed')
-  -- The lease must be confirmed, have one member, and match the token and the member that the caller names. The ZREM is
-  -- the first write.
-  if calm <= NOW or not t[1] or t[2] or t[3] or t[8] or (token ~= t[1] and token ~= '')
-    or args[6] and args[6] ~= member_name(t[4], t[5], t[6], t[7])
-    or call('ZREM', meta .. ':leases', holder) == 0 then
+  local token = token_of_sole_member(lease_hash, member)
+  local is_callers_lease = token and (asked_token == '' or asked_token == token)
+  if calm_until <= NOW or not is_callers_lease then
+    return nil
+  end
+
+  -- The first write.
+  if call('ZREM', meta .. ':leases', holder) == 0 then
     return nil
   end
   call('UNLINK', lease_hash, meta .. ':spare:' .. holder)
-  if m[3] ~= '0' then
-    call('UNLINK', meta .. ':did:expired/' .. holder)
+  if expiries ~= '0' then
+    call('UNLINK', meta .. ':did:expired/' .. holder) -- or a later release would answer `expired`
   end
-  call('SET', memory, RELEASED, 'PX', MEMORY)
-  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', args[4], 'holder', holder,
-    'token', t[1], 'permits', '', 'detail', args[5], 'name', '')
+  call('SET', reply_key, RELEASED, 'PX', MEMORY_TTL_TEXT)
+  add_event(meta, event, holder, token, '', detail)
   announce_at(prefix, kind .. '/' .. name, text(NOW))
-  return {RELEASED, -1}
+  return {RELEASED, NO_NEXT_CHANGE}
 end
