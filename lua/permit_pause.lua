@@ -19,25 +19,35 @@
 --@import slot_pauses: slot_pauses
 --@import slots: slots
 
+-- Pauses the slots `slot_names` until the moment `ends`, or the whole object if that list is empty.
+local function pause(object, slot_names, ends, who, reason)
+  local stored = end_of(ends) .. ' ' .. text(NOW) .. ' ' .. who .. '\n' .. reason -- the format of lib/pauses
+  if #slot_names == 0 then
+    pauses.begin(object, stored)
+  end
+  for _, name in ipairs(slot_names) do
+    slot_pauses.begin(object, name, stored)
+  end
+end
+
 operation('permit_pause', GROWS, function()
-  local request, ends = ARGV[1], moment_after(whole(2, 'ms', 0))
-  -- With MAKES, a pause creates a missing key. Without a key in the id, it may name a keyed object as a whole.
-  local object = object_for(split_id(id_of(KEY)) and MAKES)
-  -- The slots to pause: empty for the whole object, and nil if the object lacks one of them.
-  local names = slots.named(object, ARGV[5])
-  local code = not object.epoch and ABSENT or names and PAUSED or IMPOSSIBLE
-  if code == PAUSED and not recall(object, request) then
-    remember(object, request, PAUSED)
-    -- '<end> <since> <who>', a line break and the reason.
-    local stored = end_of(ends) .. ' ' .. text(NOW) .. ' ' .. ARGV[3] .. '\n' .. ARGV[4]
-    for _, name in ipairs(names) do
-      slot_pauses.begin(object, name, stored)
-    end
-    if #names == 0 then
-      pauses.begin(object, stored)
-    end
+  local request_id, _, who, reason, slot_list = unpack(ARGV, 1, 5)
+  local ends = moment_after(whole(2, 'ms', 0))
+  -- With MAKES, a pause creates a missing key. Without it, the call may name a keyed object as a whole.
+  local names_key = split_id(id_of(KEY)) ~= nil
+  local object = object_for(names_key and MAKES or nil)
+  local slot_names = slots.named(object, slot_list) -- nil if the object lacks one of them
+  local code = PAUSED
+  if not object.epoch then
+    code = ABSENT
+  elseif not slot_names then
+    code = IMPOSSIBLE
+  elseif not recall(object, request_id) then -- which a retry finds
+    remember(object, request_id, PAUSED)
+    pause(object, slot_names, ends, who, reason)
   end
   finish()
-  local own, inherited = pauses.both(object)
-  return {code, until_moment(next_moment(object)), text(NOW), own, inherited, object.slots and object.slots.lines or ''}
+  local own_pause, parents_pause = pauses.both(object)
+  local paused_slots = object.slots and object.slots.lines or ''
+  return {code, until_moment(next_moment(object)), text(NOW), own_pause, parents_pause, paused_slots}
 end)

@@ -17,30 +17,49 @@
 --@import slot_pauses: slot_pauses
 --@import slots: slots
 
-operation('permit_resume', FREES, function()
-  local request, object = ARGV[1], object_for()
-  -- `code` is set only for a retry. `names` is empty for the whole object, and nil if the object lacks one of the
-  -- slots.
-  local code, names = recall(object, request), slots.named(object, ARGV[3])
-  if not code and not object.epoch then
-    -- A missing key of an existing keyed object has no pause to end.
-    code = object.inherited and object.inherited.version and UNCHANGED or ABSENT
-  elseif not code and not names then
-    code = IMPOSSIBLE
-  elseif not code then
-    code = #names == 0 and object.own_pause and RESUMED or UNCHANGED
-    if code == RESUMED then
-      pauses.remove(object, ARGV[2])
-    end
-    for _, name in ipairs(names) do
-      code = slot_pauses.remove(object, name, ARGV[2]) and RESUMED or code
-    end
-    remember(object, request, code)
+-- Ends the pauses of the slots `slot_names`, or the object's own if that list is empty. True if there was a pause.
+local function end_pauses(object, slot_names, who)
+  if #slot_names == 0 and object.own_pause then
+    pauses.remove(object, who)
+    return true
   end
+  local had_pause = false
+  for _, name in ipairs(slot_names) do
+    if slot_pauses.remove(object, name, who) then
+      had_pause = true
+    end
+  end
+  return had_pause
+end
+
+-- Resumes the object, or the slots that the text `slot_list` names, unless the call is a retry. Returns the code.
+local function resume(object, request_id, who, slot_list)
+  local first_code = recall(object, request_id)
+  if first_code then
+    return first_code
+  end
+  if not object.epoch then
+    local is_unused_key = object.inherited and object.inherited.version -- of a keyed object that exists
+    return is_unused_key and UNCHANGED or ABSENT
+  end
+  local slot_names = slots.named(object, slot_list) -- nil if the object lacks one of them
+  if not slot_names then
+    return IMPOSSIBLE
+  end
+  local code = end_pauses(object, slot_names, who) and RESUMED or UNCHANGED
+  remember(object, request_id, code)
+  return code
+end
+
+operation('permit_resume', FREES, function()
+  local request_id, who, slot_list = unpack(ARGV, 1, 3)
+  local object = object_for()
+  local code = resume(object, request_id, who, slot_list)
   finish()
   if code == RESUMED then
-    keys.wake_waiters(object)
+    keys.wake_waiters(object) -- of a keyed object's keys, which `finish` has not opened
   end
-  local own, inherited = pauses.both(object)
-  return {code, until_moment(next_moment(object)), text(NOW), own, inherited, object.slots and object.slots.lines or ''}
+  local own_pause, parents_pause = pauses.both(object)
+  local paused_slots = object.slots and object.slots.lines or ''
+  return {code, until_moment(next_moment(object)), text(NOW), own_pause, parents_pause, paused_slots}
 end)

@@ -1,5 +1,5 @@
-#!lua name=konductor_e8c0b92d62
-local LIBRARY = 'konductor_e8c0b92d62'
+#!lua name=konductor_df2d65aaa0
+local LIBRARY = 'konductor_df2d65aaa0'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1678,30 +1678,56 @@ local record = lib[36]
 local GAP = '(a client of an earlier release has defined the object during this pause, and may have got leases)'
 local pauses = {}
 function pauses.parse(stored)
-  local ends = stored and score_of(string.match(stored, '^%S*'))
-  return ends and ends > NOW and {ends = ends, stored = stored} or nil
+  if not stored then
+    return nil
+  end
+  local ends = score_of(string.match(stored, '^%S*'))
+  if ends and ends > NOW then
+    return {ends = ends, stored = stored}
+  end
+  return nil
+end
+local function pause_of_parent(object)
+  return object.inherited and pauses.parse(object.inherited.paused)
 end
 function pauses.load(object, stored)
-  local own, inherited = pauses.parse(stored), object.inherited and pauses.parse(object.inherited.paused)
-  object.paused, object.own_pause = stored, own
-  object.pause = inherited and not (own and own.ends >= inherited.ends) and inherited or own
+  local own, inherited = pauses.parse(stored), pause_of_parent(object)
+  object.paused = stored
+  object.own_pause = own
+  object.pause = own
+  if inherited and (not own or own.ends < inherited.ends) then
+    object.pause = inherited
+  end
 end
 function pauses.detail(stored)
   local who, reason = string.match(stored, '^%S* %S* ([^\n]*)\n(.*)')
-  return who and 'by ' .. who .. (reason ~= '' and ': ' or '') .. reason
+  if not who then
+    return nil
+  elseif reason == '' then
+    return 'by ' .. who
+  end
+  return 'by ' .. who .. ': ' .. reason
 end
 function pauses.begin(object, stored)
   local pause = pauses.parse(stored)
-  if pause and not (object.own_pause and object.own_pause.ends > pause.ends) then
+  if not pause then
+    return
+  end
+  local has_longer_pause = object.own_pause and object.own_pause.ends > pause.ends
+  if not has_longer_pause then
     call('HSET', object.meta, 'paused', stored)
     pauses.load(object, stored)
     record(object, 'paused', '', '', '', pauses.detail(stored))
   end
 end
 function pauses.note_gap(object)
-  if not string.find(object.paused, GAP, 1, true) then
-    pauses.begin(object, object.paused .. (string.sub(object.paused, -1) == '\n' and '' or ' ') .. GAP)
+  local is_noted = string.find(object.paused, GAP, 1, true)
+  if is_noted then
+    return
   end
+  local has_reason = string.sub(object.paused, -1) ~= '\n'
+  local separator = has_reason and ' ' or ''
+  pauses.begin(object, object.paused .. separator .. GAP)
 end
 function pauses.remove(object, who)
   if object.paused then
@@ -1711,8 +1737,10 @@ function pauses.remove(object, who)
   end
 end
 function pauses.both(object)
-  local inherited = object.inherited and pauses.parse(object.inherited.paused)
-  return object.own_pause and object.paused or '', inherited and inherited.stored or ''
+  local inherited = pause_of_parent(object)
+  local own_text = object.own_pause and object.paused or ''
+  local inherited_text = inherited and inherited.stored or ''
+  return own_text, inherited_text
 end
 lib[81] = pauses
 end
@@ -1720,23 +1748,27 @@ do
 local record = lib[36]
 local pauses = lib[81]
 local slot_pauses = {}
-function slot_pauses.load(object, most)
+function slot_pauses.load(object, most_lines)
   local state = object.slots
   state.paused, state.ended = {}, {}
-  state.lines = weigh({call('HGET', object.meta, 'slotpauses')})[1] or ''
-  local lines = string.gmatch(state.lines, '([^ ]*) ?([^\n]*)\n?')
-  for _ = 1, most do
-    local name, stored = lines()
+  local stored_lines = unpack(weigh({call('HGET', object.meta, 'slotpauses')}))
+  state.lines = stored_lines or ''
+  local next_line = string.gmatch(state.lines, '([^ ]*) ?([^\n]*)\n?') -- splits a line at its first space
+  for _ = 1, most_lines do
+    local name, stored = next_line()
     if not name or name == '' then
       break
     end
     state.paused[name] = state.has[name] and pauses.parse(stored)
-    state.ended[#state.ended + 1] = not state.paused[name] and name or nil
+    if not state.paused[name] then
+      state.ended[#state.ended + 1] = name
+    end
   end
 end
 function slot_pauses.begin(object, name, stored)
-  local pause, before = pauses.parse((string.gsub(stored, '\n', '\t'))), object.slots.paused[name]
-  if not before or before.ends <= pause.ends then
+  local on_one_line = string.gsub(stored, '\n', '\t')
+  local pause, present_pause = pauses.parse(on_one_line), object.slots.paused[name]
+  if not present_pause or present_pause.ends <= pause.ends then
     object.slots.paused[name] = pause
     record(object, 'paused', '', '', '', pauses.detail(stored), '', name)
   end
@@ -1758,11 +1790,30 @@ function slot_pauses.ends(object)
   return ends
 end
 function slot_pauses.lacking_until(object, count)
-  local ends = object.slots and slot_pauses.ends(object)
-  return ends and ends[count + #ends - #object.slots.names]
+  if not object.slots then
+    return nil
+  end
+  local pause_ends = slot_pauses.ends(object)
+  local unpaused_slots = #object.slots.names - #pause_ends
+  local lacking_slots = count - unpaused_slots
+  if lacking_slots <= 0 then
+    return nil
+  end
+  return pause_ends[lacking_slots] -- so many pauses must end
+end
+local function record_ended(object)
+  local state = object.slots
+  for _, name in ipairs(state.ended) do
+    if not state.paused[name] then
+      local reason = state.has[name] and 'its time has passed' or 'it was removed'
+      record(object, 'resumed', '', '', '', reason, '', name)
+    end
+  end
+  state.ended = {}
 end
 function slot_pauses.save(object)
-  local state, lines, usable = object.slots, {}, {}
+  local state = object.slots
+  local lines, usable = {}, {}
   for _, name in ipairs(state.names) do
     if state.paused[name] then
       lines[#lines + 1] = name .. ' ' .. state.paused[name].stored
@@ -1770,18 +1821,15 @@ function slot_pauses.save(object)
       usable[#usable + 1] = name
     end
   end
-  lines = table.concat(lines, '\n')
-  if lines ~= state.lines then
+  local new_text = table.concat(lines, '\n')
+  if new_text ~= state.lines then
     call('HDEL', object.meta, 'slotpauses') -- first, so that the other writes work at maxmemory
-    if lines ~= '' then
-      call('HSET', object.meta, 'slotpauses', lines)
+    if new_text ~= '' then
+      call('HSET', object.meta, 'slotpauses', new_text)
     end
-    for _, name in ipairs(state.ended) do
-      if not state.paused[name] then
-        record(object, 'resumed', '', '', '', state.has[name] and 'its time has passed' or 'it was removed', '', name)
-      end
-    end
-    state.lines, state.ended, state.has_freed = lines, {}, true
+    record_ended(object)
+    state.lines = new_text
+    state.has_freed = true -- so that `slots.save` renews the order of the free slots
   end
   return usable
 end
@@ -1803,14 +1851,16 @@ local function names_in(list)
   end
   return names
 end
-function slots.load(object, list, idle)
-  object.slots = list and {list = list, stored = idle, order = idle, names = names_in(list), has = {}} or nil
-  if list then
-    for _, name in ipairs(object.slots.names) do
-      object.slots.has[name] = true
-    end
-    slot_pauses.load(object, SLOTS_LIMIT)
+function slots.load(object, list, idle_order)
+  if not list then
+    object.slots = nil
+    return
   end
+  object.slots = {list = list, stored = idle_order, order = idle_order, names = names_in(list), has = {}}
+  for _, name in ipairs(object.slots.names) do
+    object.slots.has[name] = true
+  end
+  slot_pauses.load(object, SLOTS_LIMIT)
 end
 function slots.named(object, list)
   local names = names_in(list)
@@ -1821,25 +1871,35 @@ function slots.named(object, list)
   end
   return names
 end
+local function read_free(object)
+  local is_free = {}
+  for _, name in ipairs(object.slots.names) do
+    is_free[name] = not object.slots.paused[name]
+  end
+  for _, holder in ipairs(members(object.leases, 0, SLOTS_LIMIT)) do
+    local slots_of_lease = unpack(weigh(call('HMGET', lease_key(object, holder), 'slots')))
+    for _, name in ipairs(names_in(slots_of_lease)) do
+      is_free[name] = nil
+      STEPS = STEPS - 1
+    end
+  end
+  return is_free
+end
+local function append_free(idle, names, is_free)
+  for _, name in ipairs(names) do
+    if is_free[name] then
+      idle[#idle + 1] = name
+      is_free[name] = nil
+    end
+  end
+end
 function slots.idle(object)
   local state = object.slots
   if not state.idle then
-    local is_free, listed = {}, state.names
-    for _, name in ipairs(listed) do
-      is_free[name] = not state.paused[name]
-    end
-    for _, holder in ipairs(members(object.leases, 0, SLOTS_LIMIT)) do
-      for _, name in ipairs(names_in(weigh(call('HMGET', lease_key(object, holder), 'slots'))[1])) do
-        is_free[name], STEPS = nil, STEPS - 1
-      end
-    end
+    local is_free = read_free(object)
     state.idle = {}
-    for _, names in ipairs({names_in(state.order), listed}) do
-      for _, name in ipairs(names) do
-        state.idle[#state.idle + 1] = is_free[name] and name or nil
-        is_free[name] = nil
-      end
-    end
+    append_free(state.idle, names_in(state.order), is_free) -- those that were free before keep their order
+    append_free(state.idle, state.names, is_free)
     state.order = table.concat(state.idle, ' ')
   end
   return state.idle
@@ -1852,32 +1912,40 @@ function slots.overlap(list, other)
   end
   return false
 end
+local function move_to_front(idle, preferred)
+  for i = 1, #idle do
+    if slots.overlap(idle[i], preferred) then
+      local name = table.remove(idle, i)
+      table.insert(idle, 1, name)
+    end
+  end
+end
 function slots.take(object, count, holder)
   local idle, state = slots.idle(object), object.slots
-  local former = weigh({call('HGET', hold_key(object, holder), 'slots')})[1]
-  for i = 1, former and #idle or 0 do
-    if slots.overlap(idle[i], former) then
-      table.insert(idle, 1, table.remove(idle, i))
-    end
+  local slots_of_hold = unpack(weigh({call('HGET', hold_key(object, holder), 'slots')}))
+  if slots_of_hold then
+    move_to_front(idle, slots_of_hold)
   end
   state.idle = {unpack(idle, count + 1)}
   state.order = table.concat(state.idle, ' ')
   return table.concat(idle, ' ', 1, count)
 end
 function slots.define(object, list)
-  slots.load(object, list, object.slots and object.slots.order)
+  local idle_order = object.slots and object.slots.order
+  slots.load(object, list, idle_order)
   if list then
     slots.note_end(object)
   end
 end
 function slots.note_end(object)
-  object.slots.idle, object.slots.has_freed = nil, true
+  object.slots.idle = nil -- to be read again
+  object.slots.has_freed = true
 end
 function slots.save(object)
   local state = object.slots
   state.usable = slot_pauses.save(object)
   if state.has_freed then
-    slots.idle(object)
+    slots.idle(object) -- renews `state.order`
   end
   if state.order ~= state.stored then
     set(object, 'idle', state.order)
@@ -1893,68 +1961,103 @@ local plain = lib[62]
 local slots = lib[83]
 local limits = {}
 local read_hash = plain.reader{'keyed', 'permits'}
+local function override_of(overrides, key)
+  local _, equals_sign = string.find(overrides or '', ' ' .. key .. '=', 1, true)
+  if not equals_sign then
+    return nil
+  end
+  return string.match(overrides, '^%d+', equals_sign + 1)
+end
 local function read_parent(object)
   local values, features = read_hash(object.parent)
   local version, permits = unpack(weigh(values))
-  local _, last = string.find(features.overrides or '', ' ' .. object.key .. '=', 1, true)
+  local is_parent_hidden = permits == '0' and features.limit
+  if is_parent_hidden then
+    permits = features.limit
+  end
   return {
     version = version, features = features, paused = features.paused,
-    permits = last and string.match(features.overrides, '^%d+', last + 1) or permits == '0' and features.limit
-      or permits,
+    permits = override_of(features.overrides, object.key) or permits,
   }
 end
+local function load_hidden(object)
+  local slot_list = unpack(weigh({object.features.slots or false}))
+  local idle_slots, narrowed, real_limit, real_slot_list =
+    unpack(weigh(call('HMGET', object.meta, 'idle', 'narrowed', 'alllimit', 'allslots')))
+  object.narrowed = narrowed
+  local is_still_narrowed = slot_list and narrowed == object.limit .. ' ' .. slot_list
+  if is_still_narrowed then
+    object.is_narrowed = true
+    object.limit, slot_list = real_limit, real_slot_list
+  end
+  object.permits = tonumber(object.limit) or 0
+  slots.load(object, slot_list, idle_slots)
+end
 function limits.load(object, limit, paused)
-  object.inherited = object.parent and read_parent(object)
-  object.limit, object.is_hidden = limit, limit and object.permits == 0
+  if object.parent then
+    object.inherited = read_parent(object)
+  end
+  object.limit = limit
+  object.is_hidden = limit and object.permits == 0
   object.was_exposed = limit and not object.is_hidden
   if object.is_hidden then
-    local list = weigh({object.features.slots or false})[1]
-    local stored = weigh(call('HMGET', object.meta, 'idle', 'narrowed', 'alllimit', 'allslots'))
-    object.narrowed = stored[2]
-    if list and object.narrowed == limit .. ' ' .. list then
-      object.limit, list, object.is_narrowed = stored[3], stored[4], true
-    end
-    object.permits = tonumber(object.limit) or 0
-    slots.load(object, list, stored[1])
+    load_hidden(object)
   end
   pauses.load(object, paused)
 end
 local function narrow(object)
-  local state = object.slots
-  local has_pauses = state.lines ~= ''
-  if not (has_pauses or object.narrowed) or object.is_narrowed and not object.changed then
+  local slot_state = object.slots
+  local has_paused_slots = slot_state.lines ~= ''
+  local needs_no_narrowing = not has_paused_slots and not object.narrowed
+  local is_up_to_date = object.is_narrowed and not object.changed
+  if needs_no_narrowing or is_up_to_date then
     return
   end
-  local limit, list = text(math.min(object.permits, #state.usable)), table.concat(state.usable, ' ')
+  local limit = text(math.min(object.permits, #slot_state.usable))
+  local slot_list = table.concat(slot_state.usable, ' ')
   call('HDEL', object.meta, 'narrowed', 'alllimit', 'allslots')
   set(object, 'limit', limit)
-  set(object, 'slots', list)
-  if has_pauses then
-    call('HSET', object.meta, 'narrowed', limit .. ' ' .. list, 'alllimit', object.limit, 'allslots', state.list)
+  set(object, 'slots', slot_list)
+  if has_paused_slots then
+    call('HSET', object.meta, 'narrowed', limit .. ' ' .. slot_list, 'alllimit', object.limit,
+      'allslots', slot_state.list)
   end
 end
-local function hide(object)
-  local limit = (object.slots or object.pause) and text(object.permits) or false
-  if limit == (object.limit or false) and (object.is_hidden or not limit) then
+local function hide_or_show(object)
+  local must_hide = object.slots or object.pause
+  local permits = text(object.permits)
+  local is_up_to_date = not object.limit
+  if must_hide then
+    is_up_to_date = object.is_hidden and object.limit == permits
+  end
+  if is_up_to_date then
     return
   end
   if not object.slots then
     call('HDEL', object.meta, 'limit', 'slots', 'idle', 'slotpauses', 'alllimit', 'allslots')
   end
-  set(object, 'permits', limit and '0' or text(object.permits))
-  set(object, 'limit', limit or nil)
-  object.limit, object.is_hidden, object.changed = limit, limit ~= false, true
-  if object.keyed and not object.parent then
-    keys.renew_version(object)
+  if must_hide then
+    set(object, 'permits', '0')
+    set(object, 'limit', permits)
+    object.limit, object.is_hidden = permits, true
+  else
+    set(object, 'permits', permits)
+    set(object, 'limit', nil)
+    object.limit, object.is_hidden = false, false
+  end
+  object.changed = true
+  local is_parent = object.keyed and not object.parent
+  if is_parent then
+    keys.renew_version(object) -- so that each key copies the new fields at its next use
   end
 end
 function limits.save(object)
   if not object.own_pause then
     pauses.remove(object)
   elseif object.was_exposed then
-    pauses.note_gap(object)
+    pauses.note_gap(object) -- tells people that an earlier release has ignored the pause
   end
-  hide(object)
+  hide_or_show(object)
   if object.slots then
     slots.save(object)
     narrow(object)
@@ -7709,24 +7812,34 @@ local object_for = lib[98]
 local recall, remember = lib[43], lib[44]
 local slot_pauses = lib[82]
 local slots = lib[83]
+local function pause(object, slot_names, ends, who, reason)
+  local stored = end_of(ends) .. ' ' .. text(NOW) .. ' ' .. who .. '\n' .. reason -- the format of lib/pauses
+  if #slot_names == 0 then
+    pauses.begin(object, stored)
+  end
+  for _, name in ipairs(slot_names) do
+    slot_pauses.begin(object, name, stored)
+  end
+end
 operation('permit_pause', GROWS, function()
-  local request, ends = ARGV[1], moment_after(whole(2, 'ms', 0))
-  local object = object_for(split_id(id_of(KEY)) and MAKES)
-  local names = slots.named(object, ARGV[5])
-  local code = not object.epoch and 'absent' or names and 'paused' or 'impossible'
-  if code == 'paused' and not recall(object, request) then
-    remember(object, request, 'paused')
-    local stored = end_of(ends) .. ' ' .. text(NOW) .. ' ' .. ARGV[3] .. '\n' .. ARGV[4]
-    for _, name in ipairs(names) do
-      slot_pauses.begin(object, name, stored)
-    end
-    if #names == 0 then
-      pauses.begin(object, stored)
-    end
+  local request_id, _, who, reason, slot_list = unpack(ARGV, 1, 5)
+  local ends = moment_after(whole(2, 'ms', 0))
+  local names_key = split_id(id_of(KEY)) ~= nil
+  local object = object_for(names_key and MAKES or nil)
+  local slot_names = slots.named(object, slot_list) -- nil if the object lacks one of them
+  local code = 'paused'
+  if not object.epoch then
+    code = 'absent'
+  elseif not slot_names then
+    code = 'impossible'
+  elseif not recall(object, request_id) then -- which a retry finds
+    remember(object, request_id, 'paused')
+    pause(object, slot_names, ends, who, reason)
   end
   finish()
-  local own, inherited = pauses.both(object)
-  return {code, until_moment(next_moment(object)), text(NOW), own, inherited, object.slots and object.slots.lines or ''}
+  local own_pause, parents_pause = pauses.both(object)
+  local paused_slots = object.slots and object.slots.lines or ''
+  return {code, until_moment(next_moment(object)), text(NOW), own_pause, parents_pause, paused_slots}
 end)
 end
 do
@@ -7737,29 +7850,47 @@ local object_for = lib[98]
 local recall, remember = lib[43], lib[44]
 local slot_pauses = lib[82]
 local slots = lib[83]
-operation('permit_resume', FREES, function()
-  local request, object = ARGV[1], object_for()
-  local code, names = recall(object, request), slots.named(object, ARGV[3])
-  if not code and not object.epoch then
-    code = object.inherited and object.inherited.version and 'unchanged' or 'absent'
-  elseif not code and not names then
-    code = 'impossible'
-  elseif not code then
-    code = #names == 0 and object.own_pause and 'resumed' or 'unchanged'
-    if code == 'resumed' then
-      pauses.remove(object, ARGV[2])
-    end
-    for _, name in ipairs(names) do
-      code = slot_pauses.remove(object, name, ARGV[2]) and 'resumed' or code
-    end
-    remember(object, request, code)
+local function end_pauses(object, slot_names, who)
+  if #slot_names == 0 and object.own_pause then
+    pauses.remove(object, who)
+    return true
   end
+  local had_pause = false
+  for _, name in ipairs(slot_names) do
+    if slot_pauses.remove(object, name, who) then
+      had_pause = true
+    end
+  end
+  return had_pause
+end
+local function resume(object, request_id, who, slot_list)
+  local first_code = recall(object, request_id)
+  if first_code then
+    return first_code
+  end
+  if not object.epoch then
+    local is_unused_key = object.inherited and object.inherited.version -- of a keyed object that exists
+    return is_unused_key and 'unchanged' or 'absent'
+  end
+  local slot_names = slots.named(object, slot_list) -- nil if the object lacks one of them
+  if not slot_names then
+    return 'impossible'
+  end
+  local code = end_pauses(object, slot_names, who) and 'resumed' or 'unchanged'
+  remember(object, request_id, code)
+  return code
+end
+operation('permit_resume', FREES, function()
+  local request_id, who, slot_list = unpack(ARGV, 1, 3)
+  local object = object_for()
+  local code = resume(object, request_id, who, slot_list)
   finish()
   if code == 'resumed' then
-    keys.wake_waiters(object)
+    keys.wake_waiters(object) -- of a keyed object's keys, which `finish` has not opened
   end
-  local own, inherited = pauses.both(object)
-  return {code, until_moment(next_moment(object)), text(NOW), own, inherited, object.slots and object.slots.lines or ''}
+  local own_pause, parents_pause = pauses.both(object)
+  local paused_slots = object.slots and object.slots.lines or ''
+  return {code, until_moment(next_moment(object)), text(NOW), own_pause, parents_pause, paused_slots}
 end)
 end
 do

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_e8c0b92d62"
+NAME: Final = "konductor_df2d65aaa0"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -1,15 +1,17 @@
--- Hides an object's permits from functions of earlier releases, which know neither slots nor pauses, and must grant
--- nothing of an object that has them. So its field `permits` is 0, and `limit` has the number. If `permits` is not 0
--- beside a `limit`, an earlier release has defined the object since: that number counts, and the slots are gone. A
--- pause stays, but earlier releases have ignored it until now, and its reason says so.
+-- Loads and saves the number of permits of an object that has a pause or *slots*, which are permits with names.
 --
--- One earlier release knows slots, but not their pauses. So `slots` and `limit` leave paused slots out, and `allslots`
--- and `alllimit` have the spec. `narrowed` repeats the former two: if they differ, that release has written a new spec.
+-- During an upgrade, functions of earlier releases work on the same hash. They must not grant what they do not know:
+-- - The oldest know neither pauses nor slots. So the permits of such an object are *hidden*: its field `permits` is 0,
+--   and `limit` has the number. If `permits` is not 0 beside a `limit`, such a release has defined the object since,
+--   and has *exposed* it: that number counts, and the slots are gone. A pause stays, but those releases have ignored it
+--   until now, and its reason says so.
+-- - One release knows slots, but not their pauses. So the spec is *narrowed*: `slots` and `limit` leave paused slots
+--   out, and `allslots` and `alllimit` have the real values. The field `narrowed` repeats `limit` and `slots`. If it
+--   differs from them, that release has written a new spec.
 --
 -- Keeps these fields of the object's hash, and no Redis key of its own. Once an object is opened, `object.permits` is
 -- the real number, whichever field has it.
 --
--- A *slot* is a permit with a name, such as that of a test database.
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
 -- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
@@ -23,67 +25,108 @@
 local limits = {}
 local read_hash = plain.reader{'keyed', 'permits'}
 
--- Reads what a key depends on in its parent. Its `permits` are those of an override, if one names the key.
+-- Returns the permits that a parent's `overrides` give a key, as text, or nil if they do not name it. `overrides` has
+-- ' <key>=<permits>' for each key that it names, such as ' orders=3'.
+local function override_of(overrides, key)
+  local _, equals_sign = string.find(overrides or '', ' ' .. key .. '=', 1, true)
+  if not equals_sign then
+    return nil
+  end
+  return string.match(overrides, '^%d+', equals_sign + 1)
+end
+
+-- Returns `object.inherited`: what a key depends on in the hash of its parent.
 local function read_parent(object)
   local values, features = read_hash(object.parent)
   local version, permits = unpack(weigh(values))
-  -- `overrides` has ' <key>=<permits>' for each key that it names, such as ' orders=3'.
-  local _, last = string.find(features.overrides or '', ' ' .. object.key .. '=', 1, true)
+  local is_parent_hidden = permits == '0' and features.limit
+  if is_parent_hidden then
+    permits = features.limit
+  end
   return {
     version = version, features = features, paused = features.paused,
-    permits = last and string.match(features.overrides, '^%d+', last + 1) or permits == '0' and features.limit
-      or permits,
+    permits = override_of(features.overrides, object.key) or permits,
   }
 end
 
--- Completes an opened object that is a key, or whose hash has the field `limit` or `paused`.
+-- Reads the real number of permits and the slots of an object whose permits are hidden.
+local function load_hidden(object)
+  local slot_list = unpack(weigh({object.features.slots or false}))
+  local idle_slots, narrowed, real_limit, real_slot_list =
+    unpack(weigh(call('HMGET', object.meta, 'idle', 'narrowed', 'alllimit', 'allslots')))
+  object.narrowed = narrowed
+  local is_still_narrowed = slot_list and narrowed == object.limit .. ' ' .. slot_list
+  if is_still_narrowed then
+    object.is_narrowed = true
+    object.limit, slot_list = real_limit, real_slot_list
+  end
+  object.permits = tonumber(object.limit) or 0
+  slots.load(object, slot_list, idle_slots)
+end
+
+-- Completes an opened object that is a key, or whose hash has the field `limit` or `paused`. The arguments are the
+-- values of those fields, or nil.
 function limits.load(object, limit, paused)
-  object.inherited = object.parent and read_parent(object)
-  object.limit, object.is_hidden = limit, limit and object.permits == 0
+  if object.parent then
+    object.inherited = read_parent(object)
+  end
+  object.limit = limit
+  object.is_hidden = limit and object.permits == 0
   object.was_exposed = limit and not object.is_hidden
   if object.is_hidden then
-    local list = weigh({object.features.slots or false})[1]
-    local stored = weigh(call('HMGET', object.meta, 'idle', 'narrowed', 'alllimit', 'allslots'))
-    object.narrowed = stored[2]
-    if list and object.narrowed == limit .. ' ' .. list then
-      object.limit, list, object.is_narrowed = stored[3], stored[4], true
-    end
-    object.permits = tonumber(object.limit) or 0
-    slots.load(object, list, stored[1])
+    load_hidden(object)
   end
   pauses.load(object, paused)
 end
 
--- Hides the paused slots from earlier releases, or shows them again.
+-- Stores a spec without the paused slots, or the whole spec again if no slot is paused any more.
 local function narrow(object)
-  local state = object.slots
-  local has_pauses = state.lines ~= ''
-  if not (has_pauses or object.narrowed) or object.is_narrowed and not object.changed then
+  local slot_state = object.slots
+  local has_paused_slots = slot_state.lines ~= ''
+  local needs_no_narrowing = not has_paused_slots and not object.narrowed
+  local is_up_to_date = object.is_narrowed and not object.changed
+  if needs_no_narrowing or is_up_to_date then
     return
   end
-  local limit, list = text(math.min(object.permits, #state.usable)), table.concat(state.usable, ' ')
+  local limit = text(math.min(object.permits, #slot_state.usable))
+  local slot_list = table.concat(slot_state.usable, ' ')
   call('HDEL', object.meta, 'narrowed', 'alllimit', 'allslots')
   set(object, 'limit', limit)
-  set(object, 'slots', list)
-  if has_pauses then
-    call('HSET', object.meta, 'narrowed', limit .. ' ' .. list, 'alllimit', object.limit, 'allslots', state.list)
+  set(object, 'slots', slot_list)
+  if has_paused_slots then
+    call('HSET', object.meta, 'narrowed', limit .. ' ' .. slot_list, 'alllimit', object.limit,
+      'allslots', slot_state.list)
   end
 end
 
--- Hides the permits from earlier releases, or shows them again. Keys copy that from a new version of their parent.
-local function hide(object)
-  local limit = (object.slots or object.pause) and text(object.permits) or false
-  if limit == (object.limit or false) and (object.is_hidden or not limit) then
+-- Hides the permits of an object that has slots or a pause, and shows those of any other, unless the hash is so
+-- already.
+local function hide_or_show(object)
+  local must_hide = object.slots or object.pause
+  local permits = text(object.permits)
+  local is_up_to_date = not object.limit
+  if must_hide then
+    is_up_to_date = object.is_hidden and object.limit == permits
+  end
+  if is_up_to_date then
     return
   end
   if not object.slots then
     call('HDEL', object.meta, 'limit', 'slots', 'idle', 'slotpauses', 'alllimit', 'allslots')
   end
-  set(object, 'permits', limit and '0' or text(object.permits))
-  set(object, 'limit', limit or nil)
-  object.limit, object.is_hidden, object.changed = limit, limit ~= false, true
-  if object.keyed and not object.parent then
-    keys.renew_version(object)
+  if must_hide then
+    set(object, 'permits', '0')
+    set(object, 'limit', permits)
+    object.limit, object.is_hidden = permits, true
+  else
+    set(object, 'permits', permits)
+    set(object, 'limit', nil)
+    object.limit, object.is_hidden = false, false
+  end
+  object.changed = true
+  local is_parent = object.keyed and not object.parent
+  if is_parent then
+    keys.renew_version(object) -- so that each key copies the new fields at its next use
   end
 end
 
@@ -93,9 +136,9 @@ function limits.save(object)
   if not object.own_pause then
     pauses.remove(object)
   elseif object.was_exposed then
-    pauses.note_gap(object)
+    pauses.note_gap(object) -- tells people that an earlier release has ignored the pause
   end
-  hide(object)
+  hide_or_show(object)
   if object.slots then
     slots.save(object)
     narrow(object)

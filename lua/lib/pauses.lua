@@ -13,43 +13,74 @@ local GAP = '(a client of an earlier release has defined the object during this 
 
 local pauses = {}
 
--- Returns a stored pause, or nil if there is none or it has ended.
+-- Returns a pause as a table with the moment `ends` and the `stored` text, or nil if there is none or it has ended.
 function pauses.parse(stored)
-  local ends = stored and score_of(string.match(stored, '^%S*'))
-  return ends and ends > NOW and {ends = ends, stored = stored} or nil
+  if not stored then
+    return nil
+  end
+  local ends = score_of(string.match(stored, '^%S*'))
+  if ends and ends > NOW then
+    return {ends = ends, stored = stored}
+  end
+  return nil
 end
 
--- Sets `paused`, `own_pause` and `pause` of an opened object, given its own pause as it is stored.
+-- Returns the pause in force of a key's parent, or nil.
+local function pause_of_parent(object)
+  return object.inherited and pauses.parse(object.inherited.paused)
+end
+
+-- Sets three fields of an opened object, given the text of its own pause, or false:
+--   paused      that text, also if the pause has ended
+--   own_pause   that pause while it is in force
+--   pause       the pause that counts: the object's own or its parent's, whichever ends last
 function pauses.load(object, stored)
-  local own, inherited = pauses.parse(stored), object.inherited and pauses.parse(object.inherited.paused)
-  object.paused, object.own_pause = stored, own
-  object.pause = inherited and not (own and own.ends >= inherited.ends) and inherited or own
+  local own, inherited = pauses.parse(stored), pause_of_parent(object)
+  object.paused = stored
+  object.own_pause = own
+  object.pause = own
+  if inherited and (not own or own.ends < inherited.ends) then
+    object.pause = inherited
+  end
 end
 
--- Returns who has begun a stored pause and why, for the history.
+-- Returns who has begun a stored pause and why, for the history: 'by <who>: <reason>'. Nil for a damaged text.
 function pauses.detail(stored)
   local who, reason = string.match(stored, '^%S* %S* ([^\n]*)\n(.*)')
-  return who and 'by ' .. who .. (reason ~= '' and ': ' or '') .. reason
+  if not who then
+    return nil
+  elseif reason == '' then
+    return 'by ' .. who
+  end
+  return 'by ' .. who .. ': ' .. reason
 end
 
--- Pauses an object, unless it has a pause that ends later.
+-- Gives an object the pause with the text `stored`, unless that has ended or the object has one that ends later.
 function pauses.begin(object, stored)
   local pause = pauses.parse(stored)
-  if pause and not (object.own_pause and object.own_pause.ends > pause.ends) then
+  if not pause then
+    return
+  end
+  local has_longer_pause = object.own_pause and object.own_pause.ends > pause.ends
+  if not has_longer_pause then
     call('HSET', object.meta, 'paused', stored)
     pauses.load(object, stored)
     record(object, 'paused', '', '', '', pauses.detail(stored))
   end
 end
 
--- Tells people, in the reason of an object's own pause and in its history, that the pause has had a gap.
+-- Tells people that an earlier release has ignored an object's own pause for a while: appends GAP to its reason, once.
 function pauses.note_gap(object)
-  if not string.find(object.paused, GAP, 1, true) then
-    pauses.begin(object, object.paused .. (string.sub(object.paused, -1) == '\n' and '' or ' ') .. GAP)
+  local is_noted = string.find(object.paused, GAP, 1, true)
+  if is_noted then
+    return
   end
+  local has_reason = string.sub(object.paused, -1) ~= '\n'
+  local separator = has_reason and ' ' or ''
+  pauses.begin(object, object.paused .. separator .. GAP)
 end
 
--- Removes an object's own pause. `who` is nil if its time has passed.
+-- Removes an object's own pause. `who` has resumed the object, and is nil if the pause's time has passed.
 function pauses.remove(object, who)
   if object.paused then
     call('HDEL', object.meta, 'paused')
@@ -58,8 +89,10 @@ function pauses.remove(object, who)
   end
 end
 
--- Returns the pauses in force as they are stored: the object's own and its parent's, each empty if there is none.
+-- Returns the texts of the pauses in force: the object's own and its parent's, each empty if there is none.
 function pauses.both(object)
-  local inherited = object.inherited and pauses.parse(object.inherited.paused)
-  return object.own_pause and object.paused or '', inherited and inherited.stored or ''
+  local inherited = pause_of_parent(object)
+  local own_text = object.own_pause and object.paused or ''
+  local inherited_text = inherited and inherited.stored or ''
+  return own_text, inherited_text
 end

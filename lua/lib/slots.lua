@@ -4,8 +4,8 @@
 -- is taken. So a slot is free as soon as any release's function has ended its lease, and stays taken whatever becomes
 -- of the spec. The object's field `idle` only keeps the order in which the free slots became free.
 --
--- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
--- STEPS is the call's budget of loop iterations, its *steps*, which keeps it from blocking Redis.
+-- STEPS is the call's budget of loop iterations, which keeps it from blocking Redis.
+-- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
 --@import journal: set
 --@import names: hold_key, lease_key
@@ -28,21 +28,24 @@ local function names_in(list)
   return names
 end
 
--- Sets `object.slots`, or nil without a `list`. `idle` is the stored order. The table has:
+-- Sets `object.slots` from the spec's `list` of names, or to nil without one. `idle_order` is the stored field `idle`.
+-- The table has:
 --   list, names, has   the slots of the spec: as text, as a list and as a set
 --   stored, order      the field `idle`: as it was read, and as it must be written
 --   idle               the list that `slots.idle` returns, or nil if the leases must be read for it
 --   has_freed          a flag: slots may have become free, so `slots.save` must renew the order
 --   usable             the slots without a pause, once `slots.save` has run
 -- lib/slot_pauses adds `paused`, `ended` and `lines`.
-function slots.load(object, list, idle)
-  object.slots = list and {list = list, stored = idle, order = idle, names = names_in(list), has = {}} or nil
-  if list then
-    for _, name in ipairs(object.slots.names) do
-      object.slots.has[name] = true
-    end
-    slot_pauses.load(object, SLOTS_LIMIT)
+function slots.load(object, list, idle_order)
+  if not list then
+    object.slots = nil
+    return
   end
+  object.slots = {list = list, stored = idle_order, order = idle_order, names = names_in(list), has = {}}
+  for _, name in ipairs(object.slots.names) do
+    object.slots.has[name] = true
+  end
+  slot_pauses.load(object, SLOTS_LIMIT)
 end
 
 -- Returns the names in a text, or nil unless all of them are slots of an object.
@@ -56,26 +59,40 @@ function slots.named(object, list)
   return names
 end
 
+-- Returns the set of the slots that no lease has, and that are not paused.
+local function read_free(object)
+  local is_free = {}
+  for _, name in ipairs(object.slots.names) do
+    is_free[name] = not object.slots.paused[name]
+  end
+  for _, holder in ipairs(members(object.leases, 0, SLOTS_LIMIT)) do
+    local slots_of_lease = unpack(weigh(call('HMGET', lease_key(object, holder), 'slots')))
+    for _, name in ipairs(names_in(slots_of_lease)) do
+      is_free[name] = nil
+      STEPS = STEPS - 1
+    end
+  end
+  return is_free
+end
+
+-- Moves those of `names` that are in the set `is_free` from there to the end of the list `idle`.
+local function append_free(idle, names, is_free)
+  for _, name in ipairs(names) do
+    if is_free[name] then
+      idle[#idle + 1] = name
+      is_free[name] = nil
+    end
+  end
+end
+
 -- Returns the free slots without a pause, idle longest first. Reads the leases once, until one of them ends.
 function slots.idle(object)
   local state = object.slots
   if not state.idle then
-    local is_free, listed = {}, state.names
-    for _, name in ipairs(listed) do
-      is_free[name] = not state.paused[name]
-    end
-    for _, holder in ipairs(members(object.leases, 0, SLOTS_LIMIT)) do
-      for _, name in ipairs(names_in(weigh(call('HMGET', lease_key(object, holder), 'slots'))[1])) do
-        is_free[name], STEPS = nil, STEPS - 1
-      end
-    end
+    local is_free = read_free(object)
     state.idle = {}
-    for _, names in ipairs({names_in(state.order), listed}) do
-      for _, name in ipairs(names) do
-        state.idle[#state.idle + 1] = is_free[name] and name or nil
-        is_free[name] = nil
-      end
-    end
+    append_free(state.idle, names_in(state.order), is_free) -- those that were free before keep their order
+    append_free(state.idle, state.names, is_free)
     state.order = table.concat(state.idle, ' ')
   end
   return state.idle
@@ -91,16 +108,24 @@ function slots.overlap(list, other)
   return false
 end
 
--- Takes free slots for a new lease, and returns their names as text. The caller has checked that enough are free. A
--- hold that goes on gets the slots that it had, if they are free.
+-- Moves the slots that the text `preferred` names to the front of the list `idle`.
+local function move_to_front(idle, preferred)
+  for i = 1, #idle do
+    if slots.overlap(idle[i], preferred) then
+      local name = table.remove(idle, i)
+      table.insert(idle, 1, name)
+    end
+  end
+end
+
+-- Takes `count` free slots for a new lease, and returns their names as text. The caller has checked that enough are
+-- free.
 function slots.take(object, count, holder)
   local idle, state = slots.idle(object), object.slots
-  -- `weigh` returns the values as they are. It fails a call that has read too much text in all.
-  local former = weigh({call('HGET', hold_key(object, holder), 'slots')})[1]
-  for i = 1, former and #idle or 0 do
-    if slots.overlap(idle[i], former) then
-      table.insert(idle, 1, table.remove(idle, i))
-    end
+  -- A pipeline that keeps a lock across Jobs, and continues after a failure, needs the database that it has used.
+  local slots_of_hold = unpack(weigh({call('HGET', hold_key(object, holder), 'slots')}))
+  if slots_of_hold then
+    move_to_front(idle, slots_of_hold)
   end
   state.idle = {unpack(idle, count + 1)}
   state.order = table.concat(state.idle, ' ')
@@ -109,7 +134,8 @@ end
 
 -- Gives an object a new list of slots, or none. Those that are added have been idle shortest.
 function slots.define(object, list)
-  slots.load(object, list, object.slots and object.slots.order)
+  local idle_order = object.slots and object.slots.order
+  slots.load(object, list, idle_order)
   if list then
     slots.note_end(object)
   end
@@ -117,7 +143,8 @@ end
 
 -- Notes that slots may have become free.
 function slots.note_end(object)
-  object.slots.idle, object.slots.has_freed = nil, true
+  object.slots.idle = nil -- to be read again
+  object.slots.has_freed = true
 end
 
 -- Stores the pauses of the slots, and the order of the free ones.
@@ -125,7 +152,7 @@ function slots.save(object)
   local state = object.slots
   state.usable = slot_pauses.save(object)
   if state.has_freed then
-    slots.idle(object)
+    slots.idle(object) -- renews `state.order`
   end
   if state.order ~= state.stored then
     set(object, 'idle', state.order)
