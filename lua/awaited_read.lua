@@ -11,7 +11,7 @@
 --@import records: records
 --@import requests: read_request, waiter_row
 
-local LONGEST_OBSTACLES = 200000
+local LONGEST_OBSTACLES = 200000 -- characters
 
 -- Returns the ids of the objects that do not exist, among the first `limit` that requests still wait for.
 local function absent_objects(limit)
@@ -24,24 +24,46 @@ local function absent_objects(limit)
   return absent
 end
 
+-- Appends the requests in the queue of an absent object to `rows`, until that list has `limit`.
+local function add_waiters(rows, id, limit)
+  local meta = meta_of(id)
+  for _, holder in ipairs(members(meta .. ':queue', 0, limit - #rows)) do
+    local request_id = call('HGET', meta .. ':waiting', holder)
+    local request = request_id and read_request(request_id)
+    local row = waiter_row(request, id) -- nil if the request has expired
+    if row then
+      rows[#rows + 1] = row
+    end
+  end
+end
+
+-- Appends the listeners of an absent object to `rows`, until that list has `limit`.
+local function add_listeners(rows, id, limit)
+  for _, listener in ipairs(listeners_of(meta_of(id), limit - #rows)) do
+    listener.object = id
+    rows[#rows + 1] = listener
+  end
+end
+
+-- Returns the controller's note on why pods cannot start, or '' if there is none or it cannot be read.
+local function read_obstacles()
+  local note = try('GET', PREFIX .. 'obstacles') -- `try` returns a table with `err` in place of failing
+  if not note or note.err then
+    return ''
+  end
+  return string.sub(note, 1, LONGEST_OBSTACLES)
+end
+
 operation('awaited_read', FREES, function()
   local objects_limit = whole(1, 'objects_limit', 0, LONGEST_ARGS)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local waiters, listeners = {}, {}
   for _, id in ipairs(absent_objects(objects_limit)) do
-    for _, holder in ipairs(members(meta_of(id) .. ':queue', 0, waiters_limit - #waiters)) do
-      local request = call('HGET', meta_of(id) .. ':waiting', holder)
-      waiters[#waiters + 1] = waiter_row(request and read_request(request), id)
-    end
-    for _, listener in ipairs(listeners_of(meta_of(id), waiters_limit - #listeners)) do
-      listener.object = id
-      listeners[#listeners + 1] = listener
-    end
+    add_waiters(waiters, id, waiters_limit)
+    add_listeners(listeners, id, waiters_limit)
   end
-  -- The controller's note on why pods cannot start. `try` returns a table with `err` in place of failing.
-  local obstacles = try('GET', PREFIX .. 'obstacles') or ''
   return records.append({READ, -1}, {
-    now = text(NOW), obstacles = obstacles.err and '' or string.sub(obstacles, 1, LONGEST_OBSTACLES),
+    now = text(NOW), obstacles = read_obstacles(),
     waiters = records.tabulate(waiters, {'object', 'holder', 'request', 'permits', 'priority', 'since', 'pod'}),
     listeners = records.tabulate(listeners, {'object', 'request', 'who'}),
   })

@@ -8,8 +8,8 @@
 -- A *lease* is the permits that one holder has of one object.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- A *bound* lease has no expiry: the controller releases it when its pod has ended.
--- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
--- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`. A spec is keyed if it
+-- has `keyttl`. The *owner* of an object is 'cli', for koncli and the library, or the custom resource 'cr/<uid>'.
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish, next_moment
@@ -22,17 +22,23 @@
 --@import permits: lifecycle, object_of_key
 --@import records: FIELDS, records
 
--- True if the spec would change what a lease of the object is. That takes a new object.
-local function changes_kind(object, spec)
-  return keys.changes_keyed(object, spec) or not object.window ~= not spec.window
+-- True if a spec would turn an object into a rate limit, or the reverse. A rate limit has a `window`.
+local function changes_window(object, spec)
+  local is_rate_limit, would_be_rate_limit = object.window ~= nil, spec.window ~= nil
+  return is_rate_limit ~= would_be_rate_limit
 end
 
--- Returns a field of the spec in force, or false.
-local function stored(object, field)
+-- True if the spec would change what a lease of the object is. That takes a new object.
+local function changes_kind(object, spec)
+  return keys.changes_keyed(object, spec) or changes_window(object, spec)
+end
+
+-- Returns a field of the spec in force, or false. The hash may hide the real `permits` and `slots`: see lib/limits.
+local function field_in_force(object, field)
   if field == 'permits' then
     return text(object.permits)
   elseif field == 'slots' then
-    return object.slots and object.slots.list or false
+    return object.slots ~= nil and object.slots.list
   end
   return call('HGET', object.meta, field)
 end
@@ -40,7 +46,7 @@ end
 -- True if a spec, with its labels, is not the one in force.
 local function differs(object, spec)
   for _, field in ipairs({'labels', unpack(FIELDS.permit_spec)}) do
-    if stored(object, field) ~= (spec[field] or false) then
+    if field_in_force(object, field) ~= (spec[field] or false) then
       return true
     end
   end
@@ -49,26 +55,34 @@ end
 
 -- Stores the spec and the owner, and adds `event` to the history.
 local function write(object, owner, spec, event)
-  keys.adapt(object, spec)
+  keys.adapt(object, spec) -- outdates or ends the object's keys
   spec.owner = owner
   lifecycle.write_spec(object, spec)
   record(object, event, '', '', spec.permits, 'by ' .. owner)
 end
 
--- Starts the epoch of a new object, or of a custom resource that replaces another.
-local function create(object, owner, spec, event)
-  -- `former` is the first epoch whose leases the new one takes over. None are taken over if the object gains or loses
-  -- its window or its keys.
+-- Returns the first of the epochs whose leases a new epoch takes over, or false if it takes over none. That is so if
+-- there was no earlier object, or if the object gains or loses its window or its keys.
+local function first_kept_epoch(object, spec)
   local former = lifecycle.former_epoch(object)
-  if not object.window ~= not spec.window or object.epoch and keys.changes_keyed(object, spec) then
-    former = false
+  local changes_keyed = object.epoch and keys.changes_keyed(object, spec) -- a deleted object no longer shows that
+  if changes_window(object, spec) or changes_keyed then
+    return false
   end
+  return former
+end
+
+-- Starts the epoch of a new object, or of a custom resource that replaces another, and records `event` in the history.
+-- Returns the code of the reply, and the owner.
+local function create(object, owner, spec, event)
+  local former = first_kept_epoch(object, spec)
   if not former and not lifecycle.drop_leases(object) then
     -- There are more leases than one call may end. The client calls again.
     return UNFINISHED, owner
   end
-  if former and spec.keyttl and not object.epoch then
-    key_lists.keep_paused(object)
+  local follows_deleted_resource = former and not object.epoch
+  if follows_deleted_resource and spec.keyttl then
+    key_lists.keep_paused(object) -- paused keys would otherwise expire a minute after the deletion
   end
   lifecycle.begin_epoch(object, former)
   lifecycle.end_ttls(object)
@@ -77,19 +91,26 @@ local function create(object, owner, spec, event)
   return CREATED, owner
 end
 
--- Returns the code of the reply, and the object's owner.
+-- Creates or updates the object for the caller `owner`. Returns the code and the last field of the reply.
 local function define(object, owner, spec)
   if not object.epoch then
     return create(object, owner, spec, 'created')
   end
-  local current = call('HGET', object.meta, 'owner')
-  if is_successor(current, owner) then
+  local present_owner = call('HGET', object.meta, 'owner')
+  if is_successor(present_owner, owner) then -- a custom resource with the same name, and another uid
     return create(object, owner, spec, 'replaced')
-  elseif not differs(object, spec) and (current == owner or is_foreign(current, owner)) then
+  end
+  local has_same_spec = not differs(object, spec)
+  if has_same_spec and present_owner == owner then
     return UNCHANGED, owner
-  elseif is_foreign(current, owner) then
-    return OWNED, current
-  elseif changes_kind(object, spec) then
+  end
+  if is_foreign(present_owner, owner) then -- koncli or the library, at the object of a custom resource
+    if has_same_spec then
+      return UNCHANGED, owner
+    end
+    return OWNED, present_owner
+  end
+  if changes_kind(object, spec) then
     return FIXED, object.keyed and 'keyed' or ''
   end
   write(object, owner, spec, 'updated')
@@ -97,11 +118,12 @@ local function define(object, owner, spec)
 end
 
 operation('permit_define', GROWS, function()
-  local spec, lists = records.read(3)
+  local caller, labels = unpack(ARGV, 1, 2)
+  local spec, lists = records.read(3) -- the arguments from the third on
   lost_leases.check(lists.bound)
-  spec.labels = ARGV[2]
+  spec.labels = labels
   local object = object_of_key()
-  local code, owner = define(object, ARGV[1], spec)
+  local code, owner = define(object, caller, spec)
   if code == UNFINISHED then
     return {code, 0}
   elseif code == CREATED then

@@ -16,24 +16,36 @@
 --@import permits: lifecycle, object_for
 --@import retries: recall, remember
 
+-- Ends the leases of an object and deletes its hash, or leaves the leases for a resource that replaces it. Returns
+-- false if there are more leases than one call may end.
+local function remove_leases(object, owner)
+  local may_get_successor = owner ~= 'cli' and not object.parent -- a whole object, which a custom resource deletes
+  if may_get_successor and lifecycle.leave_leases(object) then
+    return true
+  end
+  if not lifecycle.drop_leases(object) then
+    return false
+  end
+  call('UNLINK', object.meta, object.weights)
+  competitors.clear(object) -- what `onConflict` remembers
+  keys.unlist(object) -- from the index of the namespace, or from the lists of its keyed object
+  return true
+end
+
 -- Deletes the object and tells its waiters. Returns false if there is more to end than one call may; the client then
 -- calls again.
-local function delete(object, request, owner)
-  if not lifecycle.dismiss_queue(object, 'deleted') then
+local function delete(object, request_id, owner)
+  if not lifecycle.dismiss_queue(object, 'deleted') or not remove_leases(object, owner) then
     return false
-  elseif owner == 'cli' or object.parent or not lifecycle.leave_leases(object) then
-    if not lifecycle.drop_leases(object) then
-      return false
-    end
-    call('UNLINK', object.meta, object.weights)
-    competitors.clear(object)
-    keys.unlist(object)
   end
   call('UNLINK', object.queue, object.ageing, object.waiting, object.meta .. ':saved')
-  remember(object, request, owner)
+
+  -- For a minute: the reply for a retry, and what a new object needs so that its epoch and its tokens are greater.
+  remember(object, request_id, owner)
   remember(object, 'last-epoch', object.epoch)
   remember(object, 'last-token', text(object.token))
-  object.fields = {}
+
+  object.fields = {} -- unsaved changes must not bring the hash back
   record(object, 'deleted', '', '', '', 'by ' .. owner)
   call('PEXPIRE', object.events, WAITER_TTL)
   announce(object)
@@ -42,24 +54,25 @@ local function delete(object, request, owner)
 end
 
 operation('permit_delete', FREES, function()
-  local request, owner = ARGV[1], ARGV[2]
+  local request_id, owner = unpack(ARGV, 1, 2)
   local object = object_for()
-  local current = call('HGET', object.meta, 'owner')
+  local present_owner = call('HGET', object.meta, 'owner')
+  local is_key = object.parent -- one copy of a keyed object, such as `mutex/table/orders`, which anybody may delete
   -- A retry finds the owner that `delete` has stored, and deletes nothing. The three returns below still call `finish`,
   -- because opening the object may have ended expired leases.
-  local before = recall(object, request)
-  if before then
+  local owner_in_first_reply = recall(object, request_id)
+  if owner_in_first_reply then
     finish()
-    return {DELETED, -1, before}
+    return {DELETED, -1, owner_in_first_reply}
   elseif not object.epoch then
     finish()
     return {ABSENT, -1, ''}
-  elseif not may_delete(current, owner) and not object.parent then
+  elseif not may_delete(present_owner, owner) and not is_key then
     finish()
-    return {OWNED, -1, current}
+    return {OWNED, -1, present_owner}
   end
-  if not delete(object, request, owner) then
+  if not delete(object, request_id, owner) then
     return {UNFINISHED, 0}
   end
-  return {DELETED, -1, current}
+  return {DELETED, -1, present_owner}
 end)

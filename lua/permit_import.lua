@@ -10,9 +10,6 @@
 -- A *key* is one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
 -- A *slot* is a permit with a name, such as that of a test database.
 -- A *bound* lease has no expiry: the controller releases it when its pod has ended.
--- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
--- A *competitor* is a hold, Job, task or pod that has asked for a mutex with `onConflict`.
--- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
@@ -28,7 +25,37 @@
 --@import restore: read_lost, restore
 --@import slots: slots
 
--- Takes all permits of a rate limit for one window, because it is not known how many starts it had before the loss.
+-- Writes the spec and the state of a lost object, with its former epoch.
+local function restore_hash(object, lost)
+  local state = lost.state
+  lifecycle.begin_epoch(object)
+  lifecycle.end_ttls(object)
+  object.epoch = state.epoch
+  keys.list_restored(object, lost.spec, lost.within)
+  lifecycle.write_spec(object, lost.spec)
+  pauses.begin(object, state.paused) -- stores the pause only if it has not ended meanwhile
+  state.paused = nil
+  if state.done then -- a Once that was completed
+    object.done = state.done
+    state.sealed = '' -- the token of that task, which no status has
+    state.result = state.result or ''
+  end
+  records.write(object.meta, state)
+  slots.define(object, lost.spec.slots) -- again, to read the pauses of slots that were just written
+end
+
+-- Lets an object grant no slot and no key for `delay` ms, because holders that the status lacks may still work.
+local function delay_grants(object, delay)
+  local is_keyed_rate_limit = object.keyed and object.window -- the starts of its keys are lost too
+  delay = math.max(delay, is_keyed_rate_limit and object.window or 0)
+  if delay > 0 and object.slots then
+    pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
+  elseif delay > 0 then
+    set(object, 'resumes', text(NOW + delay)) -- only keys heed this field of their parent
+  end
+end
+
+-- Takes all permits of a rate limit for one `window`, because it is not known how many starts it had before the loss.
 local function fill_window(object)
   lost_leases.bring_back(object, {
     holder = 'before the loss', token = text(object.token), permits = text(object.permits), since = text(NOW),
@@ -36,50 +63,51 @@ local function fill_window(object)
   })
 end
 
--- Writes a lost object from what `read_lost` has returned.
-local function revive(object, lost)
-  lifecycle.begin_epoch(object)
-  lifecycle.end_ttls(object)
-  object.epoch = lost.state.epoch
-  keys.list_restored(object, lost.spec, lost.within)
-  lifecycle.write_spec(object, lost.spec)
-  pauses.begin(object, lost.state.paused)
-  lost.state.paused = nil -- it may have ended meanwhile
-  if lost.state.done then
-    object.done, lost.state.sealed, lost.state.result = lost.state.done, '', lost.state.result or ''
-  end
-  records.write(object.meta, lost.state)
-  slots.define(object, lost.spec.slots) -- with their pauses
-  local delay = math.max(lost.delay, object.keyed and object.window or 0)
-  if delay > 0 and object.slots then
-    pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
-  elseif delay > 0 then
-    set(object, 'resumes', text(NOW + delay))
-  end
-  if object.window and object.permits > 0 then
-    fill_window(object)
-  end
-  local restored = 0
-  for _, lease in ipairs(lost.lists.holders or {}) do
+-- Restores those of some leases that were not released meanwhile, and returns their number.
+local function restore_leases(object, leases)
+  local count = 0
+  for _, lease in ipairs(leases) do
     if lost_leases.is_in_use(object, lease) then
       lost_leases.bring_back(object, lease)
-      restored = restored + 1
+      count = count + 1
     end
   end
-  for _, hold in ipairs(lost.lists.holds or {}) do
-    if hold.lock and hold.holder and hold.state and may_go_on() then
+  return count
+end
+
+-- Restores the records of *holds*, the leases that outlast their pods until a Job has ended or a barrier has opened.
+local function restore_holds(object, holds)
+  for _, hold in ipairs(holds) do
+    local is_complete_record = hold.lock and hold.holder and hold.state
+    if is_complete_record and may_go_on() then
       hold_records.restore(hold)
-      object.token = math.max(object.token, tonumber(hold.token) or 0)
+      object.token = math.max(object.token, tonumber(hold.token) or 0) -- later grants must have greater tokens
     end
   end
-  for _, competitor in ipairs(lost.lists.competitors or {}) do
+end
+
+-- Restores what a mutex with `onConflict` remembers of the holds, Jobs, tasks and pods that have asked for it.
+local function restore_competitors(object, rows)
+  for _, competitor in ipairs(rows) do
     if competitor.name and may_go_on() then
       competitors.put(object, competitor)
     end
   end
+end
+
+-- Writes a lost object. `lost` has the arguments, as `read_lost` returns them.
+local function revive(object, lost)
+  restore_hash(object, lost)
+  delay_grants(object, lost.delay)
+  if object.window and object.permits > 0 then
+    fill_window(object)
+  end
+  local lease_count = restore_leases(object, lost.lists.holders or {})
+  restore_holds(object, lost.lists.holds or {})
+  restore_competitors(object, lost.lists.competitors or {})
   lost_leases.bring_back_bound(object, lost.lists.bound)
   set(object, 'token', text(object.token))
-  record(object, 'restored', '', '', text(in_use(object)), text(restored) .. ' leases, for ' .. lost.spec.owner)
+  record(object, 'restored', '', '', text(in_use(object)), text(lease_count) .. ' leases, for ' .. lost.spec.owner)
 end
 
 operation('permit_import', GROWS, function()
@@ -91,6 +119,7 @@ operation('permit_import', GROWS, function()
   if not object.epoch and not lifecycle.drop_leases(object) then
     return {UNFINISHED, 0}
   end
+  -- Calls `revive` only if the object is still missing and its epoch was not ended since, and `finish` in any case.
   local code = restore(object, lost, revive, finish)
   return {code, until_moment(next_moment(object))}
 end)

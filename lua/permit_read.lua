@@ -6,11 +6,8 @@
 --
 -- A *lease* is the permits that one holder has of one object.
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
--- A *follower* is a request that waits behind a queued request of the same holder for the same permits.
--- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
--- A *guest* is a namespace that uses the objects of another one, or a holder from such a namespace.
--- An object with a *window* is a rate limit: each grant is a *start*, which counts until it has left the window.
+-- `records.tabulate` makes a *table* for the reply: a list of the names of its columns, and then all values by row.
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import competitors: competitors
@@ -26,46 +23,70 @@
 --@import requests: followers_of, request_of, waiter_row
 --@import shares: shares
 
-local NAMESPACES = 100
+local MOST_NAMESPACES = 100
 
--- The fields that are read of each lease, and the place of each. Those from SHOWN on are the columns of the reply.
-local OF_LEASE, SHOWN, AT = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}, 5, {}
+-- The fields that are read from the hash of each lease. Those from FIRST_SHOWN on are the columns of the reply; the
+-- hash lacks `expires`, `members` and `holder`, so `read_holder` fills them in.
+local LEASE_FIELDS = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}
+local FIRST_SHOWN = 5
 for i = 1, #FIELDS.holder do
-  OF_LEASE[#OF_LEASE + 1] = FIELDS.holder[i]
-end
-for i = 1, #OF_LEASE do
-  AT[OF_LEASE[i]] = i
+  LEASE_FIELDS[#LEASE_FIELDS + 1] = FIELDS.holder[i]
 end
 
--- Returns the holders in order of expiry. There may be thousands, so they go straight into the form that
--- `records.tabulate` makes.
+-- The position of each field in LEASE_FIELDS, by its name.
+local AT = {}
+for i = 1, #LEASE_FIELDS do
+  AT[LEASE_FIELDS[i]] = i
+end
+
+-- Returns the values of LEASE_FIELDS for the lease of a holder. `score` is the lease's end.
+local function read_holder(object, holder, score)
+  -- `weigh` returns the values as they are. It fails a call that has read too much text in all.
+  local values = weigh(call('HMGET', lease_key(object, holder), unpack(LEASE_FIELDS)))
+  values[AT.holder] = holder
+  values[AT.expires] = score ~= 'inf' and score
+  -- The hash names a pod from another namespace in fields of its own.
+  values[AT.pod] = values[AT.guestpod] or values[AT.pod]
+  values[AT.uid] = values[AT.guestuid] or values[AT.uid]
+  local may_have_several_members = values[AT.shared] or values[AT.listed]
+  local lease = may_have_several_members and membership.read(object, holder)
+  values[AT.members] = lease and table.concat(membership.list(lease), '\n')
+  return values
+end
+
+-- Returns the table of the holders in order of expiry, or false if there are none. There may be thousands, so their
+-- values go straight into the table, without a record for each.
 local function holders_of(object, limit)
-  local scored, rows = members(object.leases, 0, limit, 'WITHSCORES'), {table.concat(OF_LEASE, ' ', SHOWN)}
-  for i = 1, #scored, 2 do
-    -- `weigh` returns the values as they are. It fails a call that has read too much text in all.
-    local row = weigh(call('HMGET', lease_key(object, scored[i]), unpack(OF_LEASE)))
-    local lease = (row[AT.shared] or row[AT.listed]) and membership.read(object, scored[i])
-    row[AT.holder], row[AT.expires] = scored[i], scored[i + 1] ~= 'inf' and scored[i + 1]
-    row[AT.pod], row[AT.uid] = row[AT.guestpod] or row[AT.pod], row[AT.guestuid] or row[AT.uid]
-    row[AT.members] = lease and table.concat(membership.list(lease), '\n')
-    local offset = #rows + 1 - SHOWN
-    for column = SHOWN, #OF_LEASE do
-      rows[offset + column] = row[column] or ''
+  local holders_and_ends = members(object.leases, 0, limit, 'WITHSCORES')
+  if #holders_and_ends == 0 then
+    return false
+  end
+  local cells = {table.concat(LEASE_FIELDS, ' ', FIRST_SHOWN)}
+  for i = 1, #holders_and_ends, 2 do
+    local holder, score = holders_and_ends[i], holders_and_ends[i + 1]
+    local values = read_holder(object, holder, score)
+    local offset = #cells + 1 - FIRST_SHOWN
+    for column = FIRST_SHOWN, #LEASE_FIELDS do
+      cells[offset + column] = values[column] or ''
     end
   end
-  return #scored > 0 and rows
+  return cells
 end
 
--- Returns the members that wait behind a request, one on each line.
+-- Returns the *followers* of a queued request, one on each line: the further pods or clients of its holder that wait
+-- for the same permits.
 local function followers_text(request)
-  local names = {}
-  for i, follower in ipairs(request.followed and may_go_on() and followers_of(request.id) or {}) do
-    names[i] = follower.value
+  if not request.followed or not may_go_on() then
+    return ''
   end
-  return table.concat(names, '\n')
+  local member_names = {}
+  for i, follower in ipairs(followers_of(request.id)) do
+    member_names[i] = follower.value
+  end
+  return table.concat(member_names, '\n')
 end
 
--- Returns the waiters in the order in which they will be served.
+-- Returns the table of the waiters in the order in which they will be served, or nil. Dead ones leave the queue.
 local function waiters_of(object, limit)
   local rows = {}
   for _, holder in ipairs(members(object.queue, 0, limit)) do
@@ -79,63 +100,105 @@ local function waiters_of(object, limit)
   return records.tabulate(rows, {'holder', 'request', 'permits', 'priority', 'since', 'pod', 'followers'})
 end
 
--- Returns the use of each namespace, the largest first, if the object has a cap or has had guests. Of an RWMutex, a
--- writer counts as one.
-local function namespaces_of(object)
-  if not object.cap and not call('HGET', object.meta, 'shared') then
-    return nil
+local function is_kind(object, kind)
+  return string.sub(object.id, 1, #kind + 1) == kind .. '/'
+end
+
+-- Returns the permits in use by namespace. The writer of an RWMutex counts as one, although it has all permits.
+local function permits_by_namespace(object)
+  if object.cap then
+    return shares.all(object)
   end
-  local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
-  local used = object.cap and shares.all(object) or shares.count(object.leases, is_weighted and object.weights)
-  local waiting, names = shares.count(object.queue), {}
+  local has_weights = object.extra > 0 and is_kind(object, 'semaphore')
+  return shares.count(object.leases, has_weights and object.weights)
+end
+
+-- Returns the namespaces that are in one of two tables, those that use most first, and otherwise by name.
+local function sorted_namespaces(used, waiting)
+  local names = {}
   for name in pairs(used) do
     names[#names + 1] = name
   end
   for name in pairs(waiting) do
-    names[#names + 1] = not used[name] and name or nil
+    if not used[name] then
+      names[#names + 1] = name
+    end
   end
   table.sort(names, function(one, other)
-    return (used[one] or 0) > (used[other] or 0) or used[one] == used[other] and one < other
+    if used[one] == used[other] then
+      return one < other
+    end
+    return (used[one] or 0) > (used[other] or 0)
   end)
+  return names
+end
+
+-- Returns the table of each namespace's permits and waiters. Returns nil unless the object has a cap, or has had a
+-- holder from another namespace.
+local function namespaces_of(object)
+  if not object.cap and not call('HGET', object.meta, 'shared') then
+    return nil
+  end
+  local used = permits_by_namespace(object)
+  local waiting = shares.count(object.queue)
+  local names = sorted_namespaces(used, waiting)
   local rows = {}
-  for i = 1, math.min(#names, NAMESPACES) do
-    rows[i] = {namespace = names[i], inuse = used[names[i]], waiting = waiting[names[i]]}
+  for i = 1, math.min(#names, MOST_NAMESPACES) do
+    local name = names[i]
+    rows[i] = {namespace = name, inuse = used[name], waiting = waiting[name]}
   end
   return records.tabulate(rows, {'namespace', 'inuse', 'waiting'})
+end
+
+-- Brings the stored permits of each namespace up to date, which the functions of earlier releases do not keep. The end
+-- of the call stores them.
+local function refresh_shares(object)
+  local has_weights = object.extra > 0
+  if has_weights and in_use(object) - object.extra <= LONGEST_ARGS then
+    shares.recount(object) -- two resizes by an earlier release can cancel out, so that the sums look up to date
+  else
+    shares.all(object) -- counts only if the sums look outdated
+  end
+end
+
+-- Returns the fields of the reply for an object that exists. `waiters` and `holds` are tables that were read before.
+local function snapshot_of(object, holders_limit, waiters_limit, waiters, holds)
+  local snapshot = {
+    now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters, holds = holds,
+    waiting = call('ZCARD', object.queue), pauses = object.pause and {pauses.both(object)},
+  }
+  if not object.window then -- a rate limit counts starts, which nobody holds
+    snapshot.holders, snapshot.holderstotal = holders_of(object, holders_limit), call('ZCARD', object.leases)
+  end
+  snapshot.competitors = object.conflict and competitors.tabulate(object, holders_limit) -- under `onConflict`
+  snapshot.namespaces = namespaces_of(object)
+  if is_kind(object, 'once') then -- some waiters only wait until it is done, and stand in no queue
+    snapshot.listening = listening(object.meta)
+    snapshot.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
+  end
+  return snapshot
 end
 
 operation('permit_read', FREES, function()
   local holders_limit = whole(1, 'holders_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = object_for()
-  if object.cap and object.extra > 0 and in_use(object) - object.extra <= LONGEST_ARGS then
-    shares.recount(object) -- two resizes by an earlier release can leave the stamp as it was
-  elseif object.cap then
-    shares.all(object) -- before the end of the call, which stores a new count
+  if object.cap then
+    refresh_shares(object)
   end
   finish()
   if not object.epoch then
     return {ABSENT, -1}
   end
-  local opened = #OBJECTS
-  local waiters = waiters_of(object, waiters_limit) -- first: dead ones leave the queue
+
+  -- Waiters and holds come first, because reading them changes things: dead waiters leave all their queues, and the
+  -- records of `hold-until` are brought up to date. Both may open further objects, which `finish` must save.
+  local opened_before = #OBJECTS
+  local waiters = waiters_of(object, waiters_limit)
   local holds = not object.parent and hold_records.tabulate(object, holders_limit)
-  if #OBJECTS > opened then
-    finish() -- waiters have left the queues of further objects, and holds have opened their keys
+  if #OBJECTS > opened_before then
+    finish()
   end
   local reply = {READ, until_moment(next_moment(object))}
-  local snapshot = {
-    now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters, holds = holds,
-    waiting = call('ZCARD', object.queue), pauses = object.pause and {pauses.both(object)},
-  }
-  if not object.window then -- a start is not held
-    snapshot.holders, snapshot.holderstotal = holders_of(object, holders_limit), call('ZCARD', object.leases)
-  end
-  snapshot.competitors = object.conflict and competitors.tabulate(object, holders_limit)
-  snapshot.namespaces = namespaces_of(object)
-  if string.sub(object.id, 1, 5) == 'once/' then -- some waiters only wait until it is done, and stand in no queue
-    snapshot.listening = listening(object.meta)
-    snapshot.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
-  end
-  return records.append(reply, snapshot)
+  return records.append(reply, snapshot_of(object, holders_limit, waiters_limit, waiters, holds))
 end)

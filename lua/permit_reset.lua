@@ -15,13 +15,13 @@
 --@import retries: recall, remember
 
 operation('permit_reset', FREES, function()
-  local request, detail = ARGV[1], ARGV[2]
+  local request_id, detail = unpack(ARGV, 1, 2)
   local object = object_for()
   -- A retry finds the epoch that `remember` has stored below.
-  local before = recall(object, request)
-  if before then
+  local epoch_in_first_reply = recall(object, request_id)
+  if epoch_in_first_reply then
     finish()
-    return {RESET, until_moment(next_moment(object)), before}
+    return {RESET, until_moment(next_moment(object)), epoch_in_first_reply}
   elseif not object.epoch then
     finish() -- opening the object may have ended leases that a deleted custom resource has left
     return {ABSENT, -1, ''}
@@ -30,9 +30,9 @@ operation('permit_reset', FREES, function()
     -- There are more leases than one call may end. The client calls again.
     return {UNFINISHED, 0}
   end
-  keys.wake_waiters(object)
+  keys.wake_waiters(object) -- of a keyed object's keys, before the new epoch empties the list of those
   lifecycle.begin_epoch(object)
-  remember(object, request, object.epoch)
+  remember(object, request_id, object.epoch)
   record(object, 'reset', '', '', '', detail)
   finish()
   broadcast(object, 'reset ' .. object.epoch)

@@ -1,5 +1,5 @@
-#!lua name=konductor_df2d65aaa0
-local LIBRARY = 'konductor_df2d65aaa0'
+#!lua name=konductor_4c96f47e03
+local LIBRARY = 'konductor_4c96f47e03'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -6351,35 +6351,52 @@ local in_use, object_for = lib[94], lib[98]
 local FIELDS, records = lib[1], lib[2]
 local followers_of, request_of, waiter_row = lib[120], lib[130], lib[131]
 local shares = lib[67]
-local NAMESPACES = 100
-local OF_LEASE, SHOWN, AT = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}, 5, {}
+local MOST_NAMESPACES = 100
+local LEASE_FIELDS = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}
+local FIRST_SHOWN = 5
 for i = 1, #FIELDS.holder do
-  OF_LEASE[#OF_LEASE + 1] = FIELDS.holder[i]
+  LEASE_FIELDS[#LEASE_FIELDS + 1] = FIELDS.holder[i]
 end
-for i = 1, #OF_LEASE do
-  AT[OF_LEASE[i]] = i
+local AT = {}
+for i = 1, #LEASE_FIELDS do
+  AT[LEASE_FIELDS[i]] = i
+end
+local function read_holder(object, holder, score)
+  local values = weigh(call('HMGET', lease_key(object, holder), unpack(LEASE_FIELDS)))
+  values[AT.holder] = holder
+  values[AT.expires] = score ~= 'inf' and score
+  values[AT.pod] = values[AT.guestpod] or values[AT.pod]
+  values[AT.uid] = values[AT.guestuid] or values[AT.uid]
+  local may_have_several_members = values[AT.shared] or values[AT.listed]
+  local lease = may_have_several_members and membership.read(object, holder)
+  values[AT.members] = lease and table.concat(membership.list(lease), '\n')
+  return values
 end
 local function holders_of(object, limit)
-  local scored, rows = members(object.leases, 0, limit, 'WITHSCORES'), {table.concat(OF_LEASE, ' ', SHOWN)}
-  for i = 1, #scored, 2 do
-    local row = weigh(call('HMGET', lease_key(object, scored[i]), unpack(OF_LEASE)))
-    local lease = (row[AT.shared] or row[AT.listed]) and membership.read(object, scored[i])
-    row[AT.holder], row[AT.expires] = scored[i], scored[i + 1] ~= 'inf' and scored[i + 1]
-    row[AT.pod], row[AT.uid] = row[AT.guestpod] or row[AT.pod], row[AT.guestuid] or row[AT.uid]
-    row[AT.members] = lease and table.concat(membership.list(lease), '\n')
-    local offset = #rows + 1 - SHOWN
-    for column = SHOWN, #OF_LEASE do
-      rows[offset + column] = row[column] or ''
+  local holders_and_ends = members(object.leases, 0, limit, 'WITHSCORES')
+  if #holders_and_ends == 0 then
+    return false
+  end
+  local cells = {table.concat(LEASE_FIELDS, ' ', FIRST_SHOWN)}
+  for i = 1, #holders_and_ends, 2 do
+    local holder, score = holders_and_ends[i], holders_and_ends[i + 1]
+    local values = read_holder(object, holder, score)
+    local offset = #cells + 1 - FIRST_SHOWN
+    for column = FIRST_SHOWN, #LEASE_FIELDS do
+      cells[offset + column] = values[column] or ''
     end
   end
-  return #scored > 0 and rows
+  return cells
 end
 local function followers_text(request)
-  local names = {}
-  for i, follower in ipairs(request.followed and may_go_on() and followers_of(request.id) or {}) do
-    names[i] = follower.value
+  if not request.followed or not may_go_on() then
+    return ''
   end
-  return table.concat(names, '\n')
+  local member_names = {}
+  for i, follower in ipairs(followers_of(request.id)) do
+    member_names[i] = follower.value
+  end
+  return table.concat(member_names, '\n')
 end
 local function waiters_of(object, limit)
   local rows = {}
@@ -6393,62 +6410,91 @@ local function waiters_of(object, limit)
   end
   return records.tabulate(rows, {'holder', 'request', 'permits', 'priority', 'since', 'pod', 'followers'})
 end
-local function namespaces_of(object)
-  if not object.cap and not call('HGET', object.meta, 'shared') then
-    return nil
+local function is_kind(object, kind)
+  return string.sub(object.id, 1, #kind + 1) == kind .. '/'
+end
+local function permits_by_namespace(object)
+  if object.cap then
+    return shares.all(object)
   end
-  local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
-  local used = object.cap and shares.all(object) or shares.count(object.leases, is_weighted and object.weights)
-  local waiting, names = shares.count(object.queue), {}
+  local has_weights = object.extra > 0 and is_kind(object, 'semaphore')
+  return shares.count(object.leases, has_weights and object.weights)
+end
+local function sorted_namespaces(used, waiting)
+  local names = {}
   for name in pairs(used) do
     names[#names + 1] = name
   end
   for name in pairs(waiting) do
-    names[#names + 1] = not used[name] and name or nil
+    if not used[name] then
+      names[#names + 1] = name
+    end
   end
   table.sort(names, function(one, other)
-    return (used[one] or 0) > (used[other] or 0) or used[one] == used[other] and one < other
+    if used[one] == used[other] then
+      return one < other
+    end
+    return (used[one] or 0) > (used[other] or 0)
   end)
+  return names
+end
+local function namespaces_of(object)
+  if not object.cap and not call('HGET', object.meta, 'shared') then
+    return nil
+  end
+  local used = permits_by_namespace(object)
+  local waiting = shares.count(object.queue)
+  local names = sorted_namespaces(used, waiting)
   local rows = {}
-  for i = 1, math.min(#names, NAMESPACES) do
-    rows[i] = {namespace = names[i], inuse = used[names[i]], waiting = waiting[names[i]]}
+  for i = 1, math.min(#names, MOST_NAMESPACES) do
+    local name = names[i]
+    rows[i] = {namespace = name, inuse = used[name], waiting = waiting[name]}
   end
   return records.tabulate(rows, {'namespace', 'inuse', 'waiting'})
+end
+local function refresh_shares(object)
+  local has_weights = object.extra > 0
+  if has_weights and in_use(object) - object.extra <= LONGEST_ARGS then
+    shares.recount(object) -- two resizes by an earlier release can cancel out, so that the sums look up to date
+  else
+    shares.all(object) -- counts only if the sums look outdated
+  end
+end
+local function snapshot_of(object, holders_limit, waiters_limit, waiters, holds)
+  local snapshot = {
+    now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters, holds = holds,
+    waiting = call('ZCARD', object.queue), pauses = object.pause and {pauses.both(object)},
+  }
+  if not object.window then -- a rate limit counts starts, which nobody holds
+    snapshot.holders, snapshot.holderstotal = holders_of(object, holders_limit), call('ZCARD', object.leases)
+  end
+  snapshot.competitors = object.conflict and competitors.tabulate(object, holders_limit) -- under `onConflict`
+  snapshot.namespaces = namespaces_of(object)
+  if is_kind(object, 'once') then -- some waiters only wait until it is done, and stand in no queue
+    snapshot.listening = listening(object.meta)
+    snapshot.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
+  end
+  return snapshot
 end
 operation('permit_read', FREES, function()
   local holders_limit = whole(1, 'holders_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = object_for()
-  if object.cap and object.extra > 0 and in_use(object) - object.extra <= LONGEST_ARGS then
-    shares.recount(object) -- two resizes by an earlier release can leave the stamp as it was
-  elseif object.cap then
-    shares.all(object) -- before the end of the call, which stores a new count
+  if object.cap then
+    refresh_shares(object)
   end
   finish()
   if not object.epoch then
     return {'absent', -1}
   end
-  local opened = #OBJECTS
-  local waiters = waiters_of(object, waiters_limit) -- first: dead ones leave the queue
+  local opened_before = #OBJECTS
+  local waiters = waiters_of(object, waiters_limit)
   local holds = not object.parent and hold_records.tabulate(object, holders_limit)
-  if #OBJECTS > opened then
-    finish() -- waiters have left the queues of further objects, and holds have opened their keys
+  if #OBJECTS > opened_before then
+    finish()
   end
   local reply = {'read', until_moment(next_moment(object))}
-  local snapshot = {
-    now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters, holds = holds,
-    waiting = call('ZCARD', object.queue), pauses = object.pause and {pauses.both(object)},
-  }
-  if not object.window then -- a start is not held
-    snapshot.holders, snapshot.holderstotal = holders_of(object, holders_limit), call('ZCARD', object.leases)
-  end
-  snapshot.competitors = object.conflict and competitors.tabulate(object, holders_limit)
-  snapshot.namespaces = namespaces_of(object)
-  if string.sub(object.id, 1, 5) == 'once/' then -- some waiters only wait until it is done, and stand in no queue
-    snapshot.listening = listening(object.meta)
-    snapshot.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
-  end
-  return records.append(reply, snapshot)
+  return records.append(reply, snapshot_of(object, holders_limit, waiters_limit, waiters, holds))
 end)
 end
 do
@@ -6456,7 +6502,7 @@ local listeners_of = lib[54]
 local awaited_key, meta_of = lib[6], lib[16]
 local records = lib[2]
 local read_request, waiter_row = lib[129], lib[131]
-local LONGEST_OBSTACLES = 200000
+local LONGEST_OBSTACLES = 200000 -- characters
 local function absent_objects(limit)
   local absent = {}
   for _, id in ipairs(members_between(awaited_key(), '(' .. text(NOW), '+inf', limit)) do
@@ -6466,23 +6512,40 @@ local function absent_objects(limit)
   end
   return absent
 end
+local function add_waiters(rows, id, limit)
+  local meta = meta_of(id)
+  for _, holder in ipairs(members(meta .. ':queue', 0, limit - #rows)) do
+    local request_id = call('HGET', meta .. ':waiting', holder)
+    local request = request_id and read_request(request_id)
+    local row = waiter_row(request, id) -- nil if the request has expired
+    if row then
+      rows[#rows + 1] = row
+    end
+  end
+end
+local function add_listeners(rows, id, limit)
+  for _, listener in ipairs(listeners_of(meta_of(id), limit - #rows)) do
+    listener.object = id
+    rows[#rows + 1] = listener
+  end
+end
+local function read_obstacles()
+  local note = try('GET', PREFIX .. 'obstacles') -- `try` returns a table with `err` in place of failing
+  if not note or note.err then
+    return ''
+  end
+  return string.sub(note, 1, LONGEST_OBSTACLES)
+end
 operation('awaited_read', FREES, function()
   local objects_limit = whole(1, 'objects_limit', 0, LONGEST_ARGS)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local waiters, listeners = {}, {}
   for _, id in ipairs(absent_objects(objects_limit)) do
-    for _, holder in ipairs(members(meta_of(id) .. ':queue', 0, waiters_limit - #waiters)) do
-      local request = call('HGET', meta_of(id) .. ':waiting', holder)
-      waiters[#waiters + 1] = waiter_row(request and read_request(request), id)
-    end
-    for _, listener in ipairs(listeners_of(meta_of(id), waiters_limit - #listeners)) do
-      listener.object = id
-      listeners[#listeners + 1] = listener
-    end
+    add_waiters(waiters, id, waiters_limit)
+    add_listeners(listeners, id, waiters_limit)
   end
-  local obstacles = try('GET', PREFIX .. 'obstacles') or ''
   return records.append({'read', -1}, {
-    now = text(NOW), obstacles = obstacles.err and '' or string.sub(obstacles, 1, LONGEST_OBSTACLES),
+    now = text(NOW), obstacles = read_obstacles(),
     waiters = records.tabulate(waiters, {'object', 'holder', 'request', 'permits', 'priority', 'since', 'pod'}),
     listeners = records.tabulate(listeners, {'object', 'request', 'who'}),
   })
@@ -7643,41 +7706,51 @@ local index_key = lib[13]
 local is_foreign, is_successor = lib[57], lib[58]
 local lifecycle, object_of_key = lib[96], lib[100]
 local FIELDS, records = lib[1], lib[2]
-local function changes_kind(object, spec)
-  return keys.changes_keyed(object, spec) or not object.window ~= not spec.window
+local function changes_window(object, spec)
+  local is_rate_limit, would_be_rate_limit = object.window ~= nil, spec.window ~= nil
+  return is_rate_limit ~= would_be_rate_limit
 end
-local function stored(object, field)
+local function changes_kind(object, spec)
+  return keys.changes_keyed(object, spec) or changes_window(object, spec)
+end
+local function field_in_force(object, field)
   if field == 'permits' then
     return text(object.permits)
   elseif field == 'slots' then
-    return object.slots and object.slots.list or false
+    return object.slots ~= nil and object.slots.list
   end
   return call('HGET', object.meta, field)
 end
 local function differs(object, spec)
   for _, field in ipairs({'labels', unpack(FIELDS.permit_spec)}) do
-    if stored(object, field) ~= (spec[field] or false) then
+    if field_in_force(object, field) ~= (spec[field] or false) then
       return true
     end
   end
   return changes_kind(object, spec)
 end
 local function write(object, owner, spec, event)
-  keys.adapt(object, spec)
+  keys.adapt(object, spec) -- outdates or ends the object's keys
   spec.owner = owner
   lifecycle.write_spec(object, spec)
   record(object, event, '', '', spec.permits, 'by ' .. owner)
 end
-local function create(object, owner, spec, event)
+local function first_kept_epoch(object, spec)
   local former = lifecycle.former_epoch(object)
-  if not object.window ~= not spec.window or object.epoch and keys.changes_keyed(object, spec) then
-    former = false
+  local changes_keyed = object.epoch and keys.changes_keyed(object, spec) -- a deleted object no longer shows that
+  if changes_window(object, spec) or changes_keyed then
+    return false
   end
+  return former
+end
+local function create(object, owner, spec, event)
+  local former = first_kept_epoch(object, spec)
   if not former and not lifecycle.drop_leases(object) then
     return 'unfinished', owner
   end
-  if former and spec.keyttl and not object.epoch then
-    key_lists.keep_paused(object)
+  local follows_deleted_resource = former and not object.epoch
+  if follows_deleted_resource and spec.keyttl then
+    key_lists.keep_paused(object) -- paused keys would otherwise expire a minute after the deletion
   end
   lifecycle.begin_epoch(object, former)
   lifecycle.end_ttls(object)
@@ -7689,25 +7762,33 @@ local function define(object, owner, spec)
   if not object.epoch then
     return create(object, owner, spec, 'created')
   end
-  local current = call('HGET', object.meta, 'owner')
-  if is_successor(current, owner) then
+  local present_owner = call('HGET', object.meta, 'owner')
+  if is_successor(present_owner, owner) then -- a custom resource with the same name, and another uid
     return create(object, owner, spec, 'replaced')
-  elseif not differs(object, spec) and (current == owner or is_foreign(current, owner)) then
+  end
+  local has_same_spec = not differs(object, spec)
+  if has_same_spec and present_owner == owner then
     return 'unchanged', owner
-  elseif is_foreign(current, owner) then
-    return 'owned', current
-  elseif changes_kind(object, spec) then
+  end
+  if is_foreign(present_owner, owner) then -- koncli or the library, at the object of a custom resource
+    if has_same_spec then
+      return 'unchanged', owner
+    end
+    return 'owned', present_owner
+  end
+  if changes_kind(object, spec) then
     return 'fixed', object.keyed and 'keyed' or ''
   end
   write(object, owner, spec, 'updated')
   return 'updated', owner
 end
 operation('permit_define', GROWS, function()
-  local spec, lists = records.read(3)
+  local caller, labels = unpack(ARGV, 1, 2)
+  local spec, lists = records.read(3) -- the arguments from the third on
   lost_leases.check(lists.bound)
-  spec.labels = ARGV[2]
+  spec.labels = labels
   local object = object_of_key()
-  local code, owner = define(object, ARGV[1], spec)
+  local code, owner = define(object, caller, spec)
   if code == 'unfinished' then
     return {code, 0}
   elseif code == 'created' then
@@ -7730,22 +7811,28 @@ local keys = lib[49]
 local may_delete = lib[59]
 local lifecycle, object_for = lib[96], lib[98]
 local recall, remember = lib[43], lib[44]
-local function delete(object, request, owner)
-  if not lifecycle.dismiss_queue(object, 'deleted') then
+local function remove_leases(object, owner)
+  local may_get_successor = owner ~= 'cli' and not object.parent -- a whole object, which a custom resource deletes
+  if may_get_successor and lifecycle.leave_leases(object) then
+    return true
+  end
+  if not lifecycle.drop_leases(object) then
     return false
-  elseif owner == 'cli' or object.parent or not lifecycle.leave_leases(object) then
-    if not lifecycle.drop_leases(object) then
-      return false
-    end
-    call('UNLINK', object.meta, object.weights)
-    competitors.clear(object)
-    keys.unlist(object)
+  end
+  call('UNLINK', object.meta, object.weights)
+  competitors.clear(object) -- what `onConflict` remembers
+  keys.unlist(object) -- from the index of the namespace, or from the lists of its keyed object
+  return true
+end
+local function delete(object, request_id, owner)
+  if not lifecycle.dismiss_queue(object, 'deleted') or not remove_leases(object, owner) then
+    return false
   end
   call('UNLINK', object.queue, object.ageing, object.waiting, object.meta .. ':saved')
-  remember(object, request, owner)
+  remember(object, request_id, owner)
   remember(object, 'last-epoch', object.epoch)
   remember(object, 'last-token', text(object.token))
-  object.fields = {}
+  object.fields = {} -- unsaved changes must not bring the hash back
   record(object, 'deleted', '', '', '', 'by ' .. owner)
   call('PEXPIRE', object.events, WAITER_TTL)
   announce(object)
@@ -7753,24 +7840,25 @@ local function delete(object, request, owner)
   return true
 end
 operation('permit_delete', FREES, function()
-  local request, owner = ARGV[1], ARGV[2]
+  local request_id, owner = unpack(ARGV, 1, 2)
   local object = object_for()
-  local current = call('HGET', object.meta, 'owner')
-  local before = recall(object, request)
-  if before then
+  local present_owner = call('HGET', object.meta, 'owner')
+  local is_key = object.parent -- one copy of a keyed object, such as `mutex/table/orders`, which anybody may delete
+  local owner_in_first_reply = recall(object, request_id)
+  if owner_in_first_reply then
     finish()
-    return {'deleted', -1, before}
+    return {'deleted', -1, owner_in_first_reply}
   elseif not object.epoch then
     finish()
     return {'absent', -1, ''}
-  elseif not may_delete(current, owner) and not object.parent then
+  elseif not may_delete(present_owner, owner) and not is_key then
     finish()
-    return {'owned', -1, current}
+    return {'owned', -1, present_owner}
   end
-  if not delete(object, request, owner) then
+  if not delete(object, request_id, owner) then
     return {'unfinished', 0}
   end
-  return {'deleted', -1, current}
+  return {'deleted', -1, present_owner}
 end)
 end
 do
@@ -7780,12 +7868,12 @@ local keys = lib[49]
 local lifecycle, object_for = lib[96], lib[98]
 local recall, remember = lib[43], lib[44]
 operation('permit_reset', FREES, function()
-  local request, detail = ARGV[1], ARGV[2]
+  local request_id, detail = unpack(ARGV, 1, 2)
   local object = object_for()
-  local before = recall(object, request)
-  if before then
+  local epoch_in_first_reply = recall(object, request_id)
+  if epoch_in_first_reply then
     finish()
-    return {'reset', until_moment(next_moment(object)), before}
+    return {'reset', until_moment(next_moment(object)), epoch_in_first_reply}
   elseif not object.epoch then
     finish() -- opening the object may have ended leases that a deleted custom resource has left
     return {'absent', -1, ''}
@@ -7793,9 +7881,9 @@ operation('permit_reset', FREES, function()
   if not lifecycle.drop_leases(object) then
     return {'unfinished', 0}
   end
-  keys.wake_waiters(object)
+  keys.wake_waiters(object) -- of a keyed object's keys, before the new epoch empties the list of those
   lifecycle.begin_epoch(object)
-  remember(object, request, object.epoch)
+  remember(object, request_id, object.epoch)
   record(object, 'reset', '', '', '', detail)
   finish()
   broadcast(object, 'reset ' .. object.epoch)
@@ -7905,55 +7993,76 @@ local in_use, lifecycle, object_for = lib[94], lib[96], lib[98]
 local records = lib[2]
 local read_lost, restore = lib[60], lib[61]
 local slots = lib[83]
+local function restore_hash(object, lost)
+  local state = lost.state
+  lifecycle.begin_epoch(object)
+  lifecycle.end_ttls(object)
+  object.epoch = state.epoch
+  keys.list_restored(object, lost.spec, lost.within)
+  lifecycle.write_spec(object, lost.spec)
+  pauses.begin(object, state.paused) -- stores the pause only if it has not ended meanwhile
+  state.paused = nil
+  if state.done then -- a Once that was completed
+    object.done = state.done
+    state.sealed = '' -- the token of that task, which no status has
+    state.result = state.result or ''
+  end
+  records.write(object.meta, state)
+  slots.define(object, lost.spec.slots) -- again, to read the pauses of slots that were just written
+end
+local function delay_grants(object, delay)
+  local is_keyed_rate_limit = object.keyed and object.window -- the starts of its keys are lost too
+  delay = math.max(delay, is_keyed_rate_limit and object.window or 0)
+  if delay > 0 and object.slots then
+    pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
+  elseif delay > 0 then
+    set(object, 'resumes', text(NOW + delay)) -- only keys heed this field of their parent
+  end
+end
 local function fill_window(object)
   lost_leases.bring_back(object, {
     holder = 'before the loss', token = text(object.token), permits = text(object.permits), since = text(NOW),
     ttl = text(object.window),
   })
 end
-local function revive(object, lost)
-  lifecycle.begin_epoch(object)
-  lifecycle.end_ttls(object)
-  object.epoch = lost.state.epoch
-  keys.list_restored(object, lost.spec, lost.within)
-  lifecycle.write_spec(object, lost.spec)
-  pauses.begin(object, lost.state.paused)
-  lost.state.paused = nil -- it may have ended meanwhile
-  if lost.state.done then
-    object.done, lost.state.sealed, lost.state.result = lost.state.done, '', lost.state.result or ''
-  end
-  records.write(object.meta, lost.state)
-  slots.define(object, lost.spec.slots) -- with their pauses
-  local delay = math.max(lost.delay, object.keyed and object.window or 0)
-  if delay > 0 and object.slots then
-    pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
-  elseif delay > 0 then
-    set(object, 'resumes', text(NOW + delay))
-  end
-  if object.window and object.permits > 0 then
-    fill_window(object)
-  end
-  local restored = 0
-  for _, lease in ipairs(lost.lists.holders or {}) do
+local function restore_leases(object, leases)
+  local count = 0
+  for _, lease in ipairs(leases) do
     if lost_leases.is_in_use(object, lease) then
       lost_leases.bring_back(object, lease)
-      restored = restored + 1
+      count = count + 1
     end
   end
-  for _, hold in ipairs(lost.lists.holds or {}) do
-    if hold.lock and hold.holder and hold.state and may_go_on() then
+  return count
+end
+local function restore_holds(object, holds)
+  for _, hold in ipairs(holds) do
+    local is_complete_record = hold.lock and hold.holder and hold.state
+    if is_complete_record and may_go_on() then
       hold_records.restore(hold)
-      object.token = math.max(object.token, tonumber(hold.token) or 0)
+      object.token = math.max(object.token, tonumber(hold.token) or 0) -- later grants must have greater tokens
     end
   end
-  for _, competitor in ipairs(lost.lists.competitors or {}) do
+end
+local function restore_competitors(object, rows)
+  for _, competitor in ipairs(rows) do
     if competitor.name and may_go_on() then
       competitors.put(object, competitor)
     end
   end
+end
+local function revive(object, lost)
+  restore_hash(object, lost)
+  delay_grants(object, lost.delay)
+  if object.window and object.permits > 0 then
+    fill_window(object)
+  end
+  local lease_count = restore_leases(object, lost.lists.holders or {})
+  restore_holds(object, lost.lists.holds or {})
+  restore_competitors(object, lost.lists.competitors or {})
   lost_leases.bring_back_bound(object, lost.lists.bound)
   set(object, 'token', text(object.token))
-  record(object, 'restored', '', '', text(in_use(object)), text(restored) .. ' leases, for ' .. lost.spec.owner)
+  record(object, 'restored', '', '', text(in_use(object)), text(lease_count) .. ' leases, for ' .. lost.spec.owner)
 end
 operation('permit_import', GROWS, function()
   local lost = read_lost()

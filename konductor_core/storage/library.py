@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_df2d65aaa0"
+NAME: Final = "konductor_4c96f47e03"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
