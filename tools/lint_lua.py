@@ -16,6 +16,8 @@ from pathlib import Path
 from tools.lua_library import build
 
 OPTIONS = ["--std", "lua51", "--read-globals", "redis", "--no-max-line-length", "--quiet", "--no-color"]
+MAX_COMPLEXITY = 15
+"""The highest cyclomatic complexity of a function. luacheck counts each `and` and `or` as a branch too."""
 
 
 def main() -> int:
@@ -27,7 +29,8 @@ def main() -> int:
     path = Path(tempfile.gettempdir()) / "konductor.lua"
     _, source = build()
     path.write_text("--" + source, encoding="utf-8")  # luacheck does not know the first line
-    return subprocess.run([luacheck, path, *OPTIONS], check=False).returncode  # noqa: S603 - its own arguments
+    command = [luacheck, str(path), *OPTIONS, "--max-cyclomatic-complexity", str(MAX_COMPLEXITY)]
+    return subprocess.run(command, check=False).returncode  # noqa: S603 - its own arguments
 
 
 if __name__ == "__main__":
