@@ -26,9 +26,10 @@ BODY = SOURCE.partition("\n")[2]
 
 # Numbers of 14 digits and more: moments in ms, tokens and epochs in µs, places in a queue.
 LARGE = (
-    r"(?:NOW|NOW_US|moment|ends|expiry|deadline|ends_at|"
+    r"(?:NOW|NOW_US|moment|ends|expiry|deadline|\w+_(?:at|until|ends|expiry)|(?:former|listed|first|last|earliest)_end|"
+    r"last_told|first_offer|first_unchecked|first_slot_resumes|waits_since|stored_time|deleted_epoch|parent_token|"
     r"object\.(?:token|calm|watched|expiry_before)|(?:request|stored|old|known)\.(?:seq|since|aged)|"
-    r"(?:score_of|moment_for|moment_after|next_moment|next_expiry|deadline|number)\([^()]*\))"
+    r"(?:score_of|moment_\w+|next_moment|\w+_(?:at|start|expiry)|end_of_pause|deadline|\w*number)\([^()]*\))"
 )
 
 FORBIDDEN = {
@@ -118,6 +119,7 @@ def test_no_function_does_what_is_forbidden(reason: str) -> None:
         "wake(id, NOW .. ' ')",
         "local s = 'x' .. object.token",
         "record('seq=' .. request.seq .. ' ')",
+        "local s = 'granted ' .. granted_at",
         "local s = tostring(NOW)",
         "call('PUBLISH', 'x', 'y')",
         "redis.call('GET', 'x')",
