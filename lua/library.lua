@@ -47,6 +47,7 @@
 --@include lib/slot_pauses
 --@include lib/slots
 --@include lib/limits
+--@include lib/key_ttls
 --@include lib/permits
 --@include lib/leases
 --@include lib/acquires

@@ -1,5 +1,5 @@
-#!lua name=konductor_4c96f47e03
-local LIBRARY = 'konductor_4c96f47e03'
+#!lua name=konductor_aa2198e42a
+local LIBRARY = 'konductor_aa2198e42a'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1669,7 +1669,7 @@ operation('pulse_note', FREES, function()
   if moving_ms > 0 then -- the address has changed
     moving_until = math.max(moving_until, NOW + moving_ms)
   end
-  write_pulse(grace_until, moving_until)
+  write_pulse(grace_until, moving_until) -- stores both moments, and the time of this note
   return {'renewed', -1, until_moment(math.max(grace_until, moving_until))}
 end)
 end
@@ -2066,9 +2066,76 @@ end
 lib[84] = limits
 end
 do
+local set = lib[38]
+local key_lists = lib[45]
+local keys = lib[49]
+local WEIGHT_OF_ENDLESS = 2 ^ 40
+local function last_expiry(object)
+  if object.count == 0 then
+    return 0
+  end
+  local _, last_end = unpack(call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES'))
+  return last_end and score_of(last_end) or 0
+end
+local function used_until(object)
+  local busy_until = math.max(last_expiry(object), 0, object.wanted)
+  if object.waiters > 0 then
+    busy_until = math.max(busy_until, NOW + WAITER_TTL) -- a waiter that does not call again is forgotten then
+  end
+  local ends = busy_until
+  if object.own_pause then
+    ends = math.max(busy_until, object.own_pause.ends)
+  end
+  local is_parent_deleted = object.is_orphan
+  if ends == math.huge and is_parent_deleted then
+    return ends, math.max(busy_until, NOW + MEMORY_TTL)
+  end
+  return ends, ends
+end
+local function renew_ttls(object, needed_until, margin)
+  object.kept = math.max(NOW + object.keyttl, needed_until) + margin
+  set(object, 'kept', end_of(object.kept))
+  key_lists.keep_until(object, object.kept, {
+    object.meta, object.leases, object.weights, object.queue, object.ageing, object.waiting, object.events,
+    object.meta .. ':saved',
+  })
+  keys.note_longest(object, object.span or 0)
+end
+local function needs_new_ttls(object, needed_until, margin)
+  local expiry_if_unused = NOW + object.keyttl
+  local is_kept_long_enough = object.kept >= math.max(expiry_if_unused, needed_until)
+  local is_kept_no_longer = object.kept <= expiry_if_unused + margin
+  if not is_kept_long_enough or not is_kept_no_longer then
+    return true
+  end
+  local may_lack_ttls = object.has_new_parts or object.waiters > 0
+  local has_given_long_lease = (object.span or 0) > object.ttl
+  return may_lack_ttls or has_given_long_lease
+end
+local function conclude_key(object, holders)
+  local ends, needed_until = used_until(object)
+  local margin = object.keyttl / 4
+  if needs_new_ttls(object, needed_until, margin) then
+    renew_ttls(object, needed_until, margin)
+  elseif holders == 1 then
+    call('PEXPIREAT', object.leases, text(object.kept))
+  end
+  local users = holders + object.waiters
+  if object.own_pause then
+    users = users + 1 -- so that a paused key is listed as busy
+  end
+  if ends == math.huge then
+    users = users + WEIGHT_OF_ENDLESS
+  end
+  local in_use_until = not object.done and ends
+  key_lists.note_use(object, users, in_use_until)
+end
+lib[85] = conclude_key
+end
+do
 local prolong_for_grace = lib[77]
 local check_types, record, save, set = lib[32], lib[36], lib[37], lib[38]
-local key_lists = lib[45]
+local conclude_key = lib[85]
 local MENTIONS, keys = lib[47], lib[49]
 local limits = lib[84]
 local acquire_keys, id_of, lease_key, meta_of, spare_key = lib[4], lib[12], lib[15], lib[16], lib[22]
@@ -2079,7 +2146,6 @@ local slots = lib[83]
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000 -- ms for which `review` may be skipped
 local OBJECTS_LIMIT = 100
-local WEIGHT_OF_ENDLESS = 2 ^ 40
 local TYPES = {
   leases = 'zset', weights = 'hash', queue = 'zset', ageing = 'zset', waiting = 'hash', events = 'stream',
 }
@@ -2126,7 +2192,8 @@ local function next_expiry(object)
   return object.ends
 end
 local function head_of(object)
-  if object.waiters <= object.offers then
+  local is_queue_empty = object.waiters <= object.offers
+  if is_queue_empty then
     return false
   elseif object.head == nil then
     object.head = call('ZRANGE', object.queue, '0', '0')[1] or false
@@ -2204,7 +2271,7 @@ local function review(object)
   if object.waiters == 0 then
     check_types(object, TYPES)
   elseif object.cap then
-    shares.load_queued(object)
+    shares.load_queued(object) -- which namespaces have waiters, for `maxPerNamespace`
   end
   object.expiry_before = next_expiry(object)
   object.head_before = head_of(object)
@@ -2216,78 +2283,20 @@ local function review(object)
     set(object, 'calm', text(object.calm))
   end
 end
-local function last_expiry(object)
-  if object.count == 0 then
-    return 0
-  end
-  local _, last_end = unpack(call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES'))
-  return last_end and score_of(last_end) or 0
-end
-local function used_until(object)
-  local busy_until = math.max(last_expiry(object), 0, object.wanted)
-  if object.waiters > 0 then
-    busy_until = math.max(busy_until, NOW + WAITER_TTL)
-  end
-  local ends = busy_until
-  if object.own_pause then
-    ends = math.max(busy_until, object.own_pause.ends)
-  end
-  if ends == math.huge and object.is_orphan then
-    return ends, math.max(busy_until, NOW + MEMORY_TTL)
-  end
-  return ends, ends
-end
-local function renew_ttls(object, ends, margin)
-  object.kept = math.max(NOW + object.keyttl, ends) + margin
-  set(object, 'kept', end_of(object.kept))
-  key_lists.keep_until(object, object.kept, {
-    object.meta, object.leases, object.weights, object.queue, object.ageing, object.waiting, object.events,
-    object.meta .. ':saved',
-  })
-  keys.note_longest(object, object.span or 0)
-end
-local function needs_new_ttls(object, needed_until, margin)
-  local unused_expiry = NOW + object.keyttl
-  local is_kept_long_enough = object.kept >= math.max(unused_expiry, needed_until)
-  local is_kept_no_longer = object.kept <= unused_expiry + margin -- than needed, as after the release of a long lease
-  if not is_kept_long_enough or not is_kept_no_longer then
-    return true
-  end
-  local may_lack_ttls = object.has_new_parts or object.waiters > 0 -- the call may have created `weights` or the queue
-  local has_given_long_lease = (object.span or 0) > object.ttl -- which `renew_ttls` reports to the parent
-  return may_lack_ttls or has_given_long_lease
-end
-local function conclude_key(object)
-  local holders = in_use(object) - object.extra
-  local ends, needed_until = used_until(object)
-  local margin = object.keyttl / 4
-  if needs_new_ttls(object, needed_until, margin) then
-    renew_ttls(object, needed_until, margin)
-  elseif holders == 1 then
-    call('PEXPIREAT', object.leases, text(object.kept)) -- Redis has deleted the empty set, and its TTL with it
-  end
-  local users = holders + object.waiters
-  if object.own_pause then
-    users = users + 1
-  end
-  if ends == math.huge then
-    users = users + WEIGHT_OF_ENDLESS
-  end
-  local in_use_until = not object.done and ends -- false for a Once that is done
-  key_lists.note_use(object, users, in_use_until)
-end
 local function expire_queue(object)
   for _, part in ipairs({object.queue, object.ageing, object.waiting}) do
     call('PEXPIRE', part, WAITER_TTL, 'NX')
   end
 end
 local function conclude_existing(object)
-  local has_pauses_or_slots = object.limit or object.paused or object.pause or object.slots -- or had them until now
-  if has_pauses_or_slots then
+  local has_pause_or_slots = object.pause or object.slots
+  local has_their_fields = object.limit or object.paused
+  if has_pause_or_slots or has_their_fields then
     limits.save(object)
   end
   if object.parent and (object.changed or object.used) then
-    conclude_key(object)
+    local holders = in_use(object) - object.extra
+    conclude_key(object, holders)
   end
   if object.cap then
     shares.save(object)
@@ -2344,7 +2353,7 @@ local function open(id, meta, use)
   if object.cap then
     shares.load(object, stored_sums, stored_token)
   end
-  if object.calm <= NOW then
+  if object.calm <= NOW then -- until then, neither the queue nor the leases need to be read
     review(object)
   end
   keys.follow(object, use, lifecycle)
@@ -2367,30 +2376,30 @@ end
 local function object_named(id, use)
   return OBJECTS[id] or open(id, meta_of(id), use or MENTIONS)
 end
-lib[85] = STARTED
-lib[86] = check_count
-lib[87] = conclude
-lib[88] = drop_lease
-lib[89] = end_lease
-lib[90] = entry_of
-lib[91] = expect_end
-lib[92] = fits
-lib[93] = head_of
-lib[94] = in_use
-lib[95] = is_too_large
-lib[96] = lifecycle
-lib[97] = next_expiry
-lib[98] = object_for
-lib[99] = object_named
-lib[100] = object_of_key
-lib[101] = return_lease
-lib[102] = terms_of
+lib[86] = STARTED
+lib[87] = check_count
+lib[88] = conclude
+lib[89] = drop_lease
+lib[90] = end_lease
+lib[91] = entry_of
+lib[92] = expect_end
+lib[93] = fits
+lib[94] = head_of
+lib[95] = in_use
+lib[96] = is_too_large
+lib[97] = lifecycle
+lib[98] = next_expiry
+lib[99] = object_for
+lib[100] = object_named
+lib[101] = object_of_key
+lib[102] = return_lease
+lib[103] = terms_of
 end
 do
 local pod_fields = lib[65]
 local record, set = lib[36], lib[38]
 local guest_of, lease_key = lib[8], lib[15]
-local entry_of, expect_end = lib[90], lib[91]
+local entry_of, expect_end = lib[91], lib[92]
 local shares = lib[67]
 local slots = lib[83]
 local function moment_after(ttl)
@@ -2537,19 +2546,19 @@ local function grant(object, request, permits, moment, is_unconfirmed)
   add_lease(object, entry_of(object, request), moment)
   return describe_lease(object, request, permits, moment, is_unconfirmed)
 end
-lib[103] = add_lease
-lib[104] = describe_lease
-lib[105] = grant
-lib[106] = keep_endless
-lib[107] = moment_after
-lib[108] = moment_for
-lib[109] = set_expiry
-lib[110] = set_permits
-lib[111] = ttl_for
+lib[104] = add_lease
+lib[105] = describe_lease
+lib[106] = grant
+lib[107] = keep_endless
+lib[108] = moment_after
+lib[109] = moment_for
+lib[110] = set_expiry
+lib[111] = set_permits
+lib[112] = ttl_for
 end
 do
 local LONGEST_OUTAGE = lib[75]
-local keep_endless = lib[106]
+local keep_endless = lib[107]
 local client_of = lib[70]
 local acquire_keys = lib[4]
 local AFTER_ALL_TEXT = '\127' -- sorts after every printable ASCII character
@@ -2627,16 +2636,16 @@ function acquires.keep(lease)
     end
   end
 end
-lib[112] = acquires
+lib[113] = acquires
 end
 do
-local acquires = lib[112]
+local acquires = lib[113]
 local keep_spare, prolong_spare, read_pulse = lib[76], lib[78], lib[79]
-local moment_after, set_expiry = lib[107], lib[109]
+local moment_after, set_expiry = lib[108], lib[110]
 local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib[68], lib[69], lib[70],
   lib[71], lib[72], lib[73]
 local lease_key, spare_key = lib[15], lib[22]
-local return_lease = lib[101]
+local return_lease = lib[102]
 local recall, remember = lib[43], lib[44]
 local FEW_FIELDS = 50 -- a hash up to this size is read whole whenever a member leaves
 local SLACK = 1000 -- ms by which a lease with a larger hash may outlast its last member
@@ -3016,11 +3025,11 @@ function membership.list(lease)
   end
   return texts
 end
-lib[113] = membership
+lib[114] = membership
 end
 do
 local MEMBERS_LIMIT = lib[69]
-local membership = lib[113]
+local membership = lib[114]
 local STEPS_LISTED = 100
 local LEFT_PODS_LISTED = 20
 local LINES_PER_ITERATION = 20
@@ -3155,15 +3164,15 @@ function hold_pods.add_step(hold, job, step)
     hold.steps = line
   end
 end
-lib[114] = hold_pods
+lib[115] = hold_pods
 end
 do
-local hold_pods = lib[114]
+local hold_pods = lib[115]
 local HISTORY_LENGTH = lib[28]
 local legacy = lib[3]
-local membership = lib[113]
+local membership = lib[114]
 local hold_key, holds_key, meta_of, split_id = lib[10], lib[11], lib[16], lib[24]
-local lifecycle, object_named = lib[96], lib[99]
+local lifecycle, object_named = lib[97], lib[100]
 local FIELDS, records = lib[1], lib[2]
 local slots = lib[83]
 local WEEK = 604800000
@@ -3438,15 +3447,15 @@ function hold_records.restore(hold)
     hold_records.track(hold, tonumber(hold.ended) or NOW)
   end
 end
-lib[115] = hold_records
+lib[116] = hold_records
 end
 do
-local hold_pods = lib[114]
-local hold_records = lib[115]
+local hold_pods = lib[115]
+local hold_records = lib[116]
 local record = lib[36]
 local legacy = lib[3]
 local member_name = lib[72]
-local membership = lib[113]
+local membership = lib[114]
 local holds_key = lib[11]
 local BARRIER_OUTCOMES = {Opened = true, Failed = true, Deleted = true}
 local holds = {}
@@ -3644,15 +3653,15 @@ function holds.of_pod(object, request)
   end
   return nil
 end
-lib[116] = holds
+lib[117] = holds
 end
 do
-local hold_records = lib[115]
-local holds = lib[116]
+local hold_records = lib[116]
+local holds = lib[117]
 local record, set = lib[36], lib[38]
-local membership = lib[113]
+local membership = lib[114]
 local lease_key = lib[15]
-local in_use, lifecycle = lib[94], lib[96]
+local in_use, lifecycle = lib[95], lib[97]
 local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
 local MOST_REVIEWED = 1000 -- leases; further ones become overdue when they are renewed
 local max_hold = {}
@@ -3711,7 +3720,7 @@ function lifecycle.review_leases(object)
   object.oldest = oldest
   set(object, 'oldest', text(oldest))
 end
-lib[117] = max_hold
+lib[118] = max_hold
 end
 do
 local set = lib[38]
@@ -3744,14 +3753,14 @@ end
 function newest.stops(object, token)
   return object.conflict == 'Replace' and newest.of(object).stops == token
 end
-lib[118] = newest
+lib[119] = newest
 end
 do
 local copy_pod, is_uninvited = lib[63], lib[64]
 local record, wake = lib[36], lib[39]
 local read_members = lib[73]
 local guest_of, is_parked, lease_key, request_key, wake_key = lib[8], lib[14], lib[15], lib[20], lib[26]
-local entry_of, object_named = lib[90], lib[99]
+local entry_of, object_named = lib[91], lib[100]
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local HIGHEST_PRIORITY = 1000
 local LONGEST_ITEMS = 50000 -- characters
@@ -3990,25 +3999,25 @@ local function promote(object)
     end
   end
 end
-lib[119] = confirm
-lib[120] = followers_of
-lib[121] = forget_waiter
-lib[122] = gone_from
-lib[123] = invite_back
-lib[124] = is_too_old
-lib[125] = leave_queue
-lib[126] = order_of
-lib[127] = promote
-lib[128] = is_listening
-lib[129] = read_request
-lib[130] = request_of
-lib[131] = waiter_row
-lib[132] = wake_followers
+lib[120] = confirm
+lib[121] = followers_of
+lib[122] = forget_waiter
+lib[123] = gone_from
+lib[124] = invite_back
+lib[125] = is_too_old
+lib[126] = leave_queue
+lib[127] = order_of
+lib[128] = promote
+lib[129] = is_listening
+lib[130] = read_request
+lib[131] = request_of
+lib[132] = waiter_row
+lib[133] = wake_followers
 end
 do
 local namespace_of = lib[18]
-local head_of, terms_of = lib[93], lib[102]
-local request_of = lib[130]
+local head_of, terms_of = lib[94], lib[103]
+local request_of = lib[131]
 local shares = lib[67]
 local BACKFILL_SCAN = 128
 local function is_blocked(object, namespace, passed)
@@ -4113,16 +4122,16 @@ local function has_contender(object, holder)
     or passed[namespace_of(holder)] -- a waiter of the holder's own namespace waits for the cap
     or STEPS < 0 -- the search was cut short, and the request must not jump the queue
 end
-lib[133] = BACKFILL_SCAN
-lib[134] = has_contender
-lib[135] = next_contender
+lib[134] = BACKFILL_SCAN
+lib[135] = has_contender
+lib[136] = next_contender
 end
 do
 local record, set, wake = lib[36], lib[38], lib[39]
 local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
-local drop_lease, entry_of, head_of, object_named, terms_of = lib[88], lib[90], lib[93], lib[99], lib[102]
-local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[121], lib[122], lib[123],
-  lib[128], lib[129]
+local drop_lease, entry_of, head_of, object_named, terms_of = lib[89], lib[91], lib[94], lib[100], lib[103]
+local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[122], lib[123], lib[124],
+  lib[129], lib[130]
 local CHECK_AFTER = 10 -- ms from a grant until calls check that its message was taken
 local GUARD_INTERVAL = 100 -- ms after which a guard asks, in case that no other call comes until then
 local CHECKED_AT_ONCE = 500 -- claims
@@ -4247,20 +4256,20 @@ local function stand_guard(object, asks_in)
   try('HSET', object.meta, 'guarded', text(NOW + latest))
   return latest
 end
-lib[136] = call_guard
-lib[137] = check_grants
-lib[138] = note_offer
-lib[139] = stand_guard
-lib[140] = test_next_waiters
+lib[137] = call_guard
+lib[138] = check_grants
+lib[139] = note_offer
+lib[140] = stand_guard
+lib[141] = test_next_waiters
 end
 do
-local next_contender = lib[135]
+local next_contender = lib[136]
 local record, set, wake = lib[36], lib[38], lib[39]
 local guest_of, lease_key, namespace_of, request_key = lib[8], lib[15], lib[18], lib[20]
-local newest = lib[118]
-local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[90], lib[91], lib[92], lib[95],
-  lib[99], lib[102]
-local is_too_old, leave_queue, order_of, promote = lib[124], lib[125], lib[126], lib[127]
+local newest = lib[119]
+local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[91], lib[92], lib[93], lib[96],
+  lib[100], lib[103]
+local is_too_old, leave_queue, order_of, promote = lib[125], lib[126], lib[127], lib[128]
 local shares = lib[67]
 local slot_pauses = lib[82]
 local function is_narrower(one, other)
@@ -4463,13 +4472,13 @@ local function settle(request, served_object)
   end
   return false, move(request, places, places[#places].object)
 end
-lib[141] = enter_queue
-lib[142] = is_placed
-lib[143] = mark_waiter
-lib[144] = places_for
-lib[145] = settle
-lib[146] = stands_in
-lib[147] = sticking_point
+lib[142] = enter_queue
+lib[143] = is_placed
+lib[144] = mark_waiter
+lib[145] = places_for
+lib[146] = settle
+lib[147] = stands_in
+lib[148] = sticking_point
 end
 do
 local pod_fields = lib[65]
@@ -4477,10 +4486,10 @@ local note_awaited, record, wake = lib[34], lib[36], lib[39]
 local key_lists = lib[45]
 local MEMBER, MEMBERS_LIMIT = lib[68], lib[69]
 local is_parked, lease_key, request_key, sequence_key, wake_key = lib[14], lib[15], lib[20], lib[21], lib[26]
-local entry_of, object_named, terms_of = lib[90], lib[99], lib[102]
-local enter_queue, is_placed, places_for, stands_in = lib[141], lib[142], lib[144], lib[146]
+local entry_of, object_named, terms_of = lib[91], lib[100], lib[103]
+local enter_queue, is_placed, places_for, stands_in = lib[142], lib[143], lib[145], lib[147]
 local records = lib[2]
-local followers_of, leave_queue, read_request, wake_followers = lib[120], lib[125], lib[129], lib[132]
+local followers_of, leave_queue, read_request, wake_followers = lib[121], lib[126], lib[130], lib[133]
 local FORMAT = '4' -- the version of a stored request
 local NO_NEXT_CHANGE = -1
 local function leave_queues(request)
@@ -4704,17 +4713,17 @@ local function join_queues(request, stored)
     end
   end
 end
-lib[148] = await_creation
-lib[149] = challenge
-lib[150] = drop_outdated
-lib[151] = follow
-lib[152] = join_queues
-lib[153] = keep_request
-lib[154] = leader_of
-lib[155] = leave_queues
-lib[156] = conflict_fields
-lib[157] = pass_place
-lib[158] = use_reservation
+lib[149] = await_creation
+lib[150] = challenge
+lib[151] = drop_outdated
+lib[152] = follow
+lib[153] = join_queues
+lib[154] = keep_request
+lib[155] = leader_of
+lib[156] = leave_queues
+lib[157] = conflict_fields
+lib[158] = pass_place
+lib[159] = use_reservation
 end
 do
 local FIELDS, records = lib[1], lib[2]
@@ -4767,15 +4776,15 @@ function competitors.tabulate(object, limit)
   end
   return records.tabulate(rows, FIELDS.competitor)
 end
-lib[159] = competitors
+lib[160] = competitors
 end
 do
-local competitors = lib[159]
-local leader_of = lib[154]
+local competitors = lib[160]
+local leader_of = lib[155]
 local legacy = lib[3]
 local is_parked = lib[14]
-local newest = lib[118]
-local read_request = lib[129]
+local newest = lib[119]
+local read_request = lib[130]
 local memory_key, recall = lib[41], lib[43]
 local POD_MEMORY = 86400000 -- a day in ms
 local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
@@ -4913,19 +4922,19 @@ function ages.note_member(request)
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})
   end
 end
-lib[160] = ages
+lib[161] = ages
 end
 do
-local ages = lib[160]
-local competitors = lib[159]
-local conflict_fields, leave_queues = lib[156], lib[155]
-local holds = lib[116]
+local ages = lib[161]
+local competitors = lib[160]
+local conflict_fields, leave_queues = lib[157], lib[156]
+local holds = lib[117]
 local record, wake = lib[36], lib[39]
 local legacy = lib[3]
-local membership = lib[113]
+local membership = lib[114]
 local request_key = lib[20]
-local newest = lib[118]
-local read_request, wake_followers = lib[129], lib[132]
+local newest = lib[119]
+local read_request, wake_followers = lib[130], lib[133]
 local memory_key, recall = lib[41], lib[43]
 local WEEK = 604800000 -- ms
 local conflicts = {}
@@ -5108,13 +5117,13 @@ function conflicts.enter(request)
     call('PEXPIRE', entrants_key(object), WEEK)
   end
 end
-lib[161] = conflicts
+lib[162] = conflicts
 end
 do
 local record, set, wake = lib[36], lib[38], lib[39]
 local guest_of = lib[8]
-local entry_of, is_too_large, object_named = lib[90], lib[95], lib[99]
-local leave_queue, request_of = lib[125], lib[130]
+local entry_of, is_too_large, object_named = lib[91], lib[96], lib[100]
+local leave_queue, request_of = lib[126], lib[131]
 local BATCH = 500 -- waiters that are read at once
 local function must_ask_again(object, request)
   local is_unjudged = object.conflict and request.format and not request.competitor
@@ -5175,21 +5184,21 @@ local function eject_all(object)
     end
   end
 end
-lib[162] = eject_all
+lib[163] = eject_all
 end
 do
-local check_grants, note_offer = lib[137], lib[138]
-local conflicts = lib[161]
-local BACKFILL_SCAN, next_contender = lib[133], lib[135]
-local eject_all = lib[162]
+local check_grants, note_offer = lib[138], lib[139]
+local conflicts = lib[162]
+local BACKFILL_SCAN, next_contender = lib[134], lib[136]
+local eject_all = lib[163]
 local set, wake = lib[38], lib[39]
 local key_lists = lib[45]
-local grant, moment_after, ttl_for = lib[105], lib[107], lib[111]
+local grant, moment_after, ttl_for = lib[106], lib[108], lib[112]
 local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
-local entry_of, in_use, object_named, terms_of = lib[90], lib[94], lib[99], lib[102]
-local mark_waiter, settle = lib[143], lib[145]
+local entry_of, in_use, object_named, terms_of = lib[91], lib[95], lib[100], lib[103]
+local mark_waiter, settle = lib[144], lib[146]
 local plain = lib[62]
-local leave_queue, promote, read_request, wake_followers = lib[125], lib[127], lib[129], lib[132]
+local leave_queue, promote, read_request, wake_followers = lib[126], lib[128], lib[130], lib[133]
 local shares = lib[67]
 local FEATURES_OF_MESSAGE = {
   cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
@@ -5310,16 +5319,16 @@ local function serve()
     end
   until not has_progressed or #OBJECTS == 1
 end
-lib[163] = serve
+lib[164] = serve
 end
 do
-local call_guard, test_next_waiters = lib[136], lib[140]
+local call_guard, test_next_waiters = lib[137], lib[141]
 local announce, set, wake = lib[29], lib[38], lib[39]
-local max_hold = lib[117]
+local max_hold = lib[118]
 local request_key = lib[20]
-local conclude, head_of, in_use, next_expiry, terms_of = lib[87], lib[93], lib[94], lib[97], lib[102]
+local conclude, head_of, in_use, next_expiry, terms_of = lib[88], lib[94], lib[95], lib[98], lib[103]
 local slot_pauses = lib[82]
-local serve = lib[163]
+local serve = lib[164]
 local WATCHERS = 6
 local STAGGER = 25 -- ms between the looks of one watcher and the next
 local NEVER = -1 -- in place of the ms until a look
@@ -5424,23 +5433,23 @@ local function finish()
     end
   end
 end
-lib[164] = WATCHERS
-lib[165] = finish
-lib[166] = look_again
-lib[167] = next_moment
-lib[168] = note_look
+lib[165] = WATCHERS
+lib[166] = finish
+lib[167] = look_again
+lib[168] = next_moment
+lib[169] = note_look
 end
 do
-local competitors = lib[159]
+local competitors = lib[160]
 local record, save, wake = lib[36], lib[37], lib[39]
 local key_lists = lib[45]
 local keys = lib[49]
 local acquire_keys, index_key, lease_key = lib[4], lib[13], lib[15]
 local pauses = lib[81]
-local drop_lease, lifecycle = lib[88], lib[96]
+local drop_lease, lifecycle = lib[89], lib[97]
 local plain = lib[62]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[125]
+local leave_queue = lib[126]
 local next_epoch, recall, remember = lib[42], lib[43], lib[44]
 local shares = lib[67]
 local slots = lib[83]
@@ -5852,20 +5861,20 @@ local function release_shortcut(meta, args)
   announce_at(prefix, kind .. '/' .. name, text(NOW))
   return {'released', NO_NEXT_CHANGE}
 end
-lib[169] = acquire_shortcut
-lib[170] = release_shortcut
+lib[170] = acquire_shortcut
+lib[171] = release_shortcut
 end
 do
-local finish = lib[165]
+local finish = lib[166]
 local announce, record = lib[29], lib[36]
 local USES = lib[48]
 local client_of = lib[70]
-local membership = lib[113]
+local membership = lib[114]
 local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
-local conclude, object_for, return_lease = lib[87], lib[98], lib[101]
-local forget_waiter = lib[121]
+local conclude, object_for, return_lease = lib[88], lib[99], lib[102]
+local forget_waiter = lib[122]
 local recall, remember = lib[43], lib[44]
-local release_shortcut = lib[170]
+local release_shortcut = lib[171]
 local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
 local function record_release(object, token, leaving_member)
   local _, holder, _, event, detail, _, _, result, exit_code = unpack(ARGV, 1, 9)
@@ -5998,18 +6007,18 @@ operation('permit_release', FREES, function()
 end, release_shortcut)
 end
 do
-local finish = lib[165]
+local finish = lib[166]
 local keep_spare = lib[76]
-local hold_pods = lib[114]
-local hold_records = lib[115]
+local hold_pods = lib[115]
+local hold_records = lib[116]
 local announce = lib[29]
 local USES = lib[48]
-local moment_after, set_expiry = lib[107], lib[109]
-local max_hold = lib[117]
+local moment_after, set_expiry = lib[108], lib[110]
+local max_hold = lib[118]
 local client_of = lib[70]
-local membership = lib[113]
-local STARTED, conclude, object_for = lib[85], lib[87], lib[98]
-local confirm = lib[119]
+local membership = lib[114]
+local STARTED, conclude, object_for = lib[86], lib[88], lib[99]
+local confirm = lib[120]
 local function renew_alone(lease, member, ttl, ends)
   local object, holder = lease.object, lease.holder
   set_expiry(object, holder, ends)
@@ -6113,12 +6122,12 @@ operation('permit_renew', FREES, function()
 end)
 end
 do
-local finish = lib[165]
-local moment_after, set_expiry = lib[107], lib[109]
-local membership = lib[113]
-local newest = lib[118]
-local check_count, entry_of, object_named = lib[86], lib[90], lib[99]
-local confirm = lib[119]
+local finish = lib[166]
+local moment_after, set_expiry = lib[108], lib[110]
+local membership = lib[114]
+local newest = lib[119]
+local check_count, entry_of, object_named = lib[87], lib[91], lib[100]
+local confirm = lib[120]
 local FIRST_OBJECT = 6 -- its position in ARGV
 local function own_lease(object, request)
   local lease = membership.read(object, entry_of(object, request)) -- the holder, or at a rate limit '<holder>#<id>'
@@ -6175,11 +6184,11 @@ operation('permit_bind', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[165], lib[167]
+local finish, next_moment = lib[166], lib[168]
 local record = lib[36]
-local membership = lib[113]
-local object_of_key, return_lease = lib[100], lib[101]
-local forget_waiter = lib[121]
+local membership = lib[114]
+local object_of_key, return_lease = lib[101], lib[102]
+local forget_waiter = lib[122]
 local function remove_pod(lease, uid)
   if lease.only_client then
     local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
@@ -6223,13 +6232,13 @@ operation('permit_reclaim', FREES, function()
 end)
 end
 do
-local finish = lib[165]
-local hold_records = lib[115]
-local holds = lib[116]
+local finish = lib[166]
+local hold_records = lib[116]
+local holds = lib[117]
 local USES = lib[48]
-local moment_after = lib[107]
-local membership = lib[113]
-local object_for = lib[98]
+local moment_after = lib[108]
+local membership = lib[114]
+local object_for = lib[99]
 local function keep(hold, callers_seen)
   if hold.state == 'active' then
     membership.prolong(hold.lease, moment_after(hold.lease.ttl))
@@ -6271,12 +6280,12 @@ operation('permit_hold', FREES, function()
 end)
 end
 do
-local finish = lib[165]
-local hold_pods = lib[114]
-local hold_records = lib[115]
-local holds = lib[116]
+local finish = lib[166]
+local hold_pods = lib[115]
+local hold_records = lib[116]
+local holds = lib[117]
 local USES = lib[48]
-local object_for = lib[98]
+local object_for = lib[99]
 local FIELDS, records = lib[1], lib[2]
 local function forget_unstarted_pod(hold, uid)
   local has_done_no_work = hold_pods.remove_unstarted(hold, uid)
@@ -6306,9 +6315,9 @@ operation('permit_hold_record', FREES, function()
 end)
 end
 do
-local finish = lib[165]
+local finish = lib[166]
 local record = lib[36]
-local object_of_key = lib[100]
+local object_of_key = lib[101]
 local recall, remember = lib[43], lib[44]
 operation('permit_lost', GROWS, function()
   local request_id, holder, token, detail = unpack(ARGV, 1, 4)
@@ -6322,10 +6331,10 @@ operation('permit_lost', GROWS, function()
 end)
 end
 do
-local finish = lib[165]
-local max_hold = lib[117]
+local finish = lib[166]
+local max_hold = lib[118]
 local lease_key = lib[15]
-local object_of_key = lib[100]
+local object_of_key = lib[101]
 operation('permit_time_left', FREES, function()
   local holder, token = unpack(ARGV, 1, 2)
   local object = object_of_key() -- the object that KEY names
@@ -6339,17 +6348,17 @@ operation('permit_time_left', FREES, function()
 end)
 end
 do
-local competitors = lib[159]
-local finish, next_moment = lib[165], lib[167]
-local hold_records = lib[115]
+local competitors = lib[160]
+local finish, next_moment = lib[166], lib[168]
+local hold_records = lib[116]
 local read_fields = lib[35]
 local listeners_of, listening = lib[54], lib[55]
-local membership = lib[113]
+local membership = lib[114]
 local lease_key = lib[15]
 local pauses = lib[81]
-local in_use, object_for = lib[94], lib[98]
+local in_use, object_for = lib[95], lib[99]
 local FIELDS, records = lib[1], lib[2]
-local followers_of, request_of, waiter_row = lib[120], lib[130], lib[131]
+local followers_of, request_of, waiter_row = lib[121], lib[131], lib[132]
 local shares = lib[67]
 local MOST_NAMESPACES = 100
 local LEASE_FIELDS = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}
@@ -6501,7 +6510,7 @@ do
 local listeners_of = lib[54]
 local awaited_key, meta_of = lib[6], lib[16]
 local records = lib[2]
-local read_request, waiter_row = lib[129], lib[131]
+local read_request, waiter_row = lib[130], lib[132]
 local LONGEST_OBSTACLES = 200000 -- characters
 local function absent_objects(limit)
   local absent = {}
@@ -6552,17 +6561,17 @@ operation('awaited_read', FREES, function()
 end)
 end
 do
-local acquires = lib[112]
-local has_contender = lib[134]
+local acquires = lib[113]
+local has_contender = lib[135]
 local is_uninvited, pod_fields = lib[64], lib[65]
 local record, wake = lib[36], lib[39]
-local moment_for, set_expiry, set_permits, ttl_for = lib[108], lib[109], lib[110], lib[111]
+local moment_for, set_expiry, set_permits, ttl_for = lib[109], lib[110], lib[111], lib[112]
 local client_of = lib[70]
-local membership = lib[113]
+local membership = lib[114]
 local alive_key, is_parked, request_key = lib[5], lib[14], lib[20]
-local newest = lib[118]
-local end_lease, entry_of, fits, is_too_large = lib[89], lib[90], lib[92], lib[95]
-local confirm = lib[119]
+local newest = lib[119]
+local end_lease, entry_of, fits, is_too_large = lib[90], lib[91], lib[93], lib[96]
+local confirm = lib[120]
 local function first_item(request, test)
   for _, item in ipairs(request.items) do
     if test(item) then
@@ -6768,41 +6777,41 @@ local function keep_all(request)
   end
   return 'granted'
 end
-lib[171] = first_item
-lib[172] = is_of_predecessor
-lib[173] = keep_all
-lib[174] = lease_of
+lib[172] = first_item
+lib[173] = is_of_predecessor
+lib[174] = keep_all
+lib[175] = lease_of
 end
 do
-local ages = lib[160]
-local stand_guard = lib[139]
-local conflicts = lib[161]
-local BACKFILL_SCAN, has_contender = lib[133], lib[134]
-local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation = lib[149],
-  lib[150], lib[151], lib[152], lib[153], lib[154], lib[158]
-local finish, look_again, note_look = lib[165], lib[166], lib[168]
+local ages = lib[161]
+local stand_guard = lib[140]
+local conflicts = lib[162]
+local BACKFILL_SCAN, has_contender = lib[134], lib[135]
+local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation = lib[150],
+  lib[151], lib[152], lib[153], lib[154], lib[155], lib[159]
+local finish, look_again, note_look = lib[166], lib[167], lib[169]
 local is_uninvited = lib[64]
-local first_item, is_of_predecessor, keep_all, lease_of = lib[171], lib[172], lib[173], lib[174]
-local holds = lib[116]
+local first_item, is_of_predecessor, keep_all, lease_of = lib[172], lib[173], lib[174], lib[175]
+local holds = lib[117]
 local announce, record = lib[29], lib[36]
 local key_lists = lib[45]
 local MAKES = lib[46]
-local add_lease, describe_lease, grant, moment_for = lib[103], lib[104], lib[105], lib[108]
-local max_hold = lib[117]
+local add_lease, describe_lease, grant, moment_for = lib[104], lib[105], lib[106], lib[109]
+local max_hold = lib[118]
 local member_name = lib[72]
 local id_of, is_parked, lease_key, namespace_of, request_key = lib[12], lib[14], lib[15], lib[18], lib[20]
-local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named = lib[85],
-  lib[86], lib[87], lib[90], lib[92], lib[93], lib[94], lib[95], lib[99]
-local lifecycle, return_lease = lib[96], lib[101]
-local stands_in = lib[146]
+local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named = lib[86],
+  lib[87], lib[88], lib[91], lib[93], lib[94], lib[95], lib[96], lib[100]
+local lifecycle, return_lease = lib[97], lib[102]
+local stands_in = lib[147]
 local plain = lib[62]
 local note_pod = lib[66]
 local records = lib[2]
-local forget_waiter, leave_queue, read_request, wake_followers = lib[121], lib[125], lib[129], lib[132]
+local forget_waiter, leave_queue, read_request, wake_followers = lib[122], lib[126], lib[130], lib[133]
 local shares = lib[67]
-local acquire_shortcut = lib[169]
+local acquire_shortcut = lib[170]
 local slot_pauses = lib[82]
-local serve = lib[163]
+local serve = lib[164]
 local AT_ONCE_FEATURES = {cap = true, keyttl = true, window = true} -- the special fields that `grant_at_once` handles
 local FIRST_PAIR = 10 -- the position in ARGV of the first further object or option
 local HOLDERS_NAMED = 3 -- a reply names the holders of an object that has at most so many
@@ -7305,15 +7314,15 @@ operation('permit_acquire', GROWS, function()
 end, acquire_shortcut)
 end
 do
-local pass_place = lib[157]
-local finish = lib[165]
+local pass_place = lib[158]
+local finish = lib[166]
 local record = lib[36]
 local key_lists = lib[45]
-local membership = lib[113]
+local membership = lib[114]
 local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
-local check_count, entry_of, object_named, object_of_key, return_lease = lib[86], lib[90], lib[99], lib[100],
-  lib[101]
-local leave_queue = lib[125]
+local check_count, entry_of, object_named, object_of_key, return_lease = lib[87], lib[91], lib[100], lib[101],
+  lib[102]
+local leave_queue = lib[126]
 local FIRST_OBJECT = 4 -- the position in ARGV of the first object besides that of KEY
 local function give_up_lease(object, entry, request_id, member)
   if not call('ZSCORE', object.leases, entry) then
@@ -7376,15 +7385,15 @@ operation('permit_cancel', FREES, function()
 end)
 end
 do
-local await_creation = lib[148]
-local WATCHERS, finish, look_again, note_look = lib[164], lib[165], lib[166], lib[168]
+local await_creation = lib[149]
+local WATCHERS, finish, look_again, note_look = lib[165], lib[166], lib[167], lib[169]
 local is_uninvited = lib[64]
 local key_lists = lib[45]
-local moment_for, set_expiry = lib[108], lib[109]
+local moment_for, set_expiry = lib[109], lib[110]
 local is_parked, lease_key, request_key, sequence_key = lib[14], lib[15], lib[20], lib[21]
-local entry_of, object_named = lib[90], lib[99]
-local stands_in, sticking_point = lib[146], lib[147]
-local read_request = lib[129]
+local entry_of, object_named = lib[91], lib[100]
+local stands_in, sticking_point = lib[147], lib[148]
+local read_request = lib[130]
 local NOT_DUE = -1 -- in place of the ms until the next heartbeat
 local RENEWALS_PER_TTL = 3
 local function is_outdated(object)
@@ -7570,16 +7579,16 @@ end)
 end
 do
 local pod_fields = lib[65]
-local hold_records = lib[115]
+local hold_records = lib[116]
 local save, set, wake = lib[37], lib[38], lib[39]
 local MAKES = lib[46]
-local add_lease, moment_after, set_permits = lib[103], lib[107], lib[110]
+local add_lease, moment_after, set_permits = lib[104], lib[108], lib[111]
 local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[68], lib[69], lib[70], lib[72]
-local membership = lib[113]
+local membership = lib[114]
 local lease_key, split_id = lib[15], lib[24]
-local drop_lease, object_named = lib[88], lib[99]
+local drop_lease, object_named = lib[89], lib[100]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[125]
+local leave_queue = lib[126]
 local recall = lib[43]
 local lost_leases = {}
 function lost_leases.check(leases)
@@ -7694,17 +7703,17 @@ function lost_leases.bring_back_bound(new_object, leases)
     end
   end
 end
-lib[175] = lost_leases
+lib[176] = lost_leases
 end
 do
-local finish, next_moment = lib[165], lib[167]
+local finish, next_moment = lib[166], lib[168]
 local record = lib[36]
 local key_lists = lib[45]
 local keys = lib[49]
-local lost_leases = lib[175]
+local lost_leases = lib[176]
 local index_key = lib[13]
 local is_foreign, is_successor = lib[57], lib[58]
-local lifecycle, object_of_key = lib[96], lib[100]
+local lifecycle, object_of_key = lib[97], lib[101]
 local FIELDS, records = lib[1], lib[2]
 local function changes_window(object, spec)
   local is_rate_limit, would_be_rate_limit = object.window ~= nil, spec.window ~= nil
@@ -7804,12 +7813,12 @@ operation('permit_define', GROWS, function()
 end)
 end
 do
-local competitors = lib[159]
-local finish = lib[165]
+local competitors = lib[160]
+local finish = lib[166]
 local announce, broadcast, record = lib[29], lib[31], lib[36]
 local keys = lib[49]
 local may_delete = lib[59]
-local lifecycle, object_for = lib[96], lib[98]
+local lifecycle, object_for = lib[97], lib[99]
 local recall, remember = lib[43], lib[44]
 local function remove_leases(object, owner)
   local may_get_successor = owner ~= 'cli' and not object.parent -- a whole object, which a custom resource deletes
@@ -7862,10 +7871,10 @@ operation('permit_delete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[165], lib[167]
+local finish, next_moment = lib[166], lib[168]
 local broadcast, record = lib[31], lib[36]
 local keys = lib[49]
-local lifecycle, object_for = lib[96], lib[98]
+local lifecycle, object_for = lib[97], lib[99]
 local recall, remember = lib[43], lib[44]
 operation('permit_reset', FREES, function()
   local request_id, detail = unpack(ARGV, 1, 2)
@@ -7891,12 +7900,12 @@ operation('permit_reset', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[165], lib[167]
+local finish, next_moment = lib[166], lib[168]
 local MAKES = lib[46]
-local moment_after = lib[107]
+local moment_after = lib[108]
 local id_of, split_id = lib[12], lib[24]
 local pauses = lib[81]
-local object_for = lib[98]
+local object_for = lib[99]
 local recall, remember = lib[43], lib[44]
 local slot_pauses = lib[82]
 local slots = lib[83]
@@ -7931,10 +7940,10 @@ operation('permit_pause', GROWS, function()
 end)
 end
 do
-local finish, next_moment = lib[165], lib[167]
+local finish, next_moment = lib[166], lib[168]
 local keys = lib[49]
 local pauses = lib[81]
-local object_for = lib[98]
+local object_for = lib[99]
 local recall, remember = lib[43], lib[44]
 local slot_pauses = lib[82]
 local slots = lib[83]
@@ -7982,14 +7991,14 @@ operation('permit_resume', FREES, function()
 end)
 end
 do
-local competitors = lib[159]
-local finish, next_moment = lib[165], lib[167]
-local hold_records = lib[115]
+local competitors = lib[160]
+local finish, next_moment = lib[166], lib[168]
+local hold_records = lib[116]
 local record, set = lib[36], lib[38]
 local keys = lib[49]
-local lost_leases = lib[175]
+local lost_leases = lib[176]
 local pauses = lib[81]
-local in_use, lifecycle, object_for = lib[94], lib[96], lib[98]
+local in_use, lifecycle, object_for = lib[95], lib[97], lib[99]
 local records = lib[2]
 local read_lost, restore = lib[60], lib[61]
 local slots = lib[83]
@@ -8077,9 +8086,9 @@ operation('permit_import', GROWS, function()
 end)
 end
 do
-local finish = lib[165]
+local finish = lib[166]
 local MENTIONS = lib[47]
-local object_for = lib[98]
+local object_for = lib[99]
 operation('permit_keep', FREES, function()
   local object = object_for(MENTIONS)
   object.used = true
@@ -8089,8 +8098,8 @@ end)
 end
 do
 local lease_key = lib[15]
-local return_lease = lib[101]
-local forget_waiter = lib[121]
+local return_lease = lib[102]
+local forget_waiter = lib[122]
 local recall = lib[43]
 local function token_of_live_lease(object, holder)
   local expiry = call('ZSCORE', object.leases, holder)
@@ -8118,16 +8127,16 @@ local function stop_running(object, holder)
     forget_waiter(object, holder)
   end
 end
-lib[176] = lease_to_run
-lib[177] = stop_running
+lib[177] = lease_to_run
+lib[178] = stop_running
 end
 do
-local finish, next_moment = lib[165], lib[167]
+local finish, next_moment = lib[166], lib[168]
 local broadcast, record = lib[31], lib[36]
 local USES = lib[48]
 local end_waits = lib[52]
-local lease_to_run, stop_running = lib[176], lib[177]
-local lifecycle, object_for = lib[96], lib[98]
+local lease_to_run, stop_running = lib[177], lib[178]
+local lifecycle, object_for = lib[97], lib[99]
 local memory_key, recall, remember = lib[41], lib[43], lib[44]
 local function answer_when_done(object, holder, token)
   local executor, executor_token = unpack(call('HMGET', object.meta, 'executor', 'sealed'), 1, 2)
@@ -8176,11 +8185,11 @@ operation('once_complete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[165], lib[167]
+local finish, next_moment = lib[166], lib[168]
 local record = lib[36]
 local USES = lib[48]
-local lease_to_run, stop_running = lib[176], lib[177]
-local object_for = lib[98]
+local lease_to_run, stop_running = lib[177], lib[178]
+local object_for = lib[99]
 local recall, remember = lib[43], lib[44]
 local function decide(object, request, holder, token, reason)
   if recall(object, request) then
@@ -8212,11 +8221,11 @@ operation('once_fail', FREES, function()
 end)
 end
 do
-local finish = lib[165]
+local finish = lib[166]
 local note_awaited = lib[34]
 local MAKES = lib[46]
 local keep_listener = lib[53]
-local object_for = lib[98]
+local object_for = lib[99]
 local ONLY_CYCLE = 1
 local NEVER = -1
 operation('once_wait', GROWS, function()
@@ -8428,27 +8437,27 @@ local function save_and_announce(object)
     announce(object)
   end
 end
-lib[178] = await_creation
-lib[179] = change
-lib[180] = clear_fields
-lib[181] = is_parent
-lib[182] = ms_since_opening
-lib[183] = ms_until_next_poll
-lib[184] = number
-lib[185] = publish_progress
-lib[186] = publish_state
-lib[187] = read_latch
-lib[188] = register_waiter
-lib[189] = save_and_announce
-lib[190] = start_epoch
-lib[191] = store_name
-lib[192] = stored_reply
-lib[193] = unregister_waiter
+lib[179] = await_creation
+lib[180] = change
+lib[181] = clear_fields
+lib[182] = is_parent
+lib[183] = ms_since_opening
+lib[184] = ms_until_next_poll
+lib[185] = number
+lib[186] = publish_progress
+lib[187] = publish_state
+lib[188] = read_latch
+lib[189] = register_waiter
+lib[190] = save_and_announce
+lib[191] = start_epoch
+lib[192] = store_name
+lib[193] = stored_reply
+lib[194] = unregister_waiter
 end
 do
 local broadcast, record = lib[31], lib[36]
 local keys = lib[49]
-local change, read_latch, save_and_announce = lib[179], lib[187], lib[189]
+local change, read_latch, save_and_announce = lib[180], lib[188], lib[190]
 local index_key = lib[13]
 local is_foreign, is_successor = lib[57], lib[58]
 local records = lib[2]
@@ -8600,11 +8609,11 @@ local function reset(kind)
   broadcast(object, 'reset ' .. object.epoch)
   return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
-lib[194] = define
-lib[195] = import
-lib[196] = latch_kind
-lib[197] = load_latch
-lib[198] = reset
+lib[195] = define
+lib[196] = import
+lib[197] = latch_kind
+lib[198] = load_latch
+lib[199] = reset
 end
 do
 local notes = {}
@@ -8636,12 +8645,12 @@ end
 function notes.drop(object, topic, id)
   call('HDEL', object.called, field(topic, id))
 end
-lib[199] = notes
+lib[200] = notes
 end
 do
-local number = lib[184]
+local number = lib[185]
 local legacy = lib[3]
-local notes = lib[199]
+local notes = lib[200]
 local records = lib[2]
 local HOLDER_INDEX, NAME_INDEX = 4, 12
 local participants = {}
@@ -8843,12 +8852,12 @@ function participants.unused_row(counted, id)
   local is_taken = call('ZSCORE', counted, id)
   return is_taken and '+' .. id or id
 end
-lib[200] = participants
+lib[201] = participants
 end
 do
 local legacy = lib[3]
-local notes = lib[199]
-local participants = lib[200]
+local notes = lib[200]
+local participants = lib[201]
 local coming = {}
 local SHOWN = 100 -- participants that a status or a message considers
 local function has_flag(json, field)
@@ -8911,12 +8920,12 @@ function coming.display_name(object, id, given_name)
   end
   return ''
 end
-lib[201] = coming
+lib[202] = coming
 end
 do
 local record = lib[36]
-local change, publish_state, save_and_announce, stored_reply = lib[179], lib[186], lib[189], lib[192]
-local load_latch = lib[197]
+local change, publish_state, save_and_announce, stored_reply = lib[180], lib[187], lib[190], lib[193]
+local load_latch = lib[198]
 local end_waits = lib[52]
 local id_of = lib[12]
 local remember = lib[44]
@@ -8967,10 +8976,10 @@ function failing.run_once(request, use, act)
   local reason = phase == 'Failed' and object.state.reason
   return {code, until_moment(kind.deadline(object)), phase, reason or ''}
 end
-lib[202] = failing
+lib[203] = failing
 end
 do
-local coming = lib[201]
+local coming = lib[202]
 local read_fields = lib[35]
 local listeners_of, listening = lib[54], lib[55]
 local records = lib[2]
@@ -9016,13 +9025,13 @@ local function snapshot(object, kind, waiters_limit, fields)
   fields.coming = records.tabulate(expected, {'id', 'name', 'failure'})
   return records.append({'read', until_moment(kind.deadline(object))}, fields)
 end
-lib[203] = named_rows
-lib[204] = snapshot
+lib[204] = named_rows
+lib[205] = snapshot
 end
 do
 local announce, broadcast, record = lib[29], lib[31], lib[36]
 local keys = lib[49]
-local read_latch = lib[187]
+local read_latch = lib[188]
 local drop_listeners = lib[51]
 local may_delete = lib[59]
 local recall, remember = lib[43], lib[44]
@@ -9053,14 +9062,14 @@ operation('latch_delete', FREES, function()
 end)
 end
 do
-local coming = lib[201]
-local failing = lib[202]
+local coming = lib[202]
+local failing = lib[203]
 local record = lib[36]
 local MAKES, USES = lib[46], lib[48]
-local change, number, publish_progress, save_and_announce = lib[179], lib[184], lib[185], lib[189]
+local change, number, publish_progress, save_and_announce = lib[180], lib[185], lib[186], lib[190]
 local legacy = lib[3]
-local notes = lib[199]
-local participants = lib[200]
+local notes = lib[200]
+local participants = lib[201]
 local records = lib[2]
 local RECORDED = 50 -- failures of one report that the history gets
 local SECOND = 1000 -- Kubernetes rounds the time of a failure down to this
@@ -9230,11 +9239,11 @@ operation('latch_expect', GROWS, function()
 end)
 end
 do
-local failing = lib[202]
+local failing = lib[203]
 local record = lib[36]
 local USES = lib[48]
-local publish_progress, save_and_announce = lib[185], lib[189]
-local participants = lib[200]
+local publish_progress, save_and_announce = lib[186], lib[190]
+local participants = lib[201]
 local records = lib[2]
 local SECOND = 1000
 local function read_retries()
@@ -9276,9 +9285,9 @@ operation('latch_repeat', FREES, function()
 end)
 end
 do
-local coming = lib[201]
-local failing = lib[202]
-local change, save_and_announce = lib[179], lib[189]
+local coming = lib[202]
+local failing = lib[203]
+local change, save_and_announce = lib[180], lib[190]
 local function note_hold(object, kind, holder, is_superseded)
   if object.state.hold ~= holder then
     call('HSET', object.meta, 'hold', holder) -- no status shows it, so it is not announced as a change
@@ -9310,9 +9319,9 @@ operation('latch_hold', GROWS, function()
 end)
 end
 do
-local failing = lib[202]
+local failing = lib[203]
 local MAKES = lib[46]
-local change = lib[179]
+local change = lib[180]
 operation('latch_fail', GROWS, function()
   local request, reason = unpack(ARGV, 1, 2)
   return failing.run_once(request, MAKES, function(object, kind)
@@ -9332,10 +9341,10 @@ operation('latch_fail', GROWS, function()
 end)
 end
 do
-local failing = lib[202]
+local failing = lib[203]
 local record = lib[36]
 local USES = lib[48]
-local change, clear_fields = lib[179], lib[180]
+local change, clear_fields = lib[180], lib[181]
 operation('latch_reopen', GROWS, function()
   local request, _, detail = unpack(ARGV, 1, 3) -- `detail` is for the history
   local timeout = whole(2, 'timeout', 0) -- 0 for that of the spec
@@ -9358,14 +9367,14 @@ operation('latch_reopen', GROWS, function()
 end)
 end
 do
-local coming = lib[201]
-local failing = lib[202]
+local coming = lib[202]
+local failing = lib[203]
 local record = lib[36]
-local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[179], lib[180],
-  lib[181], lib[184], lib[186], lib[190], lib[191]
-local latch_kind = lib[196]
+local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[180], lib[181],
+  lib[182], lib[185], lib[187], lib[191], lib[192]
+local latch_kind = lib[197]
 local end_waits, listening = lib[52], lib[55]
-local notes = lib[199]
+local notes = lib[200]
 local FIELDS = lib[1]
 local CYCLES_LIMIT = 10000 -- members of `cycles`
 local MOST_MISSING_NAMED = 3 -- if more are missing, waiters are told only their number
@@ -9550,35 +9559,35 @@ local BARRIER = latch_kind{
   note_queued = note_queued,
 }
 failing.kinds.barrier = BARRIER
-lib[205] = BARRIER
-lib[206] = add_arrival
-lib[207] = arrival_count
-lib[208] = deadline
-lib[209] = fail_if_overdue
-lib[210] = is_cyclic
-lib[211] = open_if_complete
-lib[212] = progress
-lib[213] = resume_deadline
-lib[214] = set_deadline
-lib[215] = target
+lib[206] = BARRIER
+lib[207] = add_arrival
+lib[208] = arrival_count
+lib[209] = deadline
+lib[210] = fail_if_overdue
+lib[211] = is_cyclic
+lib[212] = open_if_complete
+lib[213] = progress
+lib[214] = resume_deadline
+lib[215] = set_deadline
+lib[216] = target
 end
 do
-local BARRIER = lib[205]
-local define = lib[194]
+local BARRIER = lib[206]
+local define = lib[195]
 operation('barrier_define', GROWS, function()
   return define(BARRIER)
 end)
 end
 do
 local BARRIER, add_arrival, arrival_count, deadline, fail_if_overdue, open_if_complete, progress, target =
-  lib[205], lib[206], lib[207], lib[208], lib[209], lib[211], lib[212], lib[215]
-local coming = lib[201]
+  lib[206], lib[207], lib[208], lib[209], lib[210], lib[212], lib[213], lib[216]
+local coming = lib[202]
 local MAKES = lib[46]
-local change, number, publish_progress, save_and_announce, store_name, stored_reply = lib[179], lib[184],
-  lib[185], lib[189], lib[191], lib[192]
-local load_latch = lib[197]
-local notes = lib[199]
-local participants = lib[200]
+local change, number, publish_progress, save_and_announce, store_name, stored_reply = lib[180], lib[185],
+  lib[186], lib[190], lib[192], lib[193]
+local load_latch = lib[198]
+local notes = lib[200]
+local participants = lib[201]
 local remember = lib[44]
 local function rename_arrival(object, participant)
   local arrived_at = call('ZSCORE', object.arrivals, participant.uid)
@@ -9661,15 +9670,15 @@ operation('barrier_arrive', GROWS, function()
 end)
 end
 do
-local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[205],
-  lib[206], lib[208], lib[209], lib[210], lib[211], lib[212]
-local resume_deadline = lib[213]
+local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[206],
+  lib[207], lib[209], lib[210], lib[211], lib[212], lib[213]
+local resume_deadline = lib[214]
 local MAKES = lib[46]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
-  lib[178], lib[182], lib[183], lib[184], lib[185], lib[188]
-local save_and_announce, unregister_waiter = lib[189], lib[193]
-local load_latch = lib[197]
-local participants = lib[200]
+  lib[179], lib[183], lib[184], lib[185], lib[186], lib[189]
+local save_and_announce, unregister_waiter = lib[190], lib[194]
+local load_latch = lib[198]
+local participants = lib[201]
 local function cycle_to_await(object, holder, asked_cycle)
   if not is_cyclic(object) then
     return 1
@@ -9737,14 +9746,14 @@ operation('barrier_wait', GROWS, function()
 end)
 end
 do
-local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[205],
-  lib[207], lib[208], lib[209], lib[210], lib[212], lib[214], lib[215]
+local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[206],
+  lib[208], lib[209], lib[210], lib[211], lib[213], lib[215], lib[216]
 local record = lib[36]
 local USES = lib[48]
-local change, clear_fields, publish_progress, save_and_announce = lib[179], lib[180], lib[185], lib[189]
-local load_latch = lib[197]
-local notes = lib[199]
-local participants = lib[200]
+local change, clear_fields, publish_progress, save_and_announce = lib[180], lib[181], lib[186], lib[190]
+local load_latch = lib[198]
+local notes = lib[200]
+local participants = lib[201]
 local memory_key = lib[41]
 local REPLY_WITHOUT_ARRIVAL = 'absent' .. ' -1 0 0 0 0 0 -'
 local function may_withdraw(object, participant)
@@ -9792,10 +9801,10 @@ operation('barrier_withdraw', FREES, function()
 end)
 end
 do
-local BARRIER, arrival_count, fail_if_overdue = lib[205], lib[207], lib[209]
-local save_and_announce = lib[189]
-local load_latch = lib[197]
-local named_rows, snapshot = lib[203], lib[204]
+local BARRIER, arrival_count, fail_if_overdue = lib[206], lib[208], lib[210]
+local save_and_announce = lib[190]
+local load_latch = lib[198]
+local named_rows, snapshot = lib[204], lib[205]
 operation('barrier_read', FREES, function()
   local arrivals_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -9812,16 +9821,16 @@ operation('barrier_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[205]
-local reset = lib[198]
+local BARRIER = lib[206]
+local reset = lib[199]
 operation('barrier_reset', FREES, function()
   return reset(BARRIER)
 end)
 end
 do
-local BARRIER, arrival_count, is_cyclic, set_deadline = lib[205], lib[207], lib[210], lib[214]
-local change, clear_fields, number, store_name = lib[179], lib[180], lib[184], lib[191]
-local import = lib[195]
+local BARRIER, arrival_count, is_cyclic, set_deadline = lib[206], lib[208], lib[211], lib[215]
+local change, clear_fields, number, store_name = lib[180], lib[181], lib[185], lib[192]
+local import = lib[196]
 local function revive(object, lost)
   for _, arrival in ipairs(lost.lists.arrivals or {}) do
     call('ZADD', object.arrivals, arrival.at, arrival.id)
@@ -9847,15 +9856,15 @@ operation('barrier_import', GROWS, function()
 end)
 end
 do
-local coming = lib[201]
-local failing = lib[202]
+local coming = lib[202]
+local failing = lib[203]
 local record = lib[36]
 local change, clear_fields, number, publish_progress, publish_state, save_and_announce, start_epoch =
-  lib[179], lib[180], lib[184], lib[185], lib[186], lib[189], lib[190]
-local stored_reply = lib[192]
-local latch_kind, load_latch = lib[196], lib[197]
+  lib[180], lib[181], lib[185], lib[186], lib[187], lib[190], lib[191]
+local stored_reply = lib[193]
+local latch_kind, load_latch = lib[197], lib[198]
 local end_waits = lib[52]
-local participants = lib[200]
+local participants = lib[201]
 local FIELDS = lib[1]
 local remember = lib[44]
 local function deadline()
@@ -9947,17 +9956,17 @@ local function change_counter(use, apply)
   save_and_announce(object)
   return reply
 end
-lib[216] = WAITGROUP
-lib[217] = begin_round
-lib[218] = change_counter
-lib[219] = count_repeat
-lib[220] = counter
-lib[221] = end_round
-lib[222] = progress
+lib[217] = WAITGROUP
+lib[218] = begin_round
+lib[219] = change_counter
+lib[220] = count_repeat
+lib[221] = counter
+lib[222] = end_round
+lib[223] = progress
 end
 do
-local WAITGROUP = lib[216]
-local define = lib[194]
+local WAITGROUP = lib[217]
+local define = lib[195]
 operation('waitgroup_define', GROWS, function()
   return define(WAITGROUP)
 end)
@@ -9965,9 +9974,9 @@ end
 do
 local record = lib[36]
 local MAKES = lib[46]
-local change, number, store_name = lib[179], lib[184], lib[191]
-local notes = lib[199]
-local begin_round, change_counter, count_repeat, counter = lib[217], lib[218], lib[219], lib[220]
+local change, number, store_name = lib[180], lib[185], lib[192]
+local notes = lib[200]
+local begin_round, change_counter, count_repeat, counter = lib[218], lib[219], lib[220], lib[221]
 local function was_finished(object, participant)
   if call('ZSCORE', object.finished, participant.uid) then
     return true
@@ -10004,13 +10013,13 @@ operation('waitgroup_add', GROWS, function()
 end)
 end
 do
-local coming = lib[201]
+local coming = lib[202]
 local record = lib[36]
 local USES = lib[48]
-local change, number, store_name = lib[179], lib[184], lib[191]
-local notes = lib[199]
-local participants = lib[200]
-local change_counter, count_repeat, counter, end_round = lib[218], lib[219], lib[220], lib[221]
+local change, number, store_name = lib[180], lib[185], lib[192]
+local notes = lib[200]
+local participants = lib[201]
+local change_counter, count_repeat, counter, end_round = lib[219], lib[220], lib[221], lib[222]
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
   local has_enough = left >= 0
@@ -10088,10 +10097,10 @@ end
 do
 local MAKES = lib[46]
 local await_creation, ms_since_opening, number, publish_progress, register_waiter, save_and_announce =
-  lib[178], lib[182], lib[184], lib[185], lib[188], lib[189]
-local unregister_waiter = lib[193]
-local load_latch = lib[197]
-local WAITGROUP, progress = lib[216], lib[222]
+  lib[179], lib[183], lib[185], lib[186], lib[189], lib[190]
+local unregister_waiter = lib[194]
+local load_latch = lib[198]
+local WAITGROUP, progress = lib[217], lib[223]
 local function code_for(object, round, allow_idle)
   local phase = object.state.phase
   local has_round_ended = phase == 'Done' or number(object, 'lastcycle') >= round
@@ -10132,9 +10141,9 @@ operation('waitgroup_wait', GROWS, function()
 end)
 end
 do
-local load_latch = lib[197]
-local named_rows, snapshot = lib[203], lib[204]
-local WAITGROUP, counter = lib[216], lib[220]
+local load_latch = lib[198]
+local named_rows, snapshot = lib[204], lib[205]
+local WAITGROUP, counter = lib[217], lib[221]
 operation('waitgroup_read', FREES, function()
   local members_limit = whole(1, 'members_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -10153,16 +10162,16 @@ operation('waitgroup_read', FREES, function()
 end)
 end
 do
-local reset = lib[198]
-local WAITGROUP = lib[216]
+local reset = lib[199]
+local WAITGROUP = lib[217]
 operation('waitgroup_reset', FREES, function()
   return reset(WAITGROUP)
 end)
 end
 do
-local change, number, store_name = lib[179], lib[184], lib[191]
-local import = lib[195]
-local WAITGROUP, counter = lib[216], lib[220]
+local change, number, store_name = lib[180], lib[185], lib[192]
+local import = lib[196]
+local WAITGROUP, counter = lib[217], lib[221]
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
@@ -10186,9 +10195,9 @@ end)
 end
 do
 local broadcast, record = lib[31], lib[36]
-local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[179], lib[180], lib[181],
-  lib[184], lib[186], lib[190]
-local latch_kind = lib[196]
+local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[180], lib[181], lib[182],
+  lib[185], lib[187], lib[191]
+local latch_kind = lib[197]
 local end_waits = lib[52]
 local evaluated_key = lib[23]
 local INHERITED = lib[56]
@@ -10364,28 +10373,28 @@ local GATE = latch_kind{
   needs_new_epoch = function() return false end,
   after_new_spec = after_new_spec,
 }
-lib[223] = GATE
-lib[224] = change_cluster
-lib[225] = deadline
-lib[226] = fail_if_overdue
-lib[227] = request_evaluation
-lib[228] = set_deadline
-lib[229] = store_verdict
-lib[230] = update_phase
+lib[224] = GATE
+lib[225] = change_cluster
+lib[226] = deadline
+lib[227] = fail_if_overdue
+lib[228] = request_evaluation
+lib[229] = set_deadline
+lib[230] = store_verdict
+lib[231] = update_phase
 end
 do
-local GATE = lib[223]
-local define = lib[194]
+local GATE = lib[224]
+local define = lib[195]
 operation('gate_define', GROWS, function()
   return define(GATE)
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, store_verdict = lib[223], lib[225], lib[226], lib[229]
+local GATE, deadline, fail_if_overdue, store_verdict = lib[224], lib[226], lib[227], lib[230]
 local set = lib[38]
 local USES = lib[48]
-local change, number, publish_progress, save_and_announce = lib[179], lib[184], lib[185], lib[189]
-local load_latch = lib[197]
+local change, number, publish_progress, save_and_announce = lib[180], lib[185], lib[186], lib[190]
+local load_latch = lib[198]
 local evaluated_key = lib[23]
 local EVALUATED_TTL = 5000 -- ms
 local function store_evaluation(object, verdict, fields)
@@ -10429,10 +10438,10 @@ operation('gate_evaluate', GROWS, function()
 end)
 end
 do
-local GATE = lib[223]
+local GATE = lib[224]
 local announce, set = lib[29], lib[38]
-local save_and_announce = lib[189]
-local load_latch = lib[197]
+local save_and_announce = lib[190]
+local load_latch = lib[198]
 operation('gate_recheck', GROWS, function()
   local epoch, conditions, checks = unpack(ARGV, 1, 3) -- `checks` has the result of each condition, as JSON
   local object = load_latch(GATE)
@@ -10449,10 +10458,10 @@ operation('gate_recheck', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, update_phase = lib[223], lib[225], lib[226], lib[230]
+local GATE, deadline, fail_if_overdue, update_phase = lib[224], lib[226], lib[227], lib[231]
 local MAKES = lib[46]
-local change, save_and_announce, stored_reply = lib[179], lib[189], lib[192]
-local load_latch = lib[197]
+local change, save_and_announce, stored_reply = lib[180], lib[190], lib[193]
+local load_latch = lib[198]
 local remember = lib[44]
 operation('gate_override', GROWS, function()
   local request, override = unpack(ARGV, 1, 2)
@@ -10481,12 +10490,12 @@ operation('gate_override', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, request_evaluation = lib[223], lib[225], lib[226], lib[227]
+local GATE, deadline, fail_if_overdue, request_evaluation = lib[224], lib[226], lib[227], lib[228]
 local MAKES = lib[46]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
-  lib[178], lib[182], lib[183], lib[184], lib[185], lib[188]
-local save_and_announce, unregister_waiter = lib[189], lib[193]
-local load_latch = lib[197]
+  lib[179], lib[183], lib[184], lib[185], lib[186], lib[189]
+local save_and_announce, unregister_waiter = lib[190], lib[194]
+local load_latch = lib[198]
 local ONLY_CYCLE = 1 -- the reply has the form of barrier_wait's, but a gate has no cycles
 local CODE_OF_PHASE = {Open = 'open', Failed = 'failed'} -- in any other phase, the wait goes on
 local function keep_waiting(object, request)
@@ -10538,10 +10547,10 @@ operation('gate_wait', GROWS, function()
 end)
 end
 do
-local GATE, fail_if_overdue = lib[223], lib[226]
-local save_and_announce = lib[189]
-local load_latch = lib[197]
-local snapshot = lib[204]
+local GATE, fail_if_overdue = lib[224], lib[227]
+local save_and_announce = lib[190]
+local load_latch = lib[198]
+local snapshot = lib[205]
 operation('gate_read', FREES, function()
   local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
   local object = load_latch(GATE)
@@ -10554,15 +10563,15 @@ operation('gate_read', FREES, function()
 end)
 end
 do
-local GATE = lib[223]
-local reset = lib[198]
+local GATE = lib[224]
+local reset = lib[199]
 operation('gate_reset', FREES, function()
   return reset(GATE)
 end)
 end
 do
-local GATE, set_deadline = lib[223], lib[228]
-local import = lib[195]
+local GATE, set_deadline = lib[224], lib[229]
+local import = lib[196]
 local function revive(object)
   set_deadline(object)
   return ''
@@ -10572,10 +10581,10 @@ operation('gate_import', GROWS, function()
 end)
 end
 do
-local GATE, change_cluster, deadline = lib[223], lib[224], lib[225]
+local GATE, change_cluster, deadline = lib[224], lib[225], lib[226]
 local keys = lib[49]
-local is_parent, save_and_announce = lib[181], lib[189]
-local load_latch = lib[197]
+local is_parent, save_and_announce = lib[182], lib[190]
+local load_latch = lib[198]
 operation('gate_inherit', FREES, function()
   local object = load_latch(GATE)
   if not object.epoch then
@@ -10654,22 +10663,22 @@ operation('keys_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[205]
-local GATE = lib[223]
+local BARRIER = lib[206]
+local GATE = lib[224]
 local id_of = lib[12]
-local WAITGROUP = lib[216]
+local WAITGROUP = lib[217]
 local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
 local function kind_of_latch()
   return KINDS[string.match(id_of(KEY), '^%a+')]
 end
-lib[231] = kind_of_latch
+lib[232] = kind_of_latch
 end
 do
 local announce = lib[29]
 local MENTIONS = lib[47]
-local read_latch, save_and_announce, unregister_waiter = lib[187], lib[189], lib[193]
-local kind_of_latch = lib[231]
-local load_latch = lib[197]
+local read_latch, save_and_announce, unregister_waiter = lib[188], lib[190], lib[194]
+local kind_of_latch = lib[232]
+local load_latch = lib[198]
 local function leave_once(request)
   local object = read_latch()
   unregister_waiter(object, request)
@@ -10692,9 +10701,9 @@ end)
 end
 do
 local MENTIONS = lib[47]
-local save_and_announce = lib[189]
-local kind_of_latch = lib[231]
-local load_latch = lib[197]
+local save_and_announce = lib[190]
+local kind_of_latch = lib[232]
+local load_latch = lib[198]
 operation('latch_keep', FREES, function()
   local object = load_latch(kind_of_latch(), MENTIONS)
   object.used = true

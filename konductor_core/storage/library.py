@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_4c96f47e03"
+NAME: Final = "konductor_aa2198e42a"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -38,6 +38,8 @@ end
 -- Ends the runner's lease. The caller must end with `finish`, which grants the permit to the next request.
 local function stop_running(object, holder)
   return_lease(object, holder)
+  -- A holder is listed in `<object>:waiting` while it waits, and until it has confirmed its grant. Without a lease, it
+  -- may stay there only if it stands in the queue, with a further request.
   local is_queued_again = call('ZSCORE', object.queue, holder)
   if not is_queued_again then
     forget_waiter(object, holder)

@@ -14,12 +14,14 @@
 --
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
--- The fields of `object` are described above `open`, at the end of this file.
+-- A request that must wait enters `<object>:queue` and the hash `<object>:waiting`. With its grant it leaves `queue`,
+-- but stays in `waiting` until its waiter has *confirmed* the grant. Until then the lease lasts only a few seconds.
+-- The fields of `object` are described above `read_object`, near the end of this file.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import grace: prolong_for_grace
 --@import journal: check_types, record, save, set
---@import key_lists: key_lists
+--@import key_ttls: conclude_key
 --@import keys: MENTIONS, keys
 --@import limits: limits
 --@import names: acquire_keys, id_of, lease_key, meta_of, spare_key
@@ -33,8 +35,6 @@
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000 -- ms for which `review` may be skipped
 local OBJECTS_LIMIT = 100
--- Added to the count of a key that never expires, which puts it first among the parent's busy keys.
-local WEIGHT_OF_ENDLESS = 2 ^ 40
 
 local TYPES = {
   leases = 'zset', weights = 'hash', queue = 'zset', ageing = 'zset', waiting = 'hash', events = 'stream',
@@ -50,6 +50,7 @@ local STARTED = -2
 -- window (a rate limit) counts every request as a *start*, so there each has a name of its own.
 local function entry_of(object, request)
   if object.window then
+    -- `reserved` is the id of the request with which the controller got this start before the pod was scheduled.
     return request.holder .. '#' .. (request.reserved or request.id)
   end
   return request.holder
@@ -77,7 +78,8 @@ local function fits(object, holder, permits)
   return true
 end
 
--- True if so many permits can never be granted. An object without permits may get any number.
+-- True if so many permits can never be granted. False for an object with 0 permits, because its next spec may have
+-- enough.
 local function is_too_large(object, permits)
   return object.permits > 0 and permits > math.min(object.permits, object.cap or permits)
 end
@@ -100,10 +102,11 @@ local function next_expiry(object)
   return object.ends
 end
 
--- Returns the holder at the head of the queue, or false; read once until the queue changes. `waiters` also counts the
--- grants to be confirmed, so the queue is empty if the `offers` of this call account for all of them.
+-- Returns the holder at the head of the queue, or false; read once until the queue changes.
 local function head_of(object)
-  if object.waiters <= object.offers then
+  -- `waiters` is the size of `waiting`, and `offers` counts those of them that have got their grant in this call.
+  local is_queue_empty = object.waiters <= object.offers
+  if is_queue_empty then
     return false
   elseif object.head == nil then
     object.head = call('ZRANGE', object.queue, '0', '0')[1] or false
@@ -193,10 +196,13 @@ end
 local function review(object)
   object.waiters = call('HLEN', object.waiting)
   if object.waiters == 0 then
+    -- Fail before the first write if a user has put something else under our Redis keys. While requests wait, that was
+    -- checked before the first of them queued, and would slow down every hand-over.
     check_types(object, TYPES)
   elseif object.cap then
-    shares.load_queued(object)
+    shares.load_queued(object) -- which namespaces have waiters, for `maxPerNamespace`
   end
+  -- `finish` compares these two with their values at the end of the call, to see if waiters need a message.
   object.expiry_before = next_expiry(object)
   object.head_before = head_of(object)
   if object.expiry_before <= NOW then
@@ -206,80 +212,6 @@ local function review(object)
     object.calm = math.min(next_expiry(object), NOW + LONGEST_CALM)
     set(object, 'calm', text(object.calm))
   end
-end
-
--- Returns when the last lease of an object ends, or 0 if it has none.
-local function last_expiry(object)
-  if object.count == 0 then
-    return 0
-  end
-  local _, last_end = unpack(call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES'))
-  return last_end and score_of(last_end) or 0
-end
-
--- Returns until when a key is in use if no call comes: the end of its last lease, of a wait, or of its pause. The
--- second result is until when Redis must keep the key.
-local function used_until(object)
-  local busy_until = math.max(last_expiry(object), 0, object.wanted)
-  if object.waiters > 0 then
-    busy_until = math.max(busy_until, NOW + WAITER_TTL)
-  end
-  local ends = busy_until
-  if object.own_pause then
-    ends = math.max(busy_until, object.own_pause.ends)
-  end
-  if ends == math.huge and object.is_orphan then
-    -- A pause without an end would keep the key of a deleted object for ever. The key only has to last until a
-    -- successor calls `key_lists.keep_paused`.
-    return ends, math.max(busy_until, NOW + MEMORY_TTL)
-  end
-  return ends, ends
-end
-
--- Gives all Redis keys of a key a TTL, so that they vanish when it is unused for keyTTL, but not before `ends`. They
--- are kept longer than that by `margin` ms, so that most calls need not renew them.
-local function renew_ttls(object, ends, margin)
-  object.kept = math.max(NOW + object.keyttl, ends) + margin
-  set(object, 'kept', end_of(object.kept))
-  key_lists.keep_until(object, object.kept, {
-    object.meta, object.leases, object.weights, object.queue, object.ageing, object.waiting, object.events,
-    object.meta .. ':saved',
-  })
-  keys.note_longest(object, object.span or 0)
-end
-
--- True if the TTLs of a key must be set again, so that it lasts until `needed_until`.
-local function needs_new_ttls(object, needed_until, margin)
-  local unused_expiry = NOW + object.keyttl
-  local is_kept_long_enough = object.kept >= math.max(unused_expiry, needed_until)
-  local is_kept_no_longer = object.kept <= unused_expiry + margin -- than needed, as after the release of a long lease
-  if not is_kept_long_enough or not is_kept_no_longer then
-    return true
-  end
-  local may_lack_ttls = object.has_new_parts or object.waiters > 0 -- the call may have created `weights` or the queue
-  local has_given_long_lease = (object.span or 0) > object.ttl -- which `renew_ttls` reports to the parent
-  return may_lack_ttls or has_given_long_lease
-end
-
--- Ends a call of a key: renews its TTLs where needed, and tells the parent how busy the key is.
-local function conclude_key(object)
-  local holders = in_use(object) - object.extra
-  local ends, needed_until = used_until(object)
-  local margin = object.keyttl / 4
-  if needs_new_ttls(object, needed_until, margin) then
-    renew_ttls(object, needed_until, margin)
-  elseif holders == 1 then
-    call('PEXPIREAT', object.leases, text(object.kept)) -- Redis has deleted the empty set, and its TTL with it
-  end
-  local users = holders + object.waiters
-  if object.own_pause then
-    users = users + 1
-  end
-  if ends == math.huge then
-    users = users + WEIGHT_OF_ENDLESS
-  end
-  local in_use_until = not object.done and ends -- false for a Once that is done
-  key_lists.note_use(object, users, in_use_until)
 end
 
 -- Lets the queue of a missing object, or of a key of one, expire. Redis removes a queue with its last waiter, so the
@@ -292,14 +224,17 @@ end
 
 -- Saves what the call has changed of an object that exists.
 local function conclude_existing(object)
-  local has_pauses_or_slots = object.limit or object.paused or object.pause or object.slots -- or had them until now
-  if has_pauses_or_slots then
+  local has_pause_or_slots = object.pause or object.slots
+  -- The hash has the fields `limit` and `paused` for those. They must be removed once the pause or the slots are gone.
+  local has_their_fields = object.limit or object.paused
+  if has_pause_or_slots or has_their_fields then
     limits.save(object)
   end
-  -- The parent may be missing. `keys.follow` leaves the key its epoch then only if the parent is being restored or may
-  -- get a successor, and in both cases the key's leases count.
+  -- A call that has changed or used a key keeps it alive; one that has only read it does not. That holds even while the
+  -- parent is being restored or recreated, because the key's leases still count then.
   if object.parent and (object.changed or object.used) then
-    conclude_key(object)
+    local holders = in_use(object) - object.extra
+    conclude_key(object, holders)
   end
   if object.cap then
     shares.save(object)
@@ -395,7 +330,7 @@ local read_hash = plain.reader{
 --                  `key_lists.want` and permit_heartbeat make it true.
 --   is_orphan      A flag: the parent's custom resource was deleted, and a successor may still take over the key's
 --                  leases and its pause. `keys.follow` sets it.
---   kept           The moment at which Redis forgets the key, or 0. `open` reads it, and `renew_ttls` moves it.
+--   kept           The moment at which Redis forgets the key, or 0. `open` reads it, and lib/key_ttls moves it.
 --                  `keys.follow` and `lifecycle.begin_epoch` set 0, so that the parent lists the key again.
 --                  `key_lists.keep_paused` stores math.huge.
 --   wanted         The moment until which a request for several objects needs the key, or 0. `open` reads it, and
@@ -492,8 +427,8 @@ local function read_object(id, meta)
 end
 
 -- Opens an object and brings it up to date: expired leases end, and a key gets its parent's spec. No function reads an
--- object in another way. For a calm object, only its hash is read. `use` says whether a missing key is created, and
--- whether the call keeps a key alive: see `keys.follow`.
+-- object in another way. `use` says whether a missing key is created, and whether the call keeps a key alive: see
+-- `keys.follow`.
 local function open(id, meta, use)
   local object, stored_sums, stored_token = read_object(id, meta)
   local features = object.features
@@ -506,7 +441,7 @@ local function open(id, meta, use)
   if object.cap then
     shares.load(object, stored_sums, stored_token)
   end
-  if object.calm <= NOW then
+  if object.calm <= NOW then -- until then, neither the queue nor the leases need to be read
     review(object)
   end
   keys.follow(object, use, lifecycle)
