@@ -9,7 +9,8 @@
 --
 -- A *lease* is the permits that one holder has of one object. Its *members* are the pods, or the acquires of clients,
 -- that share it under one holder name. A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier
--- has opened. A *parked* request is one that the controller makes for a pod that is not scheduled yet.
+-- has opened. A *parked* request is one that the controller makes for a pod that is not scheduled yet. A grant that
+-- was made while its request waited soon lapses, unless the waiter *confirms* it with another call.
 --
 -- An object exists while it has an `epoch`. One with a `window` is a rate limit: each grant is a *start*, which counts
 -- until it has left the window. Its `cap` is `maxPerNamespace`, and its `slots` are permits with names. A *key* is one
@@ -81,10 +82,12 @@ local function open_several_items(request)
   error(refusal, 0)
 end
 
--- Adds the further objects and the options in the arguments to a request. Fails for too many or repeated objects.
+-- Adds the further objects and the options in the arguments to a request, whose fields are described below. Fails for
+-- too many or repeated objects.
 local function read_pairs(request)
   for i = FIRST_PAIR + 1, #ARGV, 2 do
     local name, value = ARGV[i - 1], ARGV[i]
+    -- A further object, or an option that `plain.OPTIONS` lacks, rules out the fast paths.
     request.is_plain = request.is_plain and plain.OPTIONS[name]
     if NUMBER_OPTIONS[name] then
       request[name] = whole(i, name, 0) -- the value as a whole number from 0 on
@@ -121,7 +124,7 @@ end
 --   priority       A number from -1000 to 1000. A higher priority goes first.
 --   ttl            The length of the leases in ms, or 0 for no end. Both -1 and -2 stand for the object's own TTL, but
 --                  -1 is refused if that TTL has no end.
---   pod            The name of the pod. Outside pods it is '', or a slash and an outer holder.
+--   pod            The name of the pod. Outside pods it is '', or '/<holder>' within a `koncli exec` of that holder.
 --   uid            The uid of the pod, or ''.
 --   node           The name of the pod's node, or ''.
 --   client         The text that tells members in one pod or on one host apart, or ''.
@@ -148,7 +151,7 @@ end
 -- Arguments that only the caller's request has. All but `mode` are options, which `read_pairs` sets or leaves nil.
 --   mode           'try' never queues. 'wait' queues even for a missing object, and 'must-exist' does not.
 --   installation   The ID of the installation whose webhook has marked the pod, as text: see lib/pod_notes.
---   block          The text '1' if the request is for a block, which never shrinks a lease that its client holds.
+--   block          The text '1' if the request is for a `with` block, which never shrinks a lease of its client.
 --   ended          The clients that give way to this client, as text with one on each line. The client sends the option
 --                  after the reply `held`, even if it is empty.
 --
@@ -219,8 +222,8 @@ local function read_arguments()
   return request
 end
 
--- True if the lease would never end: it would get the object's TTL, which is 0 for no end. A request for that TTL has
--- the ttl -1, and not -2, if no pod is known whose end would end the lease.
+-- True if nothing would ever end the lease: the request asks for the object's TTL, and that is 0 for no end. Only the
+-- ttl -1 counts. A client sends -2 instead if it knows of a pod whose end would end the lease.
 local function would_never_end(request, object)
   return request.ttl == -1 and object.ttl == 0 and object.epoch and not object.window
 end
@@ -242,7 +245,8 @@ local function grant_at_once(request)
   if not add_lease(object, entry_of(object, request), ends) then
     return nil -- the holder has a lease already
   end
-  local token = describe_lease(object, request, permits, ends, false) -- false: no confirmation is needed
+  -- `describe_lease` writes the lease's hash and records the grant. With false, the grant needs no confirmation.
+  local token = describe_lease(object, request, permits, ends, false)
   conclude(object) -- saves it
   announce(object)
   return {GRANTED, NO_NEXT_CHANGE, token, object.window and STARTED or until_moment(ends)}
@@ -279,7 +283,8 @@ local function awaited_by(request)
 end
 
 -- Makes way for a request in the queues, where a holder has only one place. A *rival* is another request of the holder
--- that has that place, and is replaced if it is dead. Returns what `decide` does if a rival stays, or else nil.
+-- that has that place, and is replaced if it is dead. Returns nil if no rival stays. Otherwise returns the code of the
+-- reply, the rival's object, and the ms after which to ask again.
 local function displace_rivals(request)
   for _, item in ipairs(request.missing or request.items) do
     local object = item.object
@@ -289,7 +294,8 @@ local function displace_rivals(request)
     if waiting_id and not read_request(waiting_id) then
       leave_queue(object, holder) -- its hash has expired: even this request does not get its old place back
     elseif waiting_id and waiting_id ~= request.id then
-      local code, next_change = challenge(request, object, waiting_id) -- nil once the rival is replaced
+      -- The code is DUPLICATE if the rival lives, PROBING while it has time to answer, and nil once it is replaced.
+      local code, next_change = challenge(request, object, waiting_id)
       if code == DUPLICATE and request.is_hold then
         return PROBING, object, PROBE_WINDOW -- ask again until the hold has what the other pod asks for
       elseif code then
@@ -300,9 +306,11 @@ local function displace_rivals(request)
   return nil
 end
 
--- Queues a request, unless another request of its holder is queued. Returns what `decide` does.
+-- Queues a request, unless another request of its holder is queued. Returns the code of the reply, the object that
+-- decided it, and the ms after which to ask again. The last two may be nil.
 local function wait_in_line(request)
-  -- If a request of the holder waits for the same permits, this one waits behind that *leader*.
+  -- If a request of the holder waits for the same permits, this one waits behind that *leader*. `follow` returns no
+  -- code if the leader is dead, and this request has got its place.
   local leader, leaders_object = leader_of(request)
   local follower_code = leader and follow(request, leader, leaders_object)
   if follower_code == PROBING then
@@ -315,7 +323,7 @@ local function wait_in_line(request)
   if code then
     return code, object, next_change
   end
-  join_queues(request, keep_request(request))
+  join_queues(request, keep_request(request)) -- `keep_request` stores the request, or renews its TTL
   serve()
   if CALLER_TOKENS then
     return GRANTED
@@ -379,7 +387,7 @@ local function read_leases(request)
 end
 
 -- Decides for a holder that has some of the objects, but not all. If those leases were granted to this request, or to
--- its pod's parked one, they are released, and the result is nil. Otherwise returns what `decide` does.
+-- its pod's parked one, they are released, and the result is nil. Otherwise returns what `wait_in_line` does.
 local function decide_for_partial_holder(request)
   local held_by_other_request = first_item(request, function(item)
     return item.lease and item.lease.request ~= request.id and item.lease.request ~= 'pod/' .. request.uid
@@ -388,12 +396,12 @@ local function decide_for_partial_holder(request)
     give_back_rest(request)
     return nil
   elseif request.is_hold then
-    return PROBING, held_by_other_request, PROBE_WINDOW
+    return PROBING, held_by_other_request, PROBE_WINDOW -- a pod of a hold is not refused, but asks again
   end
-  return FIXED, held_by_other_request
+  return FIXED, held_by_other_request -- a refusal: the holder must first release what it has
 end
 
--- Continues the leases that the holder has already. Returns what `decide` does, or nil if it has none any more.
+-- Continues the leases that the holder has already. Returns what `wait_in_line` does, or nil if it has none left.
 local function continue(request)
   local held_count = read_leases(request)
   -- A request joins neither an overdue lease, nor that of an earlier pod of its name which still works. It asks again,
@@ -419,7 +427,7 @@ local function first_busy(request)
     or first_item(request, function(item) return has_contender(item.object, request.holder) end)
 end
 
--- Decides for a holder that has none of the objects. Returns what `decide` does.
+-- Decides for a holder that has none of the objects. Returns what `wait_in_line` does.
 local function decide_for_new_holder(request)
   -- First the cases in which waiting for a release would not help.
   local absent = first_item(request, is_missing)
@@ -540,7 +548,8 @@ local function few_holders(object)
   return table.concat(holders, ', ')
 end
 
--- Returns the permits of a start. `weights` lists only those with more than one, and is empty if `extra` is 0.
+-- Returns the permits of a start. The hash `object.weights` lists only the starts with more than one. It is empty if
+-- `object.extra`, the number of permits in use beyond one per start, is 0.
 local function permits_of_start(object, start)
   local weight = object.extra > 0 and call('HGET', object.weights, start)
   return tonumber(weight or 1)
@@ -697,13 +706,13 @@ local function reply_without_grant(request, code, object, next_change, winner)
     rank = call('ZRANK', object.queue, entry_of(object, request)) or 0
   end
   next_change = next_change or look_again(object, rank) -- the ms after which a waiter of this rank should ask again
-  if code == QUEUED and CALLER then
+  if code == QUEUED and CALLER then -- CALLER is false for a parked request, for which no client waits
     -- The caller may have to ask sooner, so that its call finds out whether the waiters that got a grant are alive.
     next_change = stand_guard(object, next_change)
     note_look(request.id, next_change)
   end
   if code == QUEUED and not object.epoch then
-    code = ABSENT
+    code = ABSENT -- the request stays queued, and its client learns that it waits for the object's creation
   end
   local reply = records.append({code, next_change}, request.remarks or {})
   return records.append(reply, describe_obstacle(request, code, object, rank, winner))

@@ -24,8 +24,9 @@
 local NOT_DUE = -1 -- in place of the ms until the next heartbeat
 local RENEWALS_PER_TTL = 3
 
--- True if only permit_acquire can go on with the object: it is keyed now, or its spec has changed. The field `keyed`
--- has the version of a keyed object's spec, and in a key the version that it has copied.
+-- True if only permit_acquire can go on with an object: its spec has changed, or it has become keyed since the request
+-- named it without a key. The field `keyed` has the version of a keyed object's spec, and in a key the version that the
+-- key has copied. `has_new_spec` is set if opening the object has just given it a new spec.
 local function is_outdated(object)
   if not object.parent then
     return object.has_new_spec or object.keyed
@@ -36,7 +37,7 @@ local function is_outdated(object)
 end
 
 -- Returns the ms until the next heartbeat of a queued holder. No code runs when a lease expires, so the head of the
--- queue and the WATCHERS behind it call at that moment. All others get NOT_DUE.
+-- queue calls at that moment, and the next WATCHERS waiters a little later. All others get NOT_DUE.
 local function next_heartbeat_in_queue(object, holder)
   if not object.ranks then -- they are read once in a call
     object.ranks = {}
@@ -60,7 +61,7 @@ local function renew_grant(object, request)
   if granted_to ~= request.id or not is_unconfirmed then
     return nil, next_heartbeat_in_queue(object, holder)
   end
-  local ends = moment_for(request, object)
+  local ends = moment_for(request, object) -- one TTL from now, or math.huge without a TTL
   set_expiry(object, holder, ends)
   if ends == math.huge then
     return tonumber(granted_at), NOT_DUE
@@ -85,8 +86,8 @@ local function places_of(request)
   if #places == 0 then
     return nil
   end
-  -- A request for several objects stands in only some queues, and one of its other objects may have changed so that
-  -- waiting does not help.
+  -- A request for several objects stands in only some queues. `sticking_point` finds another of its objects for which
+  -- waiting does not help any more, such as one that has too few permits now.
   local is_stuck = #request.items > 1 and not has_missing_object and sticking_point(request)
   if is_stuck then
     return nil

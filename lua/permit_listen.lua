@@ -1,6 +1,7 @@
--- Notes that requests wait through a *listener*, and adds messages to lists. A client with many waiters has a listener,
--- which blocks on all their lists with a few shared connections. It takes one message after the other, so an unread
--- message does not show that a waiter is dead. Only the end of the listener's subscription does.
+-- Notes that requests wait through a *listener*, and adds messages to lists. Each waiter has a Redis list on which it
+-- gets messages, such as that of its grant. A client with many waiters has a listener, which blocks on all their lists
+-- with a few shared connections. It takes one message after the other, so an unread message does not show that a waiter
+-- is dead. Only the end of the listener's subscription to its Pub/Sub channel does.
 -- A listener sends messages to make itself block on further lists, or to put back one for a waiter that has left.
 -- KEY: any of the namespace
 -- ARGV: listener count request* (list message)*

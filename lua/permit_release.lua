@@ -9,7 +9,9 @@
 --
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name. A member's
 -- name is '<uid> <node> <client>/<ID of the acquire> <pod>'. `client_of` returns it without the slash and the ID.
--- `membership.read` returns a lease as a table, or nil. `remember` stores a value for a minute, and `recall` reads it.
+-- `membership.read` returns a lease as a table, or nil. It is `claimed` while the waiter that it was granted to has not
+-- *confirmed* the grant with another call, and its `request` is the id of the request that it was granted to.
+-- `remember` stores a value for a minute, and `recall` reads it.
 
 --@import finish: finish
 --@import journal: announce, record
@@ -44,8 +46,8 @@ local function forget_unconfirmed(object, lease, token)
   end
   forget_waiter(object, lease.holder)
   -- A release with the token comes from the waiter itself, which began its work before it had confirmed, so no other
-  -- call would remove its request. And the parked request of a pod that has not started must not return to its former
-  -- place, where it would get the same permits again.
+  -- call would remove its request. And a *parked* request, which the controller has made for a pod that has not
+  -- started, must not return to its former place, where it would get the same permits again.
   if token ~= '' or is_parked(lease.request) then
     call('UNLINK', request_key(lease.request), wake_key(lease.request))
   end
@@ -91,7 +93,8 @@ local function why_not_freed(object, holder)
   return NOT_HELD
 end
 
--- Notes a release that has freed nothing. Redis may have lost the lease, and a later restore must not bring it back.
+-- Notes a release that has freed nothing. Redis may have lost the lease with its data, and the controller, which then
+-- *restores* the leases, must not bring this one back.
 local function note_release(object, holder, member, scope)
   if not member then
     remember(object, 'released/' .. holder, text(NOW))
@@ -124,7 +127,8 @@ local function may_be_relied_on(object, holder, token, member)
   elseif lease.adopted or call('HGET', lease.key, 'byname') then
     return true -- a caller has renewed it without becoming a member of its own
   end
-  -- A lease has no `request` after a restore, and once a second request has joined it. A joined one may be `listed`.
+  -- A lease has no `request` after a restore, and once a second request has joined it. A joined one may be `listed`,
+  -- which means that lib/acquires has its members. A lease that was just restored is not.
   local is_joined_or_restored = lease.request == ''
   local has_acquire_id = member and client_of(member) ~= member
   if has_acquire_id then
@@ -132,7 +136,8 @@ local function may_be_relied_on(object, holder, token, member)
     local is_restored = is_joined_or_restored and not lease.listed
     return is_restored
   end
-  -- The member is a pod or host, so a request that has joined the lease may be that same member.
+  -- The member is a pod or host, so a request that has joined the lease may be that same member. A lease lacks an
+  -- `only_member` if it is listed, or shared by several clients.
   return is_joined_or_restored or not lease.only_member
 end
 

@@ -1,7 +1,7 @@
 -- Renews a live lease for a member, or without one for all: it ends `ttl` from now, unless another member's end is
 -- later. With its token, this also confirms a grant made to a waiter. A lease that `ends_with_pod` is also renewed
 -- long after its `maxHold`: the controller stops that pod, whose grace period may have any length.
--- A member renews `by_name` unless the call is made for a client's own acquire.
+-- `by_name` says that the call is not made for an acquire of the caller's own, as with `koncli mutex renew`.
 -- KEY: object
 -- ARGV: holder token ttl member? ends_with_pod? by_name?
 -- REPLY: code next_change_ms token expires_in_ms permits slots?
@@ -73,7 +73,8 @@ end
 local function extend(lease, token, ttl, member, by_name)
   local ends = moment_after(ttl)
   if not member and token ~= '' and not lease.adopted and not lease.claimed then
-    membership.set(lease, 'adopted', '1') -- the caller is no member, so the end of the members proves nothing now
+    -- The caller has the token but is no member, so it may still work when all members have ended.
+    membership.set(lease, 'adopted', '1')
   end
   local is_alone = lease.only_member and (lease.claimed or not member or member == lease.only_member)
   if not member or (by_name and is_alone) then
@@ -83,7 +84,8 @@ local function extend(lease, token, ttl, member, by_name)
   if is_alone then
     renew_alone(lease, member, ttl, ends)
   elseif member then
-    membership.renew(lease, member, ends) -- the token shows that the lease has lasted, even if this member has not
+    -- This also brings back a member whose own end has passed: the token shows that the lease has lasted meanwhile.
+    membership.renew(lease, member, ends)
   else
     membership.renew_all(lease, ends)
   end
@@ -122,8 +124,8 @@ end
 -- True if the confirmation of a lease that now lasts until `ends` changes nothing for the waiters: no permit has become
 -- free, and nothing happens earlier than they expect.
 local function leaves_queue_alone(object, ends)
-  -- The first expiry at the beginning of this call. It may be nil if nobody waited then: a replaced custom resource
-  -- keeps an unconfirmed grant without its waiter.
+  -- The first expiry at the beginning of this call. It may be nil if nobody waited then. That is possible despite the
+  -- unconfirmed grant: a custom resource that replaces a deleted one keeps such a grant, but not its waiter.
   local first_expiry = object.expiry_before
   return first_expiry and first_expiry > NOW and ends >= first_expiry
     and not object.has_new_spec and not object.features.maxhold

@@ -1,5 +1,5 @@
-#!lua name=konductor_aa2198e42a
-local LIBRARY = 'konductor_aa2198e42a'
+#!lua name=konductor_3c0a57d6a2
+local LIBRARY = 'konductor_3c0a57d6a2'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1508,7 +1508,7 @@ function shares.save(object)
   if object.waiters > 0 or state.stored_queued then
     local stamped_queued = object.queued and text(object.waiters) .. object.queued or ''
     if stamped_queued == state.stored_queued then
-      object.fields.queued = nil
+      object.fields.queued = nil -- the hash has this value already
     else
       object.fields.queued = stamped_queued
     end
@@ -3741,7 +3741,7 @@ function newest.put(object, request, stops)
   object.changed = true
 end
 function newest.is_before(time, other)
-  if legacy.is_from_kubernetes(time) then
+  if legacy.is_from_kubernetes(time) then -- it is a whole second, which only the times of Jobs are
     return time + REST_OF_SECOND < other
   end
   return time < other
@@ -4146,7 +4146,7 @@ local function take_back(request)
       forget_waiter(object, holder)
       record(object, 'returned', request.holder, '', '', 'its waiter is gone')
       object.lapsed = true -- waiters often die together, so this call checks the next ones too
-      object.skipped = object.skipped + 1
+      object.skipped = object.skipped + 1 -- counts the dead waiters for `test_next_waiters`
       terms_of(object).guarded = 0 -- the guard may be gone as well
     end
   end
@@ -4154,7 +4154,7 @@ local function take_back(request)
   invite_back(request.id) -- tells the waiter to ask again, in case that it lives
 end
 local function check_claim(id)
-  local last_told = tonumber(call('HGET', request_key(id), 'told') or '') or 0 -- when it was last told when to ask
+  local last_told = tonumber(call('HGET', request_key(id), 'told') or '') or 0
   local gone_at = gone_from(id, last_told) -- nil if no message is unread, and math.huge if that proves nothing
   if not gone_at or gone_at == math.huge then
     return nil
@@ -4163,7 +4163,7 @@ local function check_claim(id)
   if not request then
     return gone_at
   end
-  if not request.followed then -- or other requests of the holder wait behind it, and can use the grant
+  if not request.followed then
     take_back(request)
   end
   return nil
@@ -4305,7 +4305,7 @@ end
 local function mark_waiter(object, request)
   object.waiters = object.waiters + call('HSET', object.waiting, entry_of(object, request), request.id)
   if object.epoch then
-    expect_end(object, 0) -- calls skip the queue until the moment that this notes, so the next one must not
+    expect_end(object, 0)
   end
 end
 local function enter_queue(object, request, permits)
@@ -4523,7 +4523,7 @@ local function asks_the_same(request, other)
   return #request.items == #other.items
 end
 local function drop_outdated(request)
-  local stored = request.is_known and read_request(request.id)
+  local stored = request.is_known and read_request(request.id) -- it is known if an earlier call has stored it
   if stored and not asks_the_same(request, stored) then
     take_place(request, request.items[1].object, request.id)
   end
@@ -4695,7 +4695,7 @@ local function items_to_queue(request, stored)
   if #places > 0 then
     return places
   end
-  return {request.items[1]} -- it could be granted now, and that takes a place in some queue
+  return {request.items[1]} -- it could be granted now, but `serve` grants only to requests in a queue
 end
 local function join_queues(request, stored)
   for _, item in ipairs(items_to_queue(request, stored)) do
@@ -5074,7 +5074,7 @@ local function dismiss_losers(object)
 end
 function conflicts.review(object, is_wanted)
   stop_outdated_holder(object, is_wanted)
-  if not object.needs_review then
+  if not object.needs_review then -- the functions below set this when they change the newest request
     return false
   end
   local has_loser = dismiss_losers(object)
@@ -5317,7 +5317,7 @@ local function serve()
         has_progressed = conflicts.review(object) or has_progressed -- ends the waiters that lose under `onConflict`
       end
     end
-  until not has_progressed or #OBJECTS == 1
+  until not has_progressed or #OBJECTS == 1 -- a single object has no other to unblock
 end
 lib[164] = serve
 end
@@ -6056,7 +6056,7 @@ end
 local function extend(lease, token, ttl, member, by_name)
   local ends = moment_after(ttl)
   if not member and token ~= '' and not lease.adopted and not lease.claimed then
-    membership.set(lease, 'adopted', '1') -- the caller is no member, so the end of the members proves nothing now
+    membership.set(lease, 'adopted', '1')
   end
   local is_alone = lease.only_member and (lease.claimed or not member or member == lease.only_member)
   if not member or (by_name and is_alone) then
@@ -6065,7 +6065,7 @@ local function extend(lease, token, ttl, member, by_name)
   if is_alone then
     renew_alone(lease, member, ttl, ends)
   elseif member then
-    membership.renew(lease, member, ends) -- the token shows that the lease has lasted, even if this member has not
+    membership.renew(lease, member, ends)
   else
     membership.renew_all(lease, ends)
   end
@@ -6902,7 +6902,7 @@ local function grant_at_once(request)
   if not add_lease(object, entry_of(object, request), ends) then
     return nil -- the holder has a lease already
   end
-  local token = describe_lease(object, request, permits, ends, false) -- false: no confirmation is needed
+  local token = describe_lease(object, request, permits, ends, false)
   conclude(object) -- saves it
   announce(object)
   return {'granted', NO_NEXT_CHANGE, token, object.window and STARTED or until_moment(ends)}
@@ -6940,7 +6940,7 @@ local function displace_rivals(request)
     if waiting_id and not read_request(waiting_id) then
       leave_queue(object, holder) -- its hash has expired: even this request does not get its old place back
     elseif waiting_id and waiting_id ~= request.id then
-      local code, next_change = challenge(request, object, waiting_id) -- nil once the rival is replaced
+      local code, next_change = challenge(request, object, waiting_id)
       if code == 'duplicate' and request.is_hold then
         return 'probing', object, PROBE_WINDOW -- ask again until the hold has what the other pod asks for
       elseif code then
@@ -6962,7 +6962,7 @@ local function wait_in_line(request)
   if code then
     return code, object, next_change
   end
-  join_queues(request, keep_request(request))
+  join_queues(request, keep_request(request)) -- `keep_request` stores the request, or renews its TTL
   serve()
   if CALLER_TOKENS then
     return 'granted'
@@ -7023,9 +7023,9 @@ local function decide_for_partial_holder(request)
     give_back_rest(request)
     return nil
   elseif request.is_hold then
-    return 'probing', held_by_other_request, PROBE_WINDOW
+    return 'probing', held_by_other_request, PROBE_WINDOW -- a pod of a hold is not refused, but asks again
   end
-  return 'fixed', held_by_other_request
+  return 'fixed', held_by_other_request -- a refusal: the holder must first release what it has
 end
 local function continue(request)
   local held_count = read_leases(request)
@@ -7278,12 +7278,12 @@ local function reply_without_grant(request, code, object, next_change, winner)
     rank = call('ZRANK', object.queue, entry_of(object, request)) or 0
   end
   next_change = next_change or look_again(object, rank) -- the ms after which a waiter of this rank should ask again
-  if code == 'queued' and CALLER then
+  if code == 'queued' and CALLER then -- CALLER is false for a parked request, for which no client waits
     next_change = stand_guard(object, next_change)
     note_look(request.id, next_change)
   end
   if code == 'queued' and not object.epoch then
-    code = 'absent'
+    code = 'absent' -- the request stays queued, and its client learns that it waits for the object's creation
   end
   local reply = records.append({code, next_change}, request.remarks or {})
   return records.append(reply, describe_obstacle(request, code, object, rank, winner))
@@ -7424,7 +7424,7 @@ local function renew_grant(object, request)
   if granted_to ~= request.id or not is_unconfirmed then
     return nil, next_heartbeat_in_queue(object, holder)
   end
-  local ends = moment_for(request, object)
+  local ends = moment_for(request, object) -- one TTL from now, or math.huge without a TTL
   set_expiry(object, holder, ends)
   if ends == math.huge then
     return tonumber(granted_at), NOT_DUE

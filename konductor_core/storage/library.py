@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_aa2198e42a"
+NAME: Final = "konductor_3c0a57d6a2"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

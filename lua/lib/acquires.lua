@@ -10,6 +10,7 @@
 -- releases leave them behind. `lease` is the table that `membership.read` returns, with its `object` and `holder`.
 --
 -- A member's name is '<uid> <node> <client>/<ID of the acquire> <pod>'. `client_of` returns it without slash and ID.
+-- An end is a time in ms, or math.huge for never. The global `end_of` makes a score of it, and `score_of` reads one.
 
 --@import grace: LONGEST_OUTAGE
 --@import leases: keep_endless

@@ -70,9 +70,10 @@ local function dated_record(items, name)
   return nil
 end
 
--- True if a request belongs to the hold that a record describes, and not to a later one under the same holder.
+-- True if a request belongs to a hold, and not to a later one under the same holder. `hold` is the record that
+-- lib/hold_records keeps of it, also after its end. A hold's request has that in each item, as `hold_record`.
 local function continues(hold, request)
-  -- `seen` is set while the controller still looks after the hold.
+  -- `lease` is set while the holder has one, and `seen` while the controller still looks after the hold.
   local is_going_on = hold.lease or hold.seen or call('HGET', hold.object.waiting, hold.holder)
   if is_going_on then
     return true
@@ -103,6 +104,7 @@ local function time_of_hold(request, items)
 end
 
 -- Notes in the name of which hold the controller asks for an unscheduled pod of a Job or task: see `is_own_work`.
+-- Here `request.own_work` names that Job or task, and `request.work` names the hold.
 local function note_parked_hold(request, items)
   for _, item in ipairs(items) do
     if item.object.conflict == 'Skip' and is_parked(request.id) and request.own_work ~= '' then

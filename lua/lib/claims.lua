@@ -8,6 +8,7 @@
 --
 -- `terms_of(object)` returns a table with `offered` and `guarded`, which is read once in a call. `object.offers` counts
 -- the claims of this call that need a check. The message 'watch <ms>' tells a waiter to ask again after that time.
+-- CALLER is the id of the request that this call is for, and CALLER_AT is the object in whose queue it stays, if any.
 
 --@import journal: record, set, wake
 --@import names: lease_key, request_key, wake_key
@@ -31,7 +32,7 @@ local function take_back(request)
       forget_waiter(object, holder)
       record(object, 'returned', request.holder, '', '', 'its waiter is gone')
       object.lapsed = true -- waiters often die together, so this call checks the next ones too
-      object.skipped = object.skipped + 1
+      object.skipped = object.skipped + 1 -- counts the dead waiters for `test_next_waiters`
       terms_of(object).guarded = 0 -- the guard may be gone as well
     end
   end
@@ -42,7 +43,8 @@ end
 -- Checks the claim of the waiting request `id`. Takes it back if the waiter is gone. If it is too early to tell,
 -- returns the moment from which the waiter's unread message will prove that. Otherwise returns nil.
 local function check_claim(id)
-  local last_told = tonumber(call('HGET', request_key(id), 'told') or '') or 0 -- when it was last told when to ask
+  -- A waiter needs a moment to block again after a message. `told` is when it was last given a time to ask.
+  local last_told = tonumber(call('HGET', request_key(id), 'told') or '') or 0
   local gone_at = gone_from(id, last_told) -- nil if no message is unread, and math.huge if that proves nothing
   if not gone_at or gone_at == math.huge then
     return nil
@@ -51,7 +53,8 @@ local function check_claim(id)
   if not request then
     return gone_at
   end
-  if not request.followed then -- or other requests of the holder wait behind it, and can use the grant
+  -- A request is `followed` if other requests of its holder wait behind it. They can use the grant, so it stays.
+  if not request.followed then
     take_back(request)
   end
   return nil
@@ -137,8 +140,8 @@ local function call_guard(object)
   return true
 end
 
--- Returns the range of ms from now in which a guard should ask: later than the first, and no later than the second.
--- `guard_in` is the time until the present guard asks.
+-- Returns two times in ms from now, `earliest` and `latest`. The present guard, which asks in `guard_in` ms, stays the
+-- guard only if that is between them. A new guard asks at `latest`.
 local function range_for_guard(object, guard_in)
   if object.offers > 0 or guard_in <= 0 then
     return 0, CHECK_AFTER -- there are new grants, or there is no guard

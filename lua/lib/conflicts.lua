@@ -194,7 +194,7 @@ end
 -- `is_wanted` says that the caller wants the mutex. Returns true if a waiter has lost, and so has left its queues.
 function conflicts.review(object, is_wanted)
   stop_outdated_holder(object, is_wanted)
-  if not object.needs_review then
+  if not object.needs_review then -- the functions below set this when they change the newest request
     return false
   end
   local has_loser = dismiss_losers(object)

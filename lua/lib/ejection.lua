@@ -14,9 +14,10 @@ local BATCH = 500 -- waiters that are read at once
 
 -- True if a request must leave this queue and ask again, although it may get its permits. It then returns to its place.
 local function must_ask_again(object, request)
-  -- The mutex has got an `onConflict`, which has not judged the request yet. Without `format`, its client is too old.
+  -- The mutex has got an `onConflict`, which has not judged the request yet: that would have given it a `competitor`.
+  -- A request without `format` is from a client of an earlier release, and stays.
   local is_unjudged = object.conflict and request.format and not request.competitor
-  -- A request for several objects has left the queues of the others while this one was missing.
+  -- The object was just created. While it was missing, a request for several objects has left the queues of the others.
   local must_rejoin_others = object.is_new and #request.items > 1
   return is_unjudged or must_rejoin_others
 end
@@ -69,7 +70,7 @@ end
 local function eject_all(object)
   object.has_new_spec = false
   local staying = 0 -- the checked waiters that stay, and so the rank of the first unchecked one
-  -- No request is too large for an object with 0 permits, so its waiters stay, unless it was just created.
+  -- An object with 0 permits may get any number later, so its waiters stay, unless it was just created.
   while object.waiters > 0 and (object.permits > 0 or object.is_new) do
     local holders = members(object.queue, staying, BATCH)
     if #holders == 0 then

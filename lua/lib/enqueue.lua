@@ -64,7 +64,7 @@ end
 -- Forgets the stored version of a request if its items differ from the present ones. That happens to a pod of a
 -- pipeline that has got some of the locks since, and asks only for the rest. The request keeps its place.
 local function drop_outdated(request)
-  local stored = request.is_known and read_request(request.id)
+  local stored = request.is_known and read_request(request.id) -- it is known if an earlier call has stored it
   if stored and not asks_the_same(request, stored) then
     take_place(request, request.items[1].object, request.id)
   end
@@ -191,7 +191,8 @@ local function store_request(request, key)
       call('PEXPIRE', sequence_key(), WAITER_TTL) -- the counter is new, and GT below sets no first TTL
     end
   end
-  -- A pod of another namespace has fields of its own, and `pod` and `uid` stay empty. Otherwise the later values count.
+  -- A pod of another namespace has fields of its own, and `pod` and `uid` stay empty. For any other pod, HSET gets
+  -- those two fields twice, and keeps the second values.
   local pod_field, uid_field = pod_fields(request.holder)
   call('HSET', key, 'holder', request.holder, 'items', table.concat(item_texts, ' '),
     'priority', text(request.priority), 'seq', text(request.seq), 'since', text(request.since),
@@ -252,8 +253,8 @@ local function follow(request, leader, object)
   return is_parked(request.id) and PROBING or QUEUED -- the controller asks again and again for a parked follower
 end
 
--- Renews the TTL of the queue of an object that does not exist yet, and lists the object as awaited. The event of a new
--- waiter has announced it.
+-- Renews the TTL of the queue of an object that does not exist yet, and lists the object as awaited. That needs no
+-- announcement, because a new waiter's event `queued` causes one.
 local function await_creation(object)
   for _, key in ipairs({object.queue, object.ageing, object.waiting}) do
     call('PEXPIRE', key, WAITER_TTL)
@@ -274,7 +275,7 @@ local function items_to_queue(request, stored)
   if #places > 0 then
     return places
   end
-  return {request.items[1]} -- it could be granted now, and that takes a place in some queue
+  return {request.items[1]} -- it could be granted now, but `serve` grants only to requests in a queue
 end
 
 -- Puts the request into the queues it is missing from. A waiter that was dropped as dead, but lives, returns to its
@@ -282,6 +283,7 @@ end
 local function join_queues(request, stored)
   for _, item in ipairs(items_to_queue(request, stored)) do
     local object = item.object
+    -- With `is_new`, the holder is known to have had no request waiting here, so the queue need not be read.
     if item.is_new or not call('ZSCORE', object.queue, entry_of(object, request)) then
       enter_queue(object, stored, item.permits)
     end

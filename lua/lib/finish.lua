@@ -90,8 +90,9 @@ local function tell_to_look(object, holder, word, ms)
   end
 end
 
--- Tells the head and the watchers to look at `moment`, unless they will look by then. New grants lapse after
--- CLAIM_WINDOW, so a busy object costs only a few messages in that time.
+-- Tells the head and the watchers to look at `moment`, unless they will look by then. At a busy object, `moment` is
+-- when a new grant lapses if its waiter does not confirm it within CLAIM_WINDOW. Later grants lapse later still, so
+-- they cost no further messages in that time.
 local function arm_watchers(object, moment)
   local has_news = object.changed or CALLER -- a call that only reads sends no messages
   if not object.epoch or not has_news or moment == math.huge then

@@ -37,8 +37,8 @@ local function read_invited()
   return ' ' .. note .. ' '
 end
 
--- True if a holder is a guest that the controller does not list. Redis does not refuse such a guest: its user keeps its
--- rights until its leases have ended.
+-- True if a holder is a guest that the controller does not list. Redis itself does not refuse such a guest, because the
+-- guest's Redis user keeps its rights until its leases have ended.
 local function is_uninvited(holder)
   local namespace = guest_of(holder)
   if not namespace then

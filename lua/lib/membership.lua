@@ -4,8 +4,9 @@
 -- A member's name is '<uid> <node> <client>/<ID of the acquire> <pod>', where any part may be empty. Without the slash
 -- and the ID, that is the name of its *client*: see `client_of`.
 --
--- Earlier releases know only the lease's hash, and take all acquires of a client for one member. So the hash has the
--- last end of each client, where a pod counts as a client, and lib/acquires has the members once they are `listed`.
+-- Earlier releases of Konductor know only the lease's hash, and take all acquires of a client for one member. So the
+-- hash has the last end of each client, where a pod counts as a client. lib/acquires keeps *lists* of the members, once
+-- the lease is `listed`.
 -- The hash of a lease with one client only names that client and its pod. Once it is `shared`, it names no pod, because
 -- controllers of earlier releases would end the lease with that pod.
 --
@@ -16,6 +17,7 @@
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- The *grace period* is the time after an outage in which pods may still renew leases that have expired.
 -- A lease's *spare copy* is a copy of its hash that outlasts its expiry, for the grace period.
+-- An end is a time in ms, or math.huge for never. `end_of` makes the stored text of it, and `score_of` reads that.
 -- `may_go_on` is false once the call has used up its budget of loop iterations, which keeps it from blocking Redis.
 
 --@import acquires: acquires
@@ -42,7 +44,7 @@ local membership = {}
 --   slots            the names of its permits, if the object has named ones
 --   request          the id of the request that it was granted to; '' once another has joined, and after a restore
 --   pod, uid         the name and the uid of its pod, unless the lease is shared
---   client           the part <client> of its member's name, unless the lease is shared
+--   client           the part <client> of its member's name, with the ID until it is listed; none if it is shared
 --   claimed          set while the waiter that it was granted to has not confirmed the grant
 --   is_hold          true if the lease outlasts its members: see lib/holds
 --   listed           set once lib/acquires has its members
@@ -213,8 +215,9 @@ function membership.share(lease)
   end
 end
 
--- Returns the client of the last listed acquire, if it lives and the lease need not become shorter: its end, or
--- `earliest_end`, is within SLACK of the lease's end. Otherwise returns nil.
+-- Returns the client whose listed acquire ends last, if it lives and the lease need not become shorter; or else nil.
+-- The lease lasts until `earliest_end` even without members. So it can keep its end if that moment, or the client's
+-- end, is at most SLACK earlier.
 local function listed_client_near_end(lease, earliest_end)
   local last_acquire = acquires.at(lease, -1)
   if not last_acquire then
@@ -273,7 +276,7 @@ function membership.settle(lease)
 end
 
 -- Lets a lease that is not shared end with its client's last acquire, at `last_end`, which is nil if none is left.
--- Returns whether the lease lives on.
+-- Returns whether the lease lives on. If it does not, `return_lease` frees its permits.
 local function update_only_client(lease, client, last_end)
   local ends = with_grace(client, last_end)
   if ends <= NOW then

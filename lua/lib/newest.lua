@@ -1,8 +1,9 @@
 -- The newest request of a mutex with `onConflict`. The mutex remembers that request after its end, so that older work
--- which asks late still loses.
+-- which asks late still loses. Skip ends a request that finds the mutex held, KeepNewest ends older waiters, and
+-- Replace also asks the holder to stop.
 --
 -- Keeps the field `latest` of the object's hash: '<time> <work> <token> <holder>'. The token is that of the lease which
--- the request has asked to stop, if any; `legacy.deferred_stop` marks one that is still to be asked. Only a request
+-- the request has asked to stop, if any; a leading zero marks one that is still to be asked. Only a request
 -- with a later time replaces the newest one. With Skip, however, it is the request that was granted last.
 
 --@import journal: set
@@ -34,7 +35,7 @@ end
 
 -- True if one time in ms is surely before another. Kubernetes has only seconds, so a whole second stands for all of it.
 function newest.is_before(time, other)
-  if legacy.is_from_kubernetes(time) then
+  if legacy.is_from_kubernetes(time) then -- it is a whole second, which only the times of Jobs are
     return time + REST_OF_SECOND < other
   end
   return time < other

@@ -60,11 +60,12 @@ local function is_placed(request)
   return false
 end
 
--- Notes a request in `waiting`.
+-- Notes a request in `waiting`, the hash of the requests that are in the object's queue or have a grant to confirm.
 local function mark_waiter(object, request)
   object.waiters = object.waiters + call('HSET', object.waiting, entry_of(object, request), request.id)
   if object.epoch then
-    expect_end(object, 0) -- calls skip the queue until the moment that this notes, so the next one must not
+    -- While nobody waits, calls skip the queue until the next expiry. The moment 0 makes the next call look at it.
+    expect_end(object, 0)
   end
 end
 

@@ -5,8 +5,8 @@
 
 local POD_NOTE_TTL = '86400000' -- flows/maintenance/pod_notes.py has the same
 
--- `prefix` is the beginning of the namespace's Redis keys. A full server may refuse the note: the lease then has its
--- TTL.
+-- `prefix` is the beginning of the namespace's Redis keys. A full server may refuse the note. The pod's lease then
+-- still ends when its TTL runs out.
 local function note_pod(prefix, uid, installation)
   if installation and uid ~= '' then
     try('SET', prefix .. 'pod:' .. uid, installation, 'PX', POD_NOTE_TTL)

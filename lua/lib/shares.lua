@@ -175,7 +175,7 @@ function shares.save(object)
   if object.waiters > 0 or state.stored_queued then
     local stamped_queued = object.queued and text(object.waiters) .. object.queued or ''
     if stamped_queued == state.stored_queued then
-      object.fields.queued = nil
+      object.fields.queued = nil -- the hash has this value already
     else
       object.fields.queued = stamped_queued
     end

@@ -41,8 +41,8 @@ local function count_wait(object, request)
   set(object, 'longest', text(terms.longest))
 end
 
--- Takes a request that is granted out of an object's queue. Unless it is the caller's, it stays in `waiting` until its
--- waiter has confirmed the grant.
+-- Takes a request that is granted out of an object's queue. Unless it is the caller's, it stays in the hash `waiting`,
+-- and so counts as a waiter, until its client has *confirmed* the grant with another call.
 local function dequeue(object, request, is_caller)
   leave_queue(object, entry_of(object, request), not is_caller)
   if #request.items > 1 then
@@ -167,5 +167,5 @@ local function serve()
         has_progressed = conflicts.review(object) or has_progressed -- ends the waiters that lose under `onConflict`
       end
     end
-  until not has_progressed or #OBJECTS == 1
+  until not has_progressed or #OBJECTS == 1 -- a single object has no other to unblock
 end
