@@ -1,4 +1,15 @@
-"""The caller of the library: its pod, and the names under which it holds, waits and arrives by default."""
+"""The caller of the library: its pod, and the names under which it holds, waits and arrives by default.
+
+A *holder* is the name under which a *lease*, a granted lock or permit, is held. An *arrival ID* is the name under which
+a barrier or wait group counts a piece of work, its *participant*. A *client* is one `Konductor` or `AsyncKonductor`,
+and a *handle* is what it returns for one object, such as `k.mutex("m")`. Each handle has a `Caller`.
+
+The default names depend on where the process runs. In the pod `web-0`, all processes arrive as that pod. On a laptop,
+unrelated programs share the host's name, so each default name gets a suffix for the process, thread or task.
+
+The holders and waiters of a pod that uses the objects of another namespace begin with the pod's own, as in
+`@team-a/web-0`. `holder_in` adds that prefix.
+"""
 
 from __future__ import annotations
 
@@ -42,6 +53,7 @@ class Caller(NamedTuple):
     holder: str | None
     """The holder that was given to the client, or None."""
     owner: Owner
+    """The pod of this process. Outside pods, its fields about the pod are empty."""
     shared: bool
     """True if all processes of the host have the same `base`, as outside pods."""
     home: str = ""
@@ -49,38 +61,60 @@ class Caller(NamedTuple):
     client: str = ""
     """The random ID of the client. Empty if the caller acts for its pod or host."""
     job: JobStamp = JobStamp()
+    """The identity and the age of the pod's Job, by which a mutex's `onConflict` compares requests."""
     is_hold: bool = False
     """True if the leases outlast the pod, as with `hold-until`."""
     sharing: SharingPolicy | None = None
     """How the client treats other clients that have a lease under the same holder."""
     role: PodRole = PodRole()
+    """With `is_hold`: the pod's part among the pods that keep those leases between them."""
     task: str = ""
     """The task of a tool such as Airflow. It replaces `base` in the names of waiters and of generated holders."""
 
     @classmethod
     def of(cls, settings: Settings, holder: str | None) -> Caller:
         """Return the caller that these settings and this process's environment describe."""
-        given = None if holder is None else check_holder(holder)
-        home = process.pod_namespace(
-            os.environ, settings.redis_username or parse_redis_url(settings.redis_url).username
-        )
+        given_holder = None if holder is None else check_holder(holder)
+        redis_user = settings.redis_username or parse_redis_url(settings.redis_url).username
+        home = process.pod_namespace(os.environ, redis_user)
         owner = process.owner(os.environ)
         job = JobStamp.parse(os.environ.get(JOB_STAMP))
         client = process.random_suffix()
         sharing = SharingPolicy(settings.holder_takeover, owner.uid)
-        return cls(settings.holder, given, owner, settings.holder_is_shared, home, client, job, sharing=sharing)
+        return cls(
+            base=settings.holder,
+            holder=given_holder,
+            owner=owner,
+            shared=settings.holder_is_shared,
+            home=home,
+            client=client,
+            job=job,
+            sharing=sharing,
+        )
 
     @property
     def member(self) -> str | None:
-        """The member for which to renew or release a lease by its holder's name. None stands for all members."""
+        """The member for which a renewal or release acts if it names only the holder. None stands for all members.
+
+        A client acts for all members. A caller without a client acts only for the member that is its pod or host.
+        """
         return None if self.client else member_name(self.owner)
 
+    @property
+    def _has_only_host_name(self) -> bool:
+        """Whether no holder was given, and the default is the name that all processes of the host share."""
+        return self.shared and not self.holder
+
     def __reduce__(self) -> tuple[Any, ...]:
+        """Have `_unpickle` rebuild the caller, because the process that loads it may run in another pod."""
         return _unpickle, tuple(self)
 
     def exec_holder(self, keys: ObjectKeys) -> str | None:
-        """Return the generated holder of a `koncli exec` above this process, if it is the default for this object."""
-        if self.holder or not self.shared:
+        """Return the holder that a `koncli exec` around this process has generated for an object, or None.
+
+        It is None too in a pod, or if the client has a holder: the default holder is then the pod or that name.
+        """
+        if not self._has_only_host_name:
             return None
         return ExecHolders.read(os.environ).of(keys.namespace, keys.id)
 
@@ -91,9 +125,12 @@ class Caller(NamedTuple):
         process calls has the same default. Within `koncli exec`, the default for the objects of that exec is the exec's
         holder.
         """
-        name = (self.holder or self.base) if holder is None else check_holder(holder)
-        if holder is None and self.shared and not self.holder:
+        if holder is not None:
+            name = check_holder(holder)
+        elif self._has_only_host_name:
             name = self.exec_holder(keys) or f"{self.base}/{callers.this()}"
+        else:
+            name = self.holder or self.base
         return holder_in(keys.namespace, self.home, name)
 
     def arrival(self, arrival: str | None) -> str:
@@ -101,21 +138,28 @@ class Caller(NamedTuple):
         if arrival is not None:
             return check_holder(arrival, "arrival id")
         default_id = self.holder or self.base
-        if self.shared and not self.holder:
+        if self._has_only_host_name:
             default_id = f"{self.base}/{callers.thread_or_task()}"
-        return process.arrival_id(os.environ, default_id)
+        return process.arrival_id(os.environ, default_id)  # KONDUCTOR_ARRIVAL_ID takes precedence
 
     def is_anonymous(self, arrival: str | None) -> bool:
         """Return whether the arrival ID is that of this thread or task, which no retry elsewhere can repeat."""
-        return arrival is None and self.shared and not self.holder and not process.arrival_id(os.environ, "")
+        if arrival is not None or not self._has_only_host_name:
+            return False
+        id_from_environment = process.arrival_id(os.environ, "")
+        return not id_from_environment
 
     def participant(self, arrival: str, name: str | None = None) -> Participant:
-        """Return the participant with the ID `arrival`. An empty ID stands for this Job's members without a name.
+        """Return the participant with the ID `arrival`, and the `name` by which people know it.
 
-        Raises `Denied` in a copy of a pod, unless `arrival` names other work than the pod's.
+        An empty `arrival` stands for the unnamed members that this pod's Job has at a wait group.
+
+        Raises `Denied` in a copy of a pod, as `kubectl debug` makes one, unless `arrival` names other work than the
+        pod's.
         """
         pod_participant = Participant.from_env(os.environ)
-        if os.environ.get(COPY) and arrival in {"", pod_participant.id}:
+        is_work_of_pod = arrival in {"", pod_participant.id}
+        if os.environ.get(COPY) and is_work_of_pod:
             raise Denied(
                 "this pod is a copy of another one, and does not count in its place",
                 hint="if the work is done, give its ID, which koncli status -o wide shows",
@@ -123,30 +167,41 @@ class Caller(NamedTuple):
         shown_name = process.arrival_name(os.environ, arrival) if name is None else check_holder(name, "name")
         if arrival == pod_participant.id:
             return pod_participant._replace(name=shown_name)
-        if (
-            not arrival
-            and pod_participant.attempt
-            and pod_participant.id not in {self.owner.pod, pod_participant.attempt}
-        ):
-            return Participant(
-                "", shown_name, pod_participant.attempt, pod_participant.pool or f"#{pod_participant.id}"
-            )
-        return Participant(arrival, shown_name)
+        if arrival:
+            return Participant(arrival, shown_name)
+
+        # Work without an ID. If a retry of this pod would have the pod's arrival ID too, as in a Job, count the work in
+        # a *pool*, where only the best attempt counts. Else each retry would count the same work again.
+        is_id_of_this_attempt = pod_participant.id in {self.owner.pod, pod_participant.attempt}
+        if not pod_participant.attempt or is_id_of_this_attempt:
+            return Participant("", shown_name)
+        pool = pod_participant.pool or f"#{pod_participant.id}"
+        return Participant("", shown_name, pod_participant.attempt, pool)
 
     def waiter(self, namespace: str, holder: str | None = None, name: str | None = None) -> str:
-        """Return the name under which `explain` and `status` show a waiter of an object in a namespace."""
+        """Return the name under which `explain` and `status` show a waiter of an object in a namespace.
+
+        That is `name`, else the `holder` or arrival ID of the waiter, else the caller's default name.
+        """
         if holder and not name:
+            # The pod's own arrival ID may be a UID, so show the name of its Job or pod instead.
             name = process.arrival_name(os.environ, holder) or holder
         shown_name = name or self.holder or self.task or self.base
-        return flows.latches.waiter_name(holder_in(namespace, self.home, shown_name), self.owner.place)
+        name_in_namespace = holder_in(namespace, self.home, shown_name)
+        return flows.latches.waiter_name(name_in_namespace, self.owner.place)
 
     def signature(self, namespace: str) -> str:
-        """Return who acts on the objects of a namespace, for the history: `by` a holder or pod, or a user on a host."""
-        default_name = self.holder or self.base
-        name = f"{_user()} on {self.base}" if self.shared and not self.holder else default_name
-        if self.home in {"", namespace}:
-            return f"by {name}"
-        return f"by {name} of namespace {self.home}"
+        """Return the words with which the history of an object in a namespace says who has acted on it.
+
+        Examples: `by web-0`, `by web-0 of namespace team-a`, and outside pods `by alice on laptop`.
+        """
+        name = self.holder or self.base
+        if self._has_only_host_name:
+            name = f"{_user()} on {self.base}"
+        is_of_other_namespace = self.home not in {"", namespace}
+        if is_of_other_namespace:
+            return f"by {name} of namespace {self.home}"
+        return f"by {name}"
 
     def request(
         self,
@@ -159,30 +214,59 @@ class Caller(NamedTuple):
         force: bool,
         for_block: bool = False,
     ) -> AcquireRequest:
-        """Return a request for all `objects` together, with `permits` of each. Raises `InvalidInput`."""
+        """Return a request for all `objects` together, with `permits` of each. Raises `InvalidInput`.
+
+        Without a `ttl`, each object's own applies. `force` allows a lease without an end outside pods. `for_block` is
+        True if the lease ends with a `with` block.
+        """
         for count in permits:
             check_count(count, "permits", 1)
-        holder = self.holder if holder is None else check_holder(holder)
+
+        # Without a named holder, each request gets a name of its own, or two threads would share one lease.
+        named_holder = self.holder if holder is None else check_holder(holder)
         request_id = process.new_request_id()
-        name = holder_in(objects[0].namespace, self.home, holder or f"{self.task or self.base}/{request_id[:10]}")
+        name = named_holder or f"{self.task or self.base}/{request_id[:10]}"
+        name_in_namespace = holder_in(objects[0].namespace, self.home, name)
+
         ttl_ms = None if ttl is None else self.ttl_ms(ttl, force=force)
-        may_be_endless = force or bool(self.owner.uid)
-        client = ""
-        # Redis records the process of a task's block, so that the task's retry can prove that the block has ended.
-        if self.client and (holder or (self.task and for_block)):
-            client = acquire_name(self.client, request_id)
+        may_be_endless = force or bool(self.owner.uid)  # in a pod, the pod's end ends the lease
+
+        # Under a named holder, this acquire is a member of its own. Redis also records the process of a task's block,
+        # so that the task's retry can prove that the block has ended.
+        is_block_of_task = self.task and for_block
+        is_own_member = self.client and (named_holder or is_block_of_task)
+        client = acquire_name(self.client, request_id) if is_own_member else ""
+
+        # Keywords would make this call slow, and each acquire makes it.
         return flows.permits.AcquireRequest(
-            objects, permits, name, self.owner, ttl_ms, may_be_endless, check_priority(priority), request_id,
-            boottime(), client, self.job, self.is_hold, self.role, self.sharing,
-        )  # fmt: skip
+            objects,
+            permits,
+            name_in_namespace,
+            self.owner,
+            ttl_ms,
+            may_be_endless,
+            check_priority(priority),
+            request_id,
+            boottime(),  # the start of the wait
+            client,
+            self.job,
+            self.is_hold,
+            self.role,
+            self.sharing,
+        )
 
     def ttl_ms(self, ttl: Duration, *, force: bool = False) -> int:
         """Return a TTL in milliseconds. Raises `InvalidInput` below 100 ms, and for 0 outside pods without `force`."""
-        return lease_ttl_ms(ttl, endless=force or bool(self.owner.uid))
+        may_be_endless = force or bool(self.owner.uid)  # in a pod, the pod's end ends the lease
+        return lease_ttl_ms(ttl, endless=may_be_endless)
 
 
 def warn_uncounted(target: str, who: str, example: str) -> None:
-    """Log that a call without an ID did not count. The tasks of a worker pool share the ID of their thread or pod."""
+    """Warn that a call without an ID did not count, because the object `target` has counted `who` before.
+
+    That happens to the tasks of a worker pool, which share the default ID of their thread or pod. `example` shows a
+    call with an ID.
+    """
     import logging
 
     text = "%s has counted %s before, so this call does not count. Give each task an ID of its own: %s"
@@ -214,7 +298,10 @@ def lease_ttl_ms(ttl: Duration, *, endless: bool) -> int:
 
 
 def keying(*, keyed: bool, key_ttl: Duration | None) -> dict[str, Any]:
-    """Return the fields of a spec that say whether an object is keyed, and when it forgets a key."""
+    """Return the fields of a spec that say whether an object is keyed, and when it forgets a key.
+
+    A *keyed* object has an independent copy for each *key*, such as `orders` in `mutex/table/orders`.
+    """
     return {"keyed": keyed, "key_ttl_ms": timeout_ms(key_ttl, "key ttl")}
 
 
@@ -222,11 +309,15 @@ def _unpickle(*values: Any) -> Caller:  # noqa: ANN401 - the fields of a caller
     """Return the caller of a handle that was pickled in another process, perhaps in another pod."""
     caller = Caller(*values)
     present_owner = process.owner(os.environ)
+    # With the original's client ID, two processes would count as one client.
     caller = caller._replace(client=process.random_suffix(), job=JobStamp.parse(os.environ.get(JOB_STAMP)))
     if caller.owner == present_owner:
         return caller
-    env = ExecHolders.read(os.environ).hide(os.environ)
+
+    # This is another pod. With the original's names, its leases would end when the original's pod does.
+    env = ExecHolders.read(os.environ).hide(os.environ)  # the holder of a `koncli exec` is not this pod's default
     base = process.base_holder(env)
-    home = process.pod_namespace(env, USER_PREFIX + caller.home)
-    sharing = caller.sharing and caller.sharing._replace(pod_uid=present_owner.uid)
+    former_redis_user = USER_PREFIX + caller.home
+    home = process.pod_namespace(env, former_redis_user)
+    sharing = None if caller.sharing is None else caller.sharing._replace(pod_uid=present_owner.uid)
     return caller._replace(owner=present_owner, base=base, shared=process.is_shared(env), home=home, sharing=sharing)
