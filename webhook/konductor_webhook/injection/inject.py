@@ -127,19 +127,20 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     """
     original = pod
     pod = as_copy(original)  # changes only a pod that was copied from another, as by `kubectl debug`
-    metadata, spec = mapping(pod, "metadata"), mapping(pod, "spec")
-    count = len(items(spec, "containers", "spec.")) + len(items(spec, "initContainers", "spec."))
-    if count > MAX_CONTAINERS:
-        raise InvalidInput(f"the pod has {count} containers: split it into pods of at most {MAX_CONTAINERS}")
+    metadata = mapping(pod, "metadata")
+    spec = mapping(pod, "spec")
+    _check_container_count(spec)
     annotations = mapping(metadata, "annotations", "metadata.")
     if _MIRROR_POD in annotations:
         return Injection(original, ParsedAnnotations(inject=False))
 
     # Parse the annotations, with their variables replaced.
-    replaced = Variables(mapping(metadata, "labels", "metadata."), annotations, job.scheduled).replaced()
+    labels = mapping(metadata, "labels", "metadata.")
+    replaced = Variables(labels, annotations, job.scheduled).replaced()
     resolved = _with_wait_mode(replaced, defaults, spec)
     requested = ParsedAnnotations.from_annotations(resolved)
-    if defaults.windows.issuperset(acquire.id for acquire in requested.acquires):
+    acquires_only_rate_limits = defaults.windows.issuperset(acquire.id for acquire in requested.acquires)
+    if acquires_only_rate_limits:
         requested = replace(requested, renews=False)  # the permits of rate limits need no renewal
     if not requested.inject:  # the pod has opted out
         return Injection(original, requested)
@@ -147,63 +148,50 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     if _is_index_done(annotations) and not windows_field(spec):  # the container of an idle pod needs Linux
         return Injection(_as_idle_pod(pod, requested, defaults), ParsedAnnotations())
     # The pod's arrival ID depends on its Job, which the API has not shown. `job.scheduled` then has the reason.
-    if job.is_unread and (requested.arrives or any(step.verb == "arrive" for step in called(spec, ""))):
+    if job.is_unread and _arrives(requested, spec):
         raise InvalidInput(f"the pod has no arrival ID yet: {job.scheduled}")
 
     # Replace the annotations that Konductor itself writes, which the pod may have from another pod.
-    resolved = {name: value for name, value in resolved.items() if name not in {WORK, POOL, STOPPED}}
-    # A copy of a pod, or one from a backup, does not have the leases of its original.
-    resolved = {name: value for name, value in resolved.items() if not name.startswith(GRANT_PREFIX)}
-    resolved |= work_annotations(metadata, job)
+    resolved = _without_own_annotations(resolved) | work_annotations(metadata, job)
+    resolved_metadata = {**metadata, "annotations": resolved}
 
     # Add the variables. A pod that asks for no coordination gets nothing else.
-    variables = environment({**metadata, "annotations": resolved}, requested, job, defaults.installation)
-    connected_spec = _with_variables(spec, _with_connect(requested, resolved, defaults.namespace), variables, defaults)
-    # `starved` warns of containers whose memory limit is too low for koncli.
+    variables = environment(resolved_metadata, requested, job, defaults.installation)
+    requested_with_connect = _with_connect(requested, resolved, defaults.namespace)
+    connected_spec = _with_variables(spec, requested_with_connect, variables, defaults)
     if not requested.asks:
-        prefixed = tuple(f"konductor: {warning}" for warning in (*unknown_containers(requested, spec), *starved(spec)))
-        return Injection(_final_pod(pod, resolved, _with_volumes(connected_spec)), requested, prefixed)
+        # `starved` warns of containers whose memory limit is too low for koncli.
+        warnings = [*unknown_containers(requested, spec), *starved(spec)]
+        connected_pod = _final_pod(pod, resolved, _with_volumes(connected_spec))
+        return Injection(connected_pod, requested, _prefixed(warnings))
 
     # Check the spec against the annotations, and prepare Konductor's containers.
     plan = Plan.of(requested, own_init_containers(connected_spec))
     check_pod(plan, spec)
     check_scope(plan, spec)
     resources, resource_warnings = _resources(spec, requested, defaults)
-    hold = requested.hold_holder(*job_of(metadata))  # the hold's holder name, or ""
-    builder = ContainerBuilder(
-        requested=requested,
-        defaults=defaults,
-        environment=[variable for group in (CONNECTION, *variables) for variable in group],
-        resources=resources,
-        user=user_of(requested, spec, defaults.run_as_user, plan.covered),
-        host_network=bool(spec.get("hostNetwork")),
-        token=token_mounts(spec),
-        # `hold-until` and init containers under the leases have no fallback for an older image. An image that
-        # supports either of them also has the options that depend on `is_current`.
-        is_current=bool(hold or plan.covered) or _has_current_image(spec, requested, defaults),
-        restarts_always=spec.get("restartPolicy") == "Always",
-        hold=hold,
-        role=role_in_hold({**metadata, "annotations": resolved}, requested, job) if hold else None,
-        app=[container["name"] for container in named(spec, "containers", "spec.")],
-        grace_ms=KubePod({"spec": spec}).grace_ms,
+    builder = _container_builder(
+        resolved_metadata, spec, requested, defaults, job, plan=plan, variables=variables, resources=resources
     )
 
-    # Add those containers, and collect the warnings.
+    # Collect the warnings about the pod as its author wrote it.
     warnings = [*typos, *warnings_about(requested, spec), *starved(spec)]
     if requested.early_release and not builder.is_current:
         warnings.append(f"{Annotation.EARLY_RELEASE} has no effect with an image that may be of an earlier release")
     if plan.adds_containers:
-        warnings += [
-            *resource_warnings,
-            *mesh_warnings(metadata, spec, defaults),
-            *dns_warnings(spec, defaults.redis_service),
-        ]
-    injected_spec = _with_pull_secrets(_with_volumes(_with_plan(connected_spec, plan, builder)), defaults)
+        warnings += resource_warnings
+        warnings += mesh_warnings(metadata, spec, defaults)
+        warnings += dns_warnings(spec, defaults.redis_service)
+
+    # Add Konductor's containers, and the warnings about the result.
+    injected_spec = _with_plan(connected_spec, plan, builder)
+    injected_spec = _with_volumes(injected_spec)
+    injected_spec = _with_pull_secrets(injected_spec, defaults)
     warnings += _injected_pod_warnings(KubePod({"metadata": metadata, "spec": injected_spec}), requested, plan)
-    prefixed = tuple(f"konductor: {warning}" for warning in (*warnings, *moved_mounts(injected_spec)))
-    return Injection(
-        _final_pod(pod, {**resolved, str(Annotation.STATUS): summary(requested)}, injected_spec), requested, prefixed
-    )
+    warnings += moved_mounts(injected_spec)
+    final_annotations = {**resolved, str(Annotation.STATUS): summary(requested)}
+    injected_pod = _final_pod(pod, final_annotations, injected_spec)
+    return Injection(injected_pod, requested, _prefixed(warnings))
 
 
 def needs_no_redis(annotations: Json) -> bool:
@@ -216,6 +204,71 @@ def needs_no_redis(annotations: Json) -> bool:
     if not wants_sidecar(values):
         return Annotation.CONNECT not in values
     return values.keys() - {Annotation.WAIT_TIMEOUT, Annotation.WAIT_MODE, Annotation.STATUS} == {Annotation.WAIT_FOR}
+
+
+def _check_container_count(spec: Json) -> None:
+    """Raise `InvalidInput` if a pod has more than `MAX_CONTAINERS` containers and init containers."""
+    count = len(items(spec, "containers", "spec.")) + len(items(spec, "initContainers", "spec."))
+    if count > MAX_CONTAINERS:
+        raise InvalidInput(f"the pod has {count} containers: split it into pods of at most {MAX_CONTAINERS}")
+
+
+def _arrives(requested: ParsedAnnotations, spec: Json) -> bool:
+    """Return whether a pod arrives by an annotation, or by a call of koncli in a container's command."""
+    if requested.arrives:
+        return True
+    return any(step.verb == "arrive" for step in called(spec, ""))
+
+
+def _without_own_annotations(annotations: Mapping[str, str]) -> dict[str, str]:
+    """Return the annotations without those in which Konductor records a pod's work, its stop and its leases.
+
+    A copy of a pod, or one from a backup, does not have the leases of its original.
+    """
+    return {
+        name: value
+        for name, value in annotations.items()
+        if name not in {WORK, POOL, STOPPED} and not name.startswith(GRANT_PREFIX)
+    }
+
+
+def _container_builder(
+    metadata: Json,
+    spec: Json,
+    requested: ParsedAnnotations,
+    defaults: Defaults,
+    job: PodJob,
+    *,
+    plan: Plan,
+    variables: Sequence[tuple[dict[str, Any], ...]],
+    resources: tuple[Amount, ...],
+) -> ContainerBuilder:
+    """Return the builder of the containers that Konductor adds to a pod. They get `variables` and `resources`."""
+    job_name, job_uid = job_of(metadata)
+    hold = requested.hold_holder(job_name, job_uid)  # the hold's holder name, or ""
+    # `hold-until` and init containers under the leases have no fallback for an older image. An image that supports
+    # either of them also has the options that depend on `is_current`.
+    needs_current_image = bool(hold or plan.covered)
+    return ContainerBuilder(
+        requested=requested,
+        defaults=defaults,
+        environment=[variable for group in (CONNECTION, *variables) for variable in group],
+        resources=resources,
+        user=user_of(requested, spec, defaults.run_as_user, plan.covered),
+        host_network=bool(spec.get("hostNetwork")),
+        token=token_mounts(spec),
+        is_current=needs_current_image or _has_current_image(spec, requested, defaults),
+        restarts_always=spec.get("restartPolicy") == "Always",
+        hold=hold,
+        role=role_in_hold(metadata, requested, job) if hold else None,
+        app=[container["name"] for container in named(spec, "containers", "spec.")],
+        grace_ms=KubePod({"spec": spec}).grace_ms,
+    )
+
+
+def _prefixed(warnings: Sequence[str]) -> tuple[str, ...]:
+    """Return the warnings with Konductor's name in front, because kubectl does not say which webhook has warned."""
+    return tuple(f"konductor: {warning}" for warning in warnings)
 
 
 def _injected_pod_warnings(pod: KubePod, requested: ParsedAnnotations, plan: Plan) -> list[str]:
