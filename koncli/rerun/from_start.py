@@ -14,7 +14,6 @@ Jobs are repeated, and the barrier is reset so that `verify` waits for the new `
 from __future__ import annotations
 
 from collections import defaultdict
-from itertools import takewhile
 from typing import TYPE_CHECKING, Final
 
 from koncli.rerun.arrivals import arrivals_of, is_of_job
@@ -47,22 +46,13 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
     Raises `Denied` if the Jobs would not run in their order, or if the `onConflict` of a mutex has superseded them.
     Raises `NotFound` if all of them are gone.
     """
-    if any(state.is_replaced(job.name) and state.saved[job.name].from_start for job in chosen):
+    was_interrupted = any(state.is_replaced(job.name) and state.saved[job.name].from_start for job in chosen)
+    if was_interrupted:
         # An interrupted rerun has reset the objects, and has begun to create the Jobs. So reset nothing, and plan only
         # the Jobs that are still to be started.
         return make_plan(state, chosen, (), all_indexes=True, force=force)
-    seeds = [*chosen, *(start.job for start in usual.start)]
-    holds_and_runs = {(job.hold, job.run) for job in seeds if job.hold}
-    seeds += [job for job in state.jobs.values() if (job.hold, job.run) in holds_and_runs]
-    holds = state.holds_of(seeds)
-    seeds = [job for job in seeds if not _is_of_earlier_epoch(state, job, holds)]
-    superseded = [f"job/{job.name}" for job in seeds if was_superseded(job, lambda ref: state.read(ref, ""))]
-    superseded += [hold.barrier.id for hold in holds if is_superseded(state, hold)]
-    if superseded:
-        raise Denied(
-            f"{superseded[0]} is superseded, as the onConflict of its mutex asks, so the run cannot be repeated",
-            hint=f"nothing was changed; {ROLLBACK}",
-        )
+    seeds, holds = _seed_jobs_and_holds(state, chosen, usual)
+    _check_not_superseded(state, seeds, holds)
 
     # Find what lies between the seeds, and make sure that all of it will run in its order.
     graph = _Graph(state, seeds, holds)
@@ -71,13 +61,18 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
         raise NotFound(
             "no Job of this work is left to repeat", hint="nothing was changed; apply the manifests as a new run"
         )
-    repeated = {*latches, *graph.absent, *(job.ref("Job") for job in jobs)}
+    job_nodes = [job.ref("Job") for job in jobs]
+    repeated = {*latches, *graph.absent, *job_nodes}
     for job in jobs:
         _check_repeatable(state, job, repeated)
+        if force:
+            continue
         # A Job that waits for nothing that is repeated would start at once, ahead of the earlier steps of its hold.
-        if not force and graph.before[job.ref("Job")].isdisjoint(repeated):
+        would_start_at_once = graph.before[job.ref("Job")].isdisjoint(repeated)
+        if would_start_at_once:
             job.added_waits = _predecessors(job, jobs, holds)
 
+    # Plan the Jobs, name those that cannot be repeated because they are gone, and plan the resets.
     plan = make_plan(state, jobs, state.objects, all_indexes=True, force=force, from_start=True)
     if plan.postponed:
         name = plan.postponed[0]
@@ -90,6 +85,30 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
     return plan
 
 
+def _seed_jobs_and_holds(
+    state: ClusterState, chosen: Sequence[PipelineJob], usual: Plan
+) -> tuple[list[PipelineJob], list[RunHold]]:
+    """Return the Jobs among the seeds, and their holds. The Jobs that the `usual` plan starts count as chosen."""
+    usual_jobs = [start.job for start in usual.start]
+    jobs = [*chosen, *usual_jobs]
+    holds_and_runs = {(job.hold, job.run) for job in jobs if job.hold}
+    jobs += [job for job in state.jobs.values() if (job.hold, job.run) in holds_and_runs]
+    holds = state.holds_of(jobs)
+    current_jobs = [job for job in jobs if not _is_of_earlier_epoch(state, job, holds)]
+    return current_jobs, holds
+
+
+def _check_not_superseded(state: ClusterState, jobs: Sequence[PipelineJob], holds: Sequence[RunHold]) -> None:
+    """Raise `Denied` if the `onConflict` of a mutex has superseded one of the Jobs or holds."""
+    superseded = [f"job/{job.name}" for job in jobs if was_superseded(job, lambda ref: state.read(ref, ""))]
+    superseded += [hold.barrier.id for hold in holds if is_superseded(state, hold)]
+    if superseded:
+        raise Denied(
+            f"{superseded[0]} is superseded, as the onConflict of its mutex asks, so the run cannot be repeated",
+            hint=f"nothing was changed; {ROLLBACK}",
+        )
+
+
 class _Graph:
     """The order among the Jobs and latches of the seeds' runs. An edge leads from a node to one that waits for it."""
 
@@ -99,22 +118,18 @@ class _Graph:
         """For each Job or latch, the nodes that it waits for directly."""
         self._after: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
         self._latches: set[ObjectRef] = set()
-        runs = {job.run for job in seeds} | {hold.record.run for hold in holds}
-        # `wait-for` accepts a Job without a run in every run, so such a Job belongs to the graph if it is awaited.
-        awaited = {name for job in state.jobs.values() for name in job.awaited_jobs}
-        known = [job for job in state.jobs.values() if job.run in runs or (not job.run and job.name in awaited)]
-        known = [job for job in known if not _is_of_earlier_epoch(state, job, holds)]
-        self._jobs = {job.ref("Job"): job for job in (*known, *seeds) if last_attempt(known, job) is job}
+        """The nodes that are latches, and can be reset."""
+        run_jobs = _jobs_of_runs(state, seeds, holds)
+        self._jobs = {job.ref("Job"): job for job in (*run_jobs, *seeds) if last_attempt(run_jobs, job) is job}
+        """The Job of each node that is one. Of several attempts at the same work, only the last is a node."""
         for node, job in self._jobs.items():
-            for ref in job.waits:
-                self._link(self._add_node(ref, job.run), node)
-            for name in job.awaited_jobs:
-                self._link(node._replace(name=name), node)
-            for ref in job.arrives | job.adds:
-                self._link(node, self._add_node(ref, job.run))
-        self._seeds = {last_attempt(known, job).ref("Job") for job in seeds}
-        barriers = {job.hold for job in seeds if job.hold} | {hold.barrier for hold in holds}
-        self._seeds |= {self._add_node(barrier.parent, barrier.key) for barrier in barriers}
+            self._add_edges(node, job)
+
+        self._seeds = {last_attempt(run_jobs, job).ref("Job") for job in seeds}
+        hold_barriers = {job.hold for job in seeds if job.hold} | {hold.barrier for hold in holds}
+        # The barrier of a hold has the run in place of a key, even if the barrier is not keyed.
+        self._seeds |= {self._add_node(barrier.parent, run=barrier.key) for barrier in hold_barriers}
+
         self.absent: dict[ObjectRef, HoldStep] = {}
         """The steps of holds that no known Job does: deleted Jobs, and pods without a Job."""
         for hold in holds:
@@ -128,19 +143,36 @@ class _Graph:
         A reset barrier or wait group needs all its arrivals again, so all Jobs that arrive there are repeated, too.
         """
         nodes = set(self._seeds)
-        size = 0
-        while size != len(nodes):
-            size = len(nodes)
+        former_size = 0
+        while len(nodes) != former_size:  # an added Job can put further nodes between two others
+            former_size = len(nodes)
             # What comes both after one of the nodes and before one lies between them.
-            nodes = _reachable(nodes, self._after) & _reachable(nodes, self.before)
+            later_nodes = _reachable(nodes, self._after)
+            earlier_nodes = _reachable(nodes, self.before)
+            nodes = later_nodes & earlier_nodes
             for latch in nodes & self._latches:
                 if latch.kind != Kind.GATE:
                     nodes |= self.before[latch]
-        return [job for node, job in self._jobs.items() if node in nodes], self._in_order(nodes & self._latches)
+        jobs = [job for node, job in self._jobs.items() if node in nodes]
+        latches = self._in_order(nodes & self._latches)
+        return jobs, latches
 
     def _in_order(self, latches: Iterable[ObjectRef]) -> list[ObjectRef]:
         """Sort each latch after those that it depends on. A gate that is reset before them opens again at once."""
+        # A latch has more nodes before it than any latch that it depends on.
         return sorted(latches, key=lambda latch: (len(_reachable([latch], self.before)), latch))
+
+    def _add_edges(self, node: ObjectRef, job: PipelineJob) -> None:
+        """Put a Job's node after what the Job waits for, and before the latches that it arrives at or adds to."""
+        for ref in job.waits:
+            awaited_object = self._add_node(ref, job.run)
+            self._link(awaited_object, node)
+        for name in job.awaited_jobs:
+            awaited_job = node._replace(name=name)
+            self._link(awaited_job, node)
+        for ref in job.arrives | job.adds:
+            latch = self._add_node(ref, job.run)
+            self._link(node, latch)
 
     def _link(self, first: ObjectRef, second: ObjectRef) -> None:
         self._after[first].add(second)
@@ -151,18 +183,23 @@ class _Graph:
 
         A latch is also added to `_latches`, and a gate gets an edge from each object that its conditions name.
         """
-        if ref.kind not in _LATCHES or ref.namespace != self._state.namespace:
+        is_own_latch = ref.kind in _LATCHES and ref.namespace == self._state.namespace
+        if not is_own_latch:
             return ref
-        parent = self._state.read(ref.parent, "")
-        if parent and parent.spec.keyed and not ref.key:
+        parent = self._state.read(ref.parent, "")  # the latch as a whole, without a key
+        is_keyed = parent is not None and parent.spec.keyed
+        if is_keyed and not ref.key:
             ref = ref._replace(key=run)
         # Without a key, the name of a keyed latch stands for all its keys. It is left out, or all would be reset.
-        if ref in self._latches or (parent and parent.spec.keyed and not ref.key):
+        means_all_keys = is_keyed and not ref.key
+        if means_all_keys or ref in self._latches:
             return ref
         self._latches.add(ref)
         if isinstance(parent, GateStatus):
-            for condition in references(parent.spec.of_key(ref.key), ref.namespace):
-                self._link(self._add_node(condition, run), ref)
+            gate_spec = parent.spec.of_key(ref.key)
+            for named_ref in references(gate_spec, ref.namespace):
+                named_node = self._add_node(named_ref, run)
+                self._link(named_node, ref)
         return ref
 
     def _add_absent_steps(self, hold: RunHold) -> None:
@@ -171,12 +208,15 @@ class _Graph:
         for step in hold.record.steps:
             if not step.name or step.name in works:
                 continue
-            node = ObjectRef("Job" if step.job else "Pod", hold.barrier.namespace, step.job or step.name)
+            kind = "Job" if step.job else "Pod"
+            node = ObjectRef(kind, hold.barrier.namespace, step.job or step.name)
             self.absent[node] = step
+            # The step may have arrived at a latch of its run that no known Job names.
             for status in self._state.latches_of(hold.record.run):
                 self._add_node(status.ref, hold.record.run)
             for latch in self._latches:
-                if any(_is_of_step(arrival, step) for arrival in arrivals_of(self._state.read(latch, ""))):
+                arrivals = arrivals_of(self._state.read(latch, ""))
+                if any(_is_of_step(arrival, step) for arrival in arrivals):
                     self._link(node, latch)
             self._seeds.add(node)
 
@@ -185,8 +225,23 @@ class _Graph:
         for status in self._state.latches_of(""):
             if isinstance(status, GateStatus):
                 self._add_node(status.ref, "")
-        to_latches = defaultdict(set, {node: later & self._latches for node, later in self._after.items()})
-        self._seeds = _reachable(self._seeds, to_latches)
+        edges_to_latches: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
+        for node, later_nodes in self._after.items():
+            edges_to_latches[node] = later_nodes & self._latches
+        self._seeds = _reachable(self._seeds, edges_to_latches)
+
+
+def _jobs_of_runs(state: ClusterState, seeds: Sequence[PipelineJob], holds: Sequence[RunHold]) -> list[PipelineJob]:
+    """Return the Jobs that belong to the runs of the seeds and of their holds, with all their attempts."""
+    runs = {job.run for job in seeds} | {hold.record.run for hold in holds}
+    awaited_names = {name for job in state.jobs.values() for name in job.awaited_jobs}
+    jobs = []
+    for job in state.jobs.values():
+        # `wait-for` accepts a Job without a run in every run, so such a Job belongs to the graph if it is awaited.
+        is_awaited_in_any_run = not job.run and job.name in awaited_names
+        if job.run in runs or is_awaited_in_any_run:
+            jobs.append(job)
+    return [job for job in jobs if not _is_of_earlier_epoch(state, job, holds)]
 
 
 def _is_of_earlier_epoch(state: ClusterState, job: PipelineJob, holds: Sequence[RunHold]) -> bool:
@@ -195,9 +250,13 @@ def _is_of_earlier_epoch(state: ClusterState, job: PipelineJob, holds: Sequence[
     An object's *epoch* is the time since it was created or last reset.
     """
     is_step = any(step.name == job.work for hold in holds for step in hold.record.steps)
-    if job.run or is_step or job.is_active or not job.exists:
+    if job.run or is_step:
         return False
-    statuses = [state.read(ref, "") for ref in (*job.arrives, job.hold) if ref and not ref.key]
+    has_ended = job.exists and not job.is_active
+    if not has_ended:
+        return False
+    refs_without_key = [ref for ref in (*job.arrives, job.hold) if ref and not ref.key]
+    statuses = [state.read(ref, "") for ref in refs_without_key]
     return any(status and job.ended_ms < state.history(status).epoch_ms for status in statuses)
 
 
@@ -219,13 +278,16 @@ def _is_of_step(arrival: Arrival | Member, step: HoldStep) -> bool:
 
 def _still_waits(state: ClusterState, job: PipelineJob, repeated: Collection[ObjectRef]) -> bool:
     """Return whether a Job that has not ended will wait for the repeated work."""
-    names = [name for name in job.awaited_jobs if ObjectRef("Job", job.namespace, name) in repeated]
-    if names:
+    repeated_names = [name for name in job.awaited_jobs if ObjectRef("Job", job.namespace, name) in repeated]
+    if repeated_names:
         # Once `wait-for` has seen a Job succeed, it does not wait for that Job again, even if the pod is still gated.
-        is_any_met = any(name in state.jobs and has_succeeded(state, state.jobs[name]) for name in names)
-        return not is_any_met and all(map(is_gated, job.pods))
-    awaited = [state.read(ref, job.run) for ref in job.annotated_waits]
-    return not all(status and status.phase in {"Open", "Done"} for status in awaited)
+        awaited_jobs = [state.jobs[name] for name in repeated_names if name in state.jobs]
+        if any(has_succeeded(state, awaited_job) for awaited_job in awaited_jobs):
+            return False
+        return all(is_gated(pod) for pod in job.pods)
+    statuses = [state.read(ref, job.run) for ref in job.annotated_waits]
+    has_passed_all_waits = all(status and status.phase in {"Open", "Done"} for status in statuses)
+    return not has_passed_all_waits
 
 
 def _check_repeatable(state: ClusterState, job: PipelineJob, repeated: Collection[ObjectRef]) -> None:
@@ -244,36 +306,54 @@ def _check_repeatable(state: ClusterState, job: PipelineJob, repeated: Collectio
 
 
 def _predecessors(job: PipelineJob, jobs: Sequence[PipelineJob], holds: Sequence[RunHold]) -> list[str]:
-    """Return the Jobs that a Job's successor must wait for, although the Job itself has no wait for them.
+    """Return the names of the Jobs that a Job must wait for when it is repeated, although it has no wait for them.
 
     CI may create each Job only when the one before has ended. A rerun creates all at once, so it adds a `wait-for` on
     the earlier steps of the Job's holds. Raises `Denied` if no `wait-for` can keep that order.
     """
-    by_work = {other.work: other for other in jobs}
-    joined_holds = [hold for hold in holds if hold.members([job])]
-    orders = [[step.name for step in hold.record.steps] for hold in joined_holds]
+    jobs_by_work = {other.work: other for other in jobs}
     # The record of a lock that this Job does not use says nothing about the Job's place.
-    own_and_later_steps = {name for order in orders if job.work in order for name in order[order.index(job.work) :]}
+    joined_holds = [hold for hold in holds if hold.members([job])]
+    own_and_later_steps = _steps_from(job.work, joined_holds)
     names = set()
     for hold in joined_holds:
-        for step in takewhile(lambda step: not step.name or step.name not in own_and_later_steps, hold.record.steps):
-            earlier = by_work.get(step.name)
-            # A step without a name is from release 0.2.0. A Job that ran beside this one need not be waited for.
-            if not step.name or (earlier and not _was_created_after(job, earlier)):
+        for step in hold.record.steps:
+            if not step.name:  # a step of release 0.2.0
                 continue
-            if job.is_active or not step.job:  # this Job is not replaced, or the step is no Job that it could name
+            if step.name in own_and_later_steps:
+                break
+            earlier_job = jobs_by_work.get(step.name)
+            # A Job that ran beside this one need not be waited for.
+            if earlier_job and not _was_created_after(job, earlier_job):
+                continue
+            # An active Job is not replaced, so it gets no new wait. And `wait-for` cannot name a pod without a Job.
+            can_add_wait = not job.is_active and bool(step.job)
+            if not can_add_wait:
                 raise Denied(
                     f"job/{job.name} came after {step.name}, but has no wait that would keep this order",
                     hint=f"nothing was changed; delete the Job, run koncli rerun {hold.barrier.id} --from-start, and "
                     "apply the Job in its turn. Or add --force to start it at once",
                 )
-            names.add(earlier.name if earlier else step.job)
+            names.add(earlier_job.name if earlier_job else step.job)
     return sorted(names)
+
+
+def _steps_from(work: str, holds: Sequence[RunHold]) -> set[str]:
+    """Return the name of the step `work`, and of each step that has joined one of the holds after it."""
+    names: set[str] = set()
+    for hold in holds:
+        step_names = [step.name for step in hold.record.steps]
+        if work in step_names:
+            position = step_names.index(work)
+            names.update(step_names[position:])
+    return names
 
 
 def _was_created_after(job: PipelineJob, earlier: PipelineJob) -> bool:
     """Return whether a Job was first created when the `earlier` Job had already ended."""
-    return earlier.first_created_ms < job.first_created_ms and 0 < earlier.ended_ms <= job.first_created_ms
+    is_newer = earlier.first_created_ms < job.first_created_ms
+    had_earlier_ended = 0 < earlier.ended_ms <= job.first_created_ms  # 0 for a Job that has not ended
+    return is_newer and had_earlier_ended
 
 
 def _add_reset(plan: Plan, status: Status, jobs: Sequence[PipelineJob], absent: Collection[HoldStep]) -> None:
@@ -284,14 +364,25 @@ def _add_reset(plan: Plan, status: Status, jobs: Sequence[PipelineJob], absent: 
     is_added_to = any(ref.parent == status.ref.parent for job in jobs for ref in job.adds)
     members = status.added if isinstance(status, WaitGroupStatus) and not is_added_to else 0
     plan.reset.append(Reset(status, members))
-    names = {name for job in jobs for name in (job.name, job.work)}
-    given_ids = {
-        arrival_id for job in jobs for index in job.indexes or [0] for arrival_id in job.arrival_ids(index).values()
-    }
-    lost = []
+    lost_names = _lost_arrivals(status, jobs, absent)
+    if lost_names:
+        warning = f"{status.ref.id} loses the arrival of {named(lost_names)}, which you must repeat yourself"
+        plan.warnings.append(warning)
+
+
+def _lost_arrivals(status: Status, jobs: Sequence[PipelineJob], absent: Collection[HoldStep]) -> list[str]:
+    """Return the names of a latch's arrivals that neither the repeated `jobs` nor the `absent` steps have made."""
+    job_names: set[str] = set()
+    arrival_ids: set[str] = set()
+    for job in jobs:
+        job_names.update((job.name, job.work))
+        for index in job.indexes or [0]:
+            arrival_ids.update(job.arrival_ids(index).values())
+
+    lost_names = []
     for arrival in arrivals_of(status):
-        is_of_jobs = arrival.id in given_ids or any(is_of_job(arrival, name) for name in names)
-        if not is_of_jobs and not any(_is_of_step(arrival, step) for step in absent):
-            lost.append(arrival.name or arrival.id)
-    if lost:
-        plan.warnings.append(f"{status.ref.id} loses the arrival of {named(lost)}, which you must repeat yourself")
+        is_of_jobs = arrival.id in arrival_ids or any(is_of_job(arrival, name) for name in job_names)
+        if is_of_jobs or any(_is_of_step(arrival, step) for step in absent):
+            continue
+        lost_names.append(arrival.name or arrival.id)
+    return lost_names
