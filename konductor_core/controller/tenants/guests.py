@@ -107,6 +107,9 @@ class GuestAccessManager:
         self._granted: dict[str, frozenset[str]] = {}
         """The guests that the controller has last listed for each host. A name that only the Secret has gets no
         access."""
+        self._not_yet_listed: dict[str, frozenset[str]] = {}
+        """The new guests of each host that its Secret has not been seen to list. Nobody has taken these off the list,
+        so they keep their access while they have a lease."""
         self._deleted: dict[str, _DeletedHost] = {}
         self._inherited: dict[str, frozenset[str]] = {}
         """The guests that each inherited host had in the former cluster."""
@@ -145,8 +148,11 @@ class GuestAccessManager:
         """Remember what a namespace's Secret lists. `access` is None if the controller has no Secret there."""
         if access is None:
             self._secrets.pop(host, None)
+            self._not_yet_listed.pop(host, None)
         else:
             self._secrets[host] = access
+            if host in self._not_yet_listed:
+                self._not_yet_listed[host] -= access.guests
         if host in self._hosts or (access and access.guests):
             self._hosts.add(host)
             self._check_wanted.set()
@@ -154,6 +160,7 @@ class GuestAccessManager:
     def adopt(self) -> None:
         """Trust the guests in the Secrets when this replica becomes active: the replica before it has listed them."""
         self._announced.clear()
+        self._not_yet_listed.clear()
         self._granted = {host: access.guests for host, access in self._secrets.items() if access.guests}
 
     async def inherit(self, hosts: Collection[str]) -> None:
@@ -204,14 +211,20 @@ class GuestAccessManager:
         invited = self._announced.get(host, frozenset())
         of_deleted_host = self._deleted[host].guests if host in self._deleted else frozenset()
         # Both must have a guest: taking a name off the Secret ends its access, and adding one grants none.
-        listed = self._secrets[host].guests if host in self._secrets else frozenset()
-        still_listed = listed & self._granted.get(host, frozenset())
-        return invited | of_deleted_host | still_listed
+        still_listed = self._listed(host) & self._granted.get(host, frozenset())
+        not_yet_listed = self._not_yet_listed.get(host, frozenset())
+        return invited | of_deleted_host | still_listed | not_yet_listed
+
+    def _listed(self, host: str) -> frozenset[str]:
+        """Return the guests that a host's Secret lists, as far as its watch has shown."""
+        return self._secrets[host].guests if host in self._secrets else frozenset()
 
     async def _announce(self, host: str) -> None:
         """Tell the Redis Functions which guests a host invites."""
         invited = self._invited(host)
         await self._store.run(guests.note_guests(host, invited))
+        new_guests = invited - self._announced.get(host, frozenset()) - self._listed(host)
+        self._not_yet_listed[host] = self._not_yet_listed.get(host, frozenset()) | new_guests
         self._announced[host] = invited
 
     async def _check(self) -> bool:
@@ -224,6 +237,7 @@ class GuestAccessManager:
         async with self._changing_access:
             for host in self._announced.keys() - self._hosts:
                 del self._announced[host]
+                self._not_yet_listed.pop(host, None)
             for host in hosts:
                 await self._announce(host)
             await self._grant()
@@ -259,11 +273,14 @@ class GuestAccessManager:
         """List in a host's Secret the guests that are invited, or that still hold a lease."""
         secret = self._secrets.get(host)
         if secret is None:
+            # Without a Secret, the host's owner could not end the access of a former guest. So it ends at once.
+            self._narrow_not_yet_listed(host, remaining=frozenset())
             return
         # A guest that is no longer invited keeps its access while it has a lease, which it must renew and release.
         to_list = self._announced[host]
         if leaving := self._guests_of(host) - to_list:
             to_list |= await self._guests_with_leases(host, leaving)
+        self._narrow_not_yet_listed(host, remaining=to_list)
         if self._granted.get(host, frozenset()) != to_list:
             self._granted[host] = to_list
             self._check_wanted.set()  # the next check changes the users of those guests
@@ -274,6 +291,14 @@ class GuestAccessManager:
             patch = {"metadata": {"annotations": {GUESTS: ",".join(sorted(to_list)) or None}}}
             with suppress(Conflict, ObjectMissing):  # the watch of the Secret starts the next check
                 await self._api.patch(ObjectRef("Secret", host, CONNECTION_SECRET), patch, version=secret.version)
+
+    def _narrow_not_yet_listed(self, host: str, remaining: frozenset[str]) -> None:
+        """End the access of a host's new guests that are neither among the `remaining` ones, nor invited."""
+        # `access_of` may have announced a further guest during the search for leases.
+        leaving = self._not_yet_listed.get(host, frozenset()) - remaining - self._announced[host]
+        if leaving:
+            self._not_yet_listed[host] -= leaving
+            self._check_wanted.set()  # the next check changes the users of those guests
 
     def _end_inheritance(self, host: str) -> None:
         """Drop a host's inherited guests once it has invitations of its own, or after a day.

@@ -135,6 +135,32 @@ async def test_after_a_withdrawal_holders_finish_and_nothing_new_begins(guarded,
         assert reaches(url, "etl")
 
 
+async def test_a_withdrawal_before_the_watch_has_shown_the_list_of_guests_lets_holders_finish(guarded, monkeypatch):
+    def note_later(manager, host, access):
+        if is_lagging and access and (access.guests or late_notes) and host == "warehouse":
+            late_notes.append((manager, host, access))
+        else:
+            note(manager, host, access)
+
+    note, late_notes, is_lagging = GuestAccessManager.note, [], True
+    monkeypatch.setattr(GuestAccessManager, "note", note_later)
+    async with Stage(guarded.url) as stage, stage.controller():
+        await warehouse(stage)
+        url, team_b = await invited(stage)
+        with Konductor(url, namespace="warehouse") as k:
+            lease = k.semaphore("s").acquire(holder="@etl/p", ttl="1h", timeout=0)
+            await share(stage, None)
+            await eventually(lambda: not reaches(team_b), "who holds nothing has lost its access")
+            is_lagging = False
+            for arguments in late_notes:
+                note(*arguments)
+            await eventually(lambda: listed(stage) != "etl,team-b", "the Secret follows")
+            assert listed(stage) == "etl"
+            assert lease.renew().token == lease.token
+        await edit_list(stage, "warehouse", None)
+        await eventually(lambda: not reaches(url), "the Secret's owner has ended the access")
+
+
 async def test_holders_without_an_invitation_outlast_the_controller_and_the_data_of_redis(guarded):
     async with Stage(guarded.url) as stage:
         async with stage.controller():
