@@ -2,6 +2,9 @@
 
 Unlike a time, the count does not depend on the machine's load. It includes the reading of requests and the writing of
 replies, but not the kernel.
+
+A *pair* is one acquire and one release. Redis is counted for a pair at a free semaphore, at a key of a keyed mutex, and
+in a *hand-over*, where the release grants the permit to a queued waiter.
 """
 
 from __future__ import annotations
@@ -37,6 +40,26 @@ semaphore.define(4, ttl="60s")
 def pair():
     semaphore.acquire().release()
 """
+_KEY: Final = f"""
+from konductor_core import Konductor
+k = Konductor(sys.argv[1], namespace="{NAMESPACE}")
+k.mutex("x").define(ttl="60s", keyed=True)
+mutex = k.mutex("x", key="orders")
+def pair():
+    mutex.lock().release()
+"""
+# The waiter reports its progress once it is queued, and the holder releases within that report. With a thread for each,
+# the count would depend on whether the waiter blocks before the release.
+_HAND_OVER: Final = f"""
+from konductor_core import Konductor
+semaphore = Konductor(sys.argv[1], namespace="{NAMESPACE}").semaphore("x")
+semaphore.define(1, ttl="60s")
+leases = [semaphore.acquire()]
+def release(_progress):
+    leases.pop().release()
+def pair():
+    leases.append(semaphore.acquire(timeout="30s", on_progress=release))
+"""
 _LOCK: Final = """
 import redis
 lock = redis.Redis.from_url(sys.argv[1]).lock("x", timeout=60)
@@ -60,18 +83,26 @@ def run(place: Place) -> list[Line]:
     with pythons() as commands:
         counts = {name: _count(program, python, _SEMAPHORE) for name, python in commands.items()}
         counts[PY_LOCK] = _count(program, commands[PRESENT], _LOCK)
+        at_key = {name: _count(program, python, _KEY) for name, python in commands.items()}
+        hand_overs = {name: _count(program, python, _HAND_OVER) for name, python in commands.items()}
         clients = {name: _count_client(place, python, _SEMAPHORE) for name, python in commands.items()}
         clients[PY_LOCK] = _count_client(place, commands[PRESENT], _LOCK)
-    return [*_lines("in Redis", counts), *_lines("in the client", clients)]
+    return [
+        *_lines("in Redis", counts),
+        *_lines("in Redis, at a key", at_key),
+        *_lines("in Redis, with a hand-over", hand_overs),
+        *_lines("in the client", clients),
+    ]
 
 
 def _lines(where: str, counts: dict[str, float]) -> list[Line]:
-    return [
-        Line(f"{where}: Konductor", counts[PRESENT], "instructions"),
-        Line(f"{where}: {RELEASE}", counts[RELEASE], "instructions"),
-        Line(f"{where}: {PY_LOCK}", counts[PY_LOCK], "instructions"),
-        Line(f"{where}: {PRESENT} / {RELEASE}", counts[PRESENT] / counts[RELEASE], target=at_most(1.03)),
-    ]
+    """Return a line for each count, and one for the ratio of the present code to the release."""
+    lines = []
+    for name, count in counts.items():
+        shown_name = "Konductor" if name == PRESENT else name
+        lines.append(Line(f"{where}: {shown_name}", count, "instructions"))
+    ratio = counts[PRESENT] / counts[RELEASE]
+    return [*lines, Line(f"{where}: {PRESENT} / {RELEASE}", ratio, target=at_most(1.03))]
 
 
 def _count(program: str, python: list[str], set_up: str) -> float:

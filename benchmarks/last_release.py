@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 __all__ = ["PRESENT", "RELEASE", "pythons"]
 
 ROOT: Final = Path(__file__).resolve().parent.parent
-RELEASE: Final = releases()[-1]
+RELEASE: Final = os.environ.get("BENCHMARK_BASELINE") or releases()[-1]
+"""The commit or tag to compare with: the last release, unless the variable names another."""
 PRESENT: Final = "the present code"
 
 
