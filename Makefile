@@ -9,7 +9,7 @@ unexport PYTHONDONTWRITEBYTECODE
 RUNS ?= 1
 # The seeds of `make test-jitter`, and the tests that it leaves out because they call no server.
 SEEDS ?= 1
-WITHOUT_CALLS := tests/controller/rules tests/webhook/test_patches.py tests/webhook/test_properties.py
+WITHOUT_CALLS := tests/controller/wiring tests/webhook/test_patches.py tests/webhook/test_properties.py
 # How many histories `make test-histories` plays, and their seed. The time gives each run other histories.
 HISTORIES ?= 5000
 HISTORIES_SEED := $(shell date +%s)
@@ -118,10 +118,10 @@ test-jitter: $(VENV)/.all ## run the tests of controller and webhook with random
 
 test-histories: $(VENV)/.test ## play new random histories against the model of wait-for; HISTORIES=5000, and HISTORIES_SEED repeats a run
 	@echo "to repeat this run: make test-histories HISTORIES=$(HISTORIES) HISTORIES_SEED=$(HISTORIES_SEED)"
-	KONDUCTOR_HISTORIES=$(HISTORIES) $(BIN)/python -m pytest --hypothesis-seed=$(HISTORIES_SEED) tests/controller/rules/waiting/histories $(PYTEST_ARGS)
+	KONDUCTOR_HISTORIES=$(HISTORIES) $(BIN)/python -m pytest --hypothesis-seed=$(HISTORIES_SEED) tests/controller/wiring/waiting/histories $(PYTEST_ARGS)
 
 test-sweep: $(VENV)/.test ## let each call of the controller to the API or to Redis meet each fault, in virtual time
-	KONDUCTOR_SWEEP=all $(PYTEST) tests/controller/rules/fault_sweep $(PYTEST_ARGS)
+	KONDUCTOR_SWEEP=all $(PYTEST) tests/controller/wiring/fault_sweep $(PYTEST_ARGS)
 
 faults: $(VENV)/.all ## run the fault suite, RUNS times with a seed each; KONDUCTOR_FAULT_SEED repeats one
 	@for run in $$(seq $(RUNS)); do \

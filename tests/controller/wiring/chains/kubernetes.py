@@ -1,0 +1,170 @@
+"""Plays the Job controller, the webhook, the kubelet and Konductor's init container, for Jobs of one pod at a time."""
+
+import asyncio
+from contextlib import suppress
+
+from konductor_core.controller.datastore.store import keys_of
+from konductor_core.controller.watches.cluster_cache import Pod
+from konductor_core.errors import Failed, WaitTimeout
+from konductor_core.flows.maintenance import gated_waiters
+from konductor_core.flows.protocol.objects import resolve
+from konductor_core.pods.annotations import COORDINATED_LABEL
+from konductor_core.values.identity import ObjectRef
+from konductor_core.values.kube_objects import job_labels
+from konductor_webhook.injection.environment import PodJob
+from konductor_webhook.injection.inject import inject
+from tests.controller.wiring.waiting.revisions import create, now, owned_by
+from tests.controller.wiring.world import merged, pod_key
+from tests.webhook.pods import DEFAULTS
+
+BACKOFF_SECONDS = 20
+HEARTBEAT_SECONDS = 20
+
+
+class Kubernetes:
+    """Runs Jobs. It also stands for the user's kubectl, which `koncli` takes as a `Cluster`."""
+
+    has_redis = True
+
+    def __init__(self, world, api_changed):
+        self._world = world
+        self._api_changed = api_changed
+        self.tasks = []
+        self.working = set()
+        """The Jobs whose programs run."""
+        self.outcomes = {}
+        self.failed_pods = 0
+
+    def get(self, namespace, plural, *_options):
+        objects = self._world.api.objects.items()
+        return {
+            "items": [body for key, body in objects if (f"{key.kind.lower()}s", key.namespace) == (plural, namespace)]
+        }
+
+    def add_job(self, manifest, *, seconds, exit_code):
+        """Create a Job whose program ends after some seconds."""
+        key = ObjectRef("Job", "etl", manifest["metadata"]["name"])
+        create(self._world, key, manifest)
+        self.tasks.append(asyncio.create_task(self._run_job(key, seconds, exit_code)))
+
+    async def until(self, condition):
+        while not condition():
+            await self._api_changed.wait()
+
+    async def _run_job(self, key, seconds, exit_code):
+        spec = self._world.api.objects[key]["spec"]
+        try:
+            async with asyncio.timeout(spec.get("activeDeadlineSeconds")):
+                for attempt in range(spec["backoffLimit"] + 1):
+                    await asyncio.sleep(BACKOFF_SECONDS * attempt)
+                    pod = f"{key.name}-try{attempt}"
+                    self._create_pod(key, pod)
+                    if await self._run_pod(key, pod, seconds, exit_code):
+                        self._end_job(key, "Complete", "CompletionsReached")
+                        return
+                    self.failed_pods += 1
+                    self._set_status(key, active=0, ready=0, failed=attempt + 1)
+            self._end_job(key, "Failed", "BackoffLimitExceeded")
+        except TimeoutError:
+            # The pod has no node, so it vanishes as soon as the Job controller has counted it.
+            self._change_pod(pod, {"metadata": {"deletionTimestamp": now(self._world)}})
+            self._world.remove_pod(pod)
+            self.failed_pods += 1
+            self._end_job(key, "Failed", "DeadlineExceeded")
+
+    def _end_job(self, key, outcome, reason):
+        end = {"type": outcome, "status": "True", "reason": reason, "lastTransitionTime": now(self._world)}
+        self.outcomes[key.name] = outcome
+        self._set_status(key, active=0, ready=0, succeeded=int(outcome == "Complete"), conditions=[end])
+
+    def _set_status(self, key, **status):
+        self._world.api.put(key, merged(self._world.api.objects[key], {"status": status}))
+
+    def _create_pod(self, job_key, name):
+        job = self._world.api.objects[job_key]
+        metadata = {"name": name, "namespace": "etl", "uid": f"uid-{name}", "creationTimestamp": now(self._world)}
+        labels = job_labels(job_key.name, job["metadata"]["uid"])
+        body = merged(job["spec"]["template"], merged(owned_by("Job", job_key.name, **labels), {"metadata": metadata}))
+        if body["metadata"]["annotations"]:  # else the API server does not call the webhook
+            body = inject(body, DEFAULTS, PodJob(completions=1, work=job_key.name)).pod
+        self._put_pod(name, merged(body, {"status": {"phase": "Pending"}}))
+        self._set_status(job_key, active=1, ready=0)
+
+    def _put_pod(self, name, body):
+        if COORDINATED_LABEL in body["metadata"]["labels"]:
+            self._world.api.put(pod_key(name), body)
+        else:  # the controller does not watch it
+            self._world.api.objects[pod_key(name)] = body
+
+    def _change_pod(self, name, patch):
+        self._put_pod(name, merged(self._world.pod(name), patch))
+
+    async def _run_pod(self, job_key, name, seconds, exit_code):
+        """Return whether the pod has succeeded."""
+
+        def has_failed():
+            return self._world.pod(name)["status"]["phase"] == "Failed"
+
+        await self.until(lambda: has_failed() or not self._world.pod(name)["spec"].get("schedulingGates"))
+        if has_failed():
+            return False
+        self._change_pod(name, {"spec": {"nodeName": "node-1"}})
+        if not await self._run_init_container(name):
+            return False
+
+        self.working.add(job_key.name)
+        times = {"startedAt": now(self._world)}
+        self._set_app(name, "Running", {"running": times})
+        self._set_status(job_key, ready=1)
+        await asyncio.sleep(seconds)
+        self.working.remove(job_key.name)
+        end = {"exitCode": exit_code, "reason": "Error" if exit_code else "Completed", "finishedAt": now(self._world)}
+        self._set_app(name, "Failed" if exit_code else "Succeeded", {"terminated": times | end})
+        return not exit_code
+
+    def _set_app(self, name, phase, state):
+        is_ready = phase == "Running"
+        status = {
+            "phase": phase,
+            "conditions": [{"type": "Ready", "status": str(is_ready)}],
+            "containerStatuses": [{"name": "main", "state": state, "ready": is_ready}],
+        }
+        self._change_pod(name, {"status": status})
+
+    async def _run_init_container(self, name):
+        """Wait as the init container of `wait-mode: init` does. Return whether the latch has opened."""
+        pod = Pod.of(self._world.pod(name))
+        if not pod.requested.waits or pod.plan.scheduling_gate.waits:
+            return True
+        (wait,) = pod.requested.waits
+        (container,) = self._world.pod(name)["spec"]["initContainers"]
+
+        def set_state(phase, state):
+            statuses = [{"name": container["name"], "state": state}]
+            self._change_pod(name, {"status": {"phase": phase, "initContainerStatuses": statuses}})
+
+        set_state("Pending", {"running": {}})
+        keys = keys_of(self._world.k.driver.run(resolve(wait.ref("etl"), pod.requested.run)))
+        code, error = WaitTimeout.exit_code, f"timed out waiting for {keys.id}"
+        with suppress(TimeoutError):
+            async with asyncio.timeout(wait.timeout_ms / 1000):
+                latch = await self._wait_for_latch(keys, pod)
+            code, error = Failed.exit_code * (latch.phase == "Failed"), f"{keys.id} has failed: {latch.reason}"
+        self._world.k.driver.run(gated_waiters.drop_waiter(keys, pod.uid))
+        end = {"exitCode": code, "message": f"error: {error}" if code else ""}
+        set_state("Failed" if code else "Pending", {"terminated": end})
+        return not code
+
+    async def _wait_for_latch(self, keys, pod):
+        run = self._world.k.driver.run
+        heartbeat_at = 0
+        while True:
+            if self._world.now >= heartbeat_at:
+                run(gated_waiters.count_waiter(keys, pod.key.name, pod.uid))
+                heartbeat_at = self._world.now + HEARTBEAT_SECONDS
+            latch = run(gated_waiters.latch(keys))
+            if latch.phase in {"Open", "Failed"}:
+                return latch
+            # The controller writes a latch's new phase to the status of its resource.
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._api_changed.wait(), HEARTBEAT_SECONDS)

@@ -1,0 +1,54 @@
+"""Revisions of workloads as Kubernetes makes them, and their records."""
+
+from konductor_core.values.durations import rfc3339
+from konductor_core.values.identity import ObjectRef
+from tests.controller.wiring.world import START, merged
+
+SOON = 3
+MIGRATE = ObjectRef("Job", "etl", "migrate")
+RESTARTED = {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "2027-01-01T00:00:00Z"}}}
+NEW_IMAGE = {"spec": {"containers": [{"image": "shop:2"}]}}
+WORKLOADS = ["Deployment", "StatefulSet", "DaemonSet"]
+
+
+def now(world):
+    return rfc3339(int(START + world.now) * 1000)
+
+
+def create(world, key, body):
+    metadata = {"name": key.name, "namespace": key.namespace, "uid": f"uid-{key.name}", "creationTimestamp": now(world)}
+    world.api.put(key, body and merged({"metadata": metadata}, body))
+
+
+def owned_by(kind, name, **labels):
+    version = "batch/v1" if kind.endswith("Job") else "apps/v1"
+    owner = {"apiVersion": version, "kind": kind, "name": name, "uid": f"uid-{name}", "controller": True}
+    return {"metadata": {"ownerReferences": [owner], "labels": labels}}
+
+
+def revision(world, kind, number, change=None, workload="web"):
+    """Create a revision as Kubernetes does, and return the patch of its pods."""
+    name = f"{workload}-{number}"
+    template = merged({"spec": {"containers": [{"image": "shop:1"}]}}, change or {})
+    if kind == "Job":
+        return owned_by("Job", name)
+    if kind == "Deployment":
+        spec = {"template": merged(template, {"metadata": {"labels": {"pod-template-hash": str(number)}}})}
+        create(world, ObjectRef("ReplicaSet", "etl", name), {**owned_by(kind, workload), "spec": spec})
+        return owned_by("ReplicaSet", name)
+    data = {"spec": {"template": template}}
+    create(world, ObjectRef("ControllerRevision", "etl", name), {**owned_by(kind, workload), "data": data})
+    return owned_by(kind, workload, **{"controller-revision-hash": name if kind == "StatefulSet" else str(number)})
+
+
+def records(world):
+    return {key: body for key, body in world.api.objects.items() if key.kind == "WaitRecord"}
+
+
+def outcomes(world):
+    stored = [body["spec"]["outcome"] for body in records(world).values() if "outcome" in body["spec"]]
+    return sorted((outcome["job"], outcome["state"]) for outcome in stored)
+
+
+def reasons(world):
+    return [notice.reason for notice in world.recorder]
