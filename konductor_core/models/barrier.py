@@ -26,6 +26,7 @@ from konductor_core.models.failures import Failure, OnFailure, failure_list, fai
 from konductor_core.models.objects import Listener, Missing, Named, Status, named
 from konductor_core.models.storing import restored, stored
 from konductor_core.values.identity import Kind
+from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -35,6 +36,7 @@ __all__ = ["Arrival", "BarrierPhase", "BarrierSpec", "BarrierStatus"]
 BarrierPhase = Literal["Waiting", "Open", "Failed"]
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class BarrierSpec(Spec):
     """The spec of a barrier. A `timeout_ms` of None never fails it; a `quorum` of None waits for all arrivals."""
@@ -82,6 +84,7 @@ class BarrierSpec(Spec):
         return self.expected if self.quorum is None else self.quorum
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Arrival(Named, Model):
     """One distinct arrival."""
@@ -91,6 +94,7 @@ class Arrival(Named, Model):
     name: str = field(default="", metadata=named() | restored())
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BarrierStatus(Status):
     """A snapshot of one barrier. `cycle` and `last_opened_cycle` are None unless it is cyclic."""

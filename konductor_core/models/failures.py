@@ -15,12 +15,14 @@ from konductor_core.models.base import Model, choice, count, flag, internal, ite
 from konductor_core.models.objects import Named, named
 from konductor_core.models.storing import restored
 from konductor_core.values.holds import HoldEnd
+from konductor_core.values.pickles import loads_earlier_pickles
 
 __all__ = ["Failure", "OnFailure", "command_line", "failure_list", "failure_policy", "superseded_flag"]
 
 OnFailure = Literal["Wait", "Fail"]
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failure(Named, Model):
     """A participant whose last attempt has failed."""

@@ -42,6 +42,7 @@ from konductor_core.values.api_kinds import GROUP_PATTERN, QUALIFIED_PATTERN, VE
 from konductor_core.values.durations import UNATTENDED_AFTER
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.values.names import check_key, check_name, join_key, split_key
+from konductor_core.values.pickles import loads_earlier_pickles
 from konductor_core.values.references import ends_with_time, log_typo
 
 __all__ = [
@@ -243,6 +244,7 @@ def _state_rules() -> tuple[Rule, ...]:
     )
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Condition(Checked):
     """A requirement on one object: its state, or an amount of what its kind counts.
@@ -439,6 +441,7 @@ def _read_conditions(stored_json: str) -> tuple[Condition, ...]:
     return tuple(Condition.from_dict(item) if "kind" in item else Condition(**item) for item in json.loads(stored_json))
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class GateSpec(Spec):
     """The spec of a gate. Without conditions it can only be opened manually; a `timeout_ms` of None never fails it."""
@@ -478,6 +481,7 @@ class GateSpec(Spec):
         return sha256("".join(sorted(meanings)).encode()).hexdigest()[:16]
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Check(Model):
     """The state of one condition at the last evaluation."""
@@ -502,6 +506,7 @@ class Check(Model):
         return ObjectRef(self.type, self.namespace, self.name, self.key or "")
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GateStatus(Status):
     """A snapshot of one gate. The phase is the manual override if there is one, else the verdict."""

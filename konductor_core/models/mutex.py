@@ -10,6 +10,7 @@ from konductor_core.models.permits import LimitedLockSpec, PermitStatus
 from konductor_core.models.storing import restored, stored
 from konductor_core.values import legacy
 from konductor_core.values.identity import Kind
+from konductor_core.values.pickles import loads_earlier_pickles
 
 __all__ = ["Competitor", "MutexPhase", "MutexSpec", "MutexStatus", "OnConflict"]
 
@@ -17,6 +18,7 @@ MutexPhase = Literal["Unlocked", "Locked", "Paused"]
 OnConflict = Literal["Queue", "Skip", "KeepNewest", "Replace"]
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class MutexSpec(LimitedLockSpec):
     """The spec of a mutex, which has one holder at a time."""
@@ -47,6 +49,7 @@ class Competitor(Model):
     winner: str = field(default="", metadata=text("The holder that has ended its request.", sparse=True) | restored())
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MutexStatus(PermitStatus):
     """A snapshot of one mutex."""

@@ -10,12 +10,14 @@ from konductor_core.models.objects import Listener
 from konductor_core.models.permits import LockSpec, PermitStatus
 from konductor_core.models.storing import restored, stored
 from konductor_core.values.identity import Kind
+from konductor_core.values.pickles import loads_earlier_pickles
 
 __all__ = ["OncePhase", "OnceSpec", "OnceStatus"]
 
 OncePhase = Literal["Pending", "Running", "Done"]
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class OnceSpec(LockSpec):
     """The spec of a once: the default TTL of the lease to run it."""
@@ -24,6 +26,7 @@ class OnceSpec(LockSpec):
     about: ClassVar[str] = "A task that is done once: one pod runs it, and all others wait until it is done."
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OnceStatus(PermitStatus):
     """A snapshot of one once; `executor` is its present runner, or the one that completed it."""

@@ -24,6 +24,7 @@ from konductor_core.models.objects import Listener, Missing, Named, Status, name
 from konductor_core.models.storing import restored
 from konductor_core.values.durations import DURATION_PATTERN
 from konductor_core.values.identity import Kind
+from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -33,6 +34,7 @@ __all__ = ["Member", "WaitGroupPhase", "WaitGroupSpec", "WaitGroupStatus"]
 WaitGroupPhase = Literal["Idle", "Waiting", "Done", "Failed"]
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class WaitGroupSpec(Spec):
     """The spec of a wait group. Members are added and marked done by pods."""
@@ -52,6 +54,7 @@ class WaitGroupSpec(Spec):
     on_failure: OnFailure = field(default="Wait", kw_only=True, metadata=failure_policy())
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Member(Named, Model):
     """A named member."""
@@ -61,6 +64,7 @@ class Member(Named, Model):
     name: str = field(default="", metadata=named() | restored())
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WaitGroupStatus(Status):
     """A snapshot of one wait group. A round ends each time the counter reaches zero."""

@@ -16,6 +16,7 @@ import konductor_core
 from konductor_core import AsyncKonductor, Konductor, NotFound
 from konductor_core.deprecated import MOVED, MOVED_FOLDERS
 from konductor_core.flows.maintenance import namespace_markers, pod_arrivals
+from tests.releases.running import output_of
 from tools.releases import EIGHTH
 from tools.surface import cluster, library, outputs, programs
 from tools.surface.entries import as_text, listed
@@ -83,6 +84,8 @@ INTERNAL = {
 """Names that took internal objects of their release as arguments, so that nothing can stand in for them."""
 GONE_BEFORE_THE_MOVE = {"gates.facts.is_interrupted", "handles.holding.Blocks"}
 """Internal names that had left their module before it moved. A former path has what its last release had."""
+ONLY_FOR_PICKLES = {"explaining.links", "explaining.world"}
+"""Internal modules whose paths stay only because pickled explanations name some of their classes."""
 
 
 def exported(path):
@@ -95,7 +98,7 @@ def exported(path):
 def test_public_and_former_modules_have_the_names_that_they_had_in_the_release(past):
     root, checked, gone = Path(past.split(os.pathsep)[0], "konductor_core"), 0, set()
     # The paths of these stay. Their names are internal, and differ from release to release.
-    former = [name for name in MOVED if not name.startswith(("flows.", "explain."))]
+    former = [name for name in MOVED.keys() - ONLY_FOR_PICKLES if not name.startswith(("flows.", "explain."))]
     for name in ("", "aio", "client", "errors", "models", "storage.acl", *former):
         folder = root / name.replace(".", "/")
         for path in filter(Path.is_file, (folder.with_suffix(".py"), folder / "__init__.py")):
@@ -103,11 +106,6 @@ def test_public_and_former_modules_have_the_names_that_they_had_in_the_release(p
             gone |= {f"{name}.{each}" for each in names if not hasattr(module, each)}
             checked += len(names)
     assert (gone - INTERNAL - GONE_BEFORE_THE_MOVE, checked > 100) == (set(), True)
-
-
-def output_of(past, program, *arguments):
-    command = [sys.executable, "-P", "-c", program, *arguments]
-    return subprocess.run(command, env={**os.environ, "PYTHONPATH": past}, capture_output=True, check=True).stdout
 
 
 _PRINT_FORMER_NAMES = """\

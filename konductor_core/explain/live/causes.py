@@ -51,6 +51,7 @@ from konductor_core.values.durations import about
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.kube_objects import is_own_container
 from konductor_core.values.origins import Origin
+from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -70,6 +71,7 @@ _TYPES_NEEDING_ACTION: Final = _TYPES_WORST_FIRST[: _TYPES_WORST_FIRST.index("st
 """The types of roots that need action, except for a pause with a time limit. `_cause` decides on `superseded`."""
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Victim(Model):
     """A Job, or a holder without one, that waits because of a cause, or has failed in that wait."""
@@ -89,6 +91,7 @@ class Victim(Model):
         return self.name + (f" ({', '.join(notes)})" if notes else "")
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cause(Model):
     """One root cause of waits. Remedies that only inspect come first, and those that override a guarantee last."""

@@ -27,6 +27,7 @@ from konductor_core.models.base import Model, count, moment, text
 from konductor_core.models.gate import WORKLOADS, GateStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
+from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -49,6 +50,7 @@ MISSING_FOLLOWED: Final = 2
 """The missing arrivals of a barrier whose own waits are followed."""
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Link(Model):
     """One sentence of the chain. A deeper link is the reason for the one before it."""

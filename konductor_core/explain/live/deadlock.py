@@ -33,6 +33,7 @@ from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.values.identity import Kind
+from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -67,6 +68,7 @@ How = Literal["holds", "ahead", "missing", "member", "quota", "room"]
 wait group, is a Job that lacks the `quota` for its pods, or is a hold that lacks `room`."""
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Step:
     """One step of a deadlock."""

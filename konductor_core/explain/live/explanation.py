@@ -45,6 +45,7 @@ from konductor_core.models import OnceStatus
 from konductor_core.models.failures import command_line
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in, split_guest
+from konductor_core.values.pickles import loads_earlier_pickles
 from konductor_core.values.results import FAILED
 
 if TYPE_CHECKING:
@@ -70,6 +71,7 @@ _SHORT_NAMES: Final = {
 }
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Explanation:
     """The reasons of a wait."""

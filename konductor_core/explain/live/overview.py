@@ -24,6 +24,7 @@ from konductor_core.models.base import Model, count, flag, internal, items, mome
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import NamespaceUse, PermitStatus
 from konductor_core.values.durations import about, rfc3339
+from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
 __all__ = ["Overview", "Stuck", "overview", "overview_of"]
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stuck(Model):
     """One deadlock, or one object with its waiters."""
@@ -53,6 +55,7 @@ class Stuck(Model):
     """The guests that are part of a deadlock."""
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Overview:
     """The waits of a namespace."""

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.holds import HoldEnd
+from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from konductor_core.conditions.wait_for import Unmet
@@ -27,6 +28,7 @@ CONFIRMATION_MS: Final = 1_000
 """Longest time between a grant and its confirmation, which moves the lease's end without being a renewal."""
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Held:
     """One lease of one object."""
@@ -85,6 +87,7 @@ class Vanished:
     gone_ms: int
 
 
+@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Wait:
     """One wait for one object."""
