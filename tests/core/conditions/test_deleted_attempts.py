@@ -34,6 +34,12 @@ def test_a_selected_job_without_a_proven_success_blocks_until_it_is_gone(observe
     assert waits("job[stage=load]", jobs, PodContext()) == messages
 
 
+@pytest.mark.parametrize("observed_state", [RUNNING, FAILED, COMPLETE])
+def test_a_named_job_without_a_proven_success_meets_nothing_while_it_is_being_deleted(observed_state):
+    jobs = [job("orders", observed_state, is_deleted=True, is_terminating=True)]
+    assert waits("job/orders", jobs, PodContext()) == ["Terminating"]
+
+
 @pytest.mark.parametrize("condition", ["job/orders", "job[stage=load]"])
 @pytest.mark.parametrize(
     "observed_state, is_recent, must_wait",

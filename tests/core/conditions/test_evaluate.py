@@ -192,6 +192,7 @@ FAIL, OPEN, WAIT = "Failed", "Open", "Waiting"
         ("pod/p", pod("Running", ready=True), OPEN, "Ready"),
         ("pod/p", pod("Running"), WAIT, "Running, not ready"),
         ("pod/p=Running", pod("Running", ready=True), OPEN, "Ready"),
+        ("pod/p=Running", pod("Running"), OPEN, "Running, not ready"),
         ("pod/p", pod("Pending"), WAIT, "Pending"),
         ("pod/p", {}, WAIT, "Pending"),
         ("pod/p=Succeeded", pod("Succeeded"), OPEN, "Succeeded"),

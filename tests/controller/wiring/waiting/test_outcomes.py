@@ -107,6 +107,32 @@ async def test_a_newer_attempt_voids_a_success(world, wait_for, repeat, is_refus
     assert is_gated(world) == (is_refused or repeat != "Complete")
 
 
+@pytest.mark.parametrize("repeat_run, is_void", [({"run": "v1"}, True), ({}, True), ({"run": "v2"}, False)], ids=str)
+async def test_a_repeat_whose_outcome_is_refused_deletes_only_the_success_that_it_voids(world, repeat_run, is_void):
+    await Replica(world).lead()
+    await starts(world, "p", wait_for="job/a, job/b", run="v1")
+    await starts(world, "q", wait_for="job/a, job/c", run="v2")
+    await job(world, "Complete", name="c", run="v2")  # gives `q` a proof, so that it needs the outcome of a repeat
+    await job(world, "Complete", None, name="a", run="v1")
+    assert ("a", "Complete") in outcomes(world)
+    world.api.refusals["create WaitRecord"] = Forbidden("exceeded quota")
+    await job(world, "Failed", name="a", uid="second", **repeat_run)
+    assert (("a", "Complete") not in outcomes(world)) == is_void
+
+
+@pytest.mark.parametrize("dependent", ["template", "pod"])
+async def test_a_job_that_has_ended_before_the_wait_is_recorded_while_it_exists(world, dependent):
+    await Replica(world).lead()
+    world.add_pod("hook", owned_by("Job", "migrate"), run="v2")
+    await job(world, "Complete", run="v2")
+    if dependent == "template":  # the recorder has to list the Jobs
+        release(world, "Deployment")
+        await world.wait(SOON)
+    else:  # the recorder gets the list by which the pod was judged
+        assert not await starts(world, wait_for="job/migrate, job/seed", run="v2")
+    assert outcomes(world) == [("migrate", "Complete")]
+
+
 @pytest.mark.parametrize("end", ["Complete", "Failed", "stopped"])
 @pytest.mark.parametrize("wanted", ["job/a=Complete", "job/a=Failed", "job/a=Finished", "job[stage=extract]=Finished"])
 async def test_an_outcome_meets_what_its_job_has_met(world, end, wanted):
