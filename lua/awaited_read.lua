@@ -13,7 +13,8 @@
 
 local LONGEST_OBSTACLES = 200000 -- characters
 
--- Returns the ids of the objects that do not exist, among the first `limit` that requests still wait for.
+-- Returns the ids of the objects that do not exist, among the first `limit` that requests still wait for. The score
+-- of an awaited object is when it stops counting as awaited, and only an object that exists has an `epoch`.
 local function absent_objects(limit)
   local absent = {}
   for _, id in ipairs(members_between(awaited_key(), '(' .. text(NOW), '+inf', limit)) do

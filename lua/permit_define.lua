@@ -55,7 +55,7 @@ end
 
 -- Stores the spec and the owner, and adds `event` to the history.
 local function write(object, owner, spec, event)
-  keys.adapt(object, spec) -- outdates or ends the object's keys
+  keys.adapt(object, spec) -- each key will copy a keyed spec at its next use; any other spec ends all keys
   spec.owner = owner
   lifecycle.write_spec(object, spec)
   record(object, event, '', '', spec.permits, 'by ' .. owner)
@@ -65,7 +65,8 @@ end
 -- there was no earlier object, or if the object gains or loses its window or its keys.
 local function first_kept_epoch(object, spec)
   local former = lifecycle.former_epoch(object)
-  local changes_keyed = object.epoch and keys.changes_keyed(object, spec) -- a deleted object no longer shows that
+  -- What is left of a deleted object does not say whether it was keyed.
+  local changes_keyed = object.epoch and keys.changes_keyed(object, spec)
   if changes_window(object, spec) or changes_keyed then
     return false
   end
@@ -85,7 +86,7 @@ local function create(object, owner, spec, event)
     key_lists.keep_paused(object) -- paused keys would otherwise expire a minute after the deletion
   end
   lifecycle.begin_epoch(object, former)
-  lifecycle.end_ttls(object)
+  lifecycle.end_ttls(object) -- its Redis keys had TTLs while it was missing
   call('SADD', index_key(), object.id)
   write(object, owner, spec, event)
   return CREATED, owner
@@ -120,7 +121,7 @@ end
 operation('permit_define', GROWS, function()
   local caller, labels = unpack(ARGV, 1, 2)
   local spec, lists = records.read(3) -- the arguments from the third on
-  lost_leases.check(lists.bound)
+  lost_leases.check(lists.bound) -- fails for an incomplete lease, before the first write
   spec.labels = labels
   local object = object_of_key()
   local code, owner = define(object, caller, spec)
@@ -130,6 +131,7 @@ operation('permit_define', GROWS, function()
     lost_leases.bring_back_bound(object, lists.bound)
   end
   finish()
+  -- `finish` has served only this object's queue. Other waiters, such as those of its keys, must ask again.
   if code == CREATED then
     keys.announce_creation(object)
   elseif code == UPDATED then

@@ -7,6 +7,8 @@
 --
 -- A *lease* is the permits that one holder has of one object.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
+-- The *owner* is 'cli', for koncli and the library, or a custom resource. An object with a `parent` is a *key*: one
+-- copy of a keyed object, such as `mutex/table/orders`.
 
 --@import competitors: competitors
 --@import finish: finish
@@ -19,8 +21,8 @@
 -- Ends the leases of an object and deletes its hash, or leaves the leases for a resource that replaces it. Returns
 -- false if there are more leases than one call may end.
 local function remove_leases(object, owner)
-  local may_get_successor = owner ~= 'cli' and not object.parent -- a whole object, which a custom resource deletes
-  if may_get_successor and lifecycle.leave_leases(object) then
+  local may_be_replaced = owner ~= 'cli' and not object.parent
+  if may_be_replaced and lifecycle.leave_leases(object) then
     return true
   end
   if not lifecycle.drop_leases(object) then
@@ -38,6 +40,7 @@ local function delete(object, request_id, owner)
   if not lifecycle.dismiss_queue(object, 'deleted') or not remove_leases(object, owner) then
     return false
   end
+  -- The first three are the queue, and `saved` has copies of older events of the history.
   call('UNLINK', object.queue, object.ageing, object.waiting, object.meta .. ':saved')
 
   -- For a minute: the reply for a retry, and what a new object needs so that its epoch and its tokens are greater.
@@ -48,8 +51,8 @@ local function delete(object, request_id, owner)
   object.fields = {} -- unsaved changes must not bring the hash back
   record(object, 'deleted', '', '', '', 'by ' .. owner)
   call('PEXPIRE', object.events, WAITER_TTL)
-  announce(object)
-  broadcast(object, 'deleted ' .. object.epoch)
+  announce(object) -- to the controller
+  broadcast(object, 'deleted ' .. object.epoch) -- to the waiters that stand in no queue
   return true
 end
 
@@ -57,7 +60,7 @@ operation('permit_delete', FREES, function()
   local request_id, owner = unpack(ARGV, 1, 2)
   local object = object_for()
   local present_owner = call('HGET', object.meta, 'owner')
-  local is_key = object.parent -- one copy of a keyed object, such as `mutex/table/orders`, which anybody may delete
+  local is_key = object.parent -- anybody may delete a key
   -- A retry finds the owner that `delete` has stored, and deletes nothing. The three returns below still call `finish`,
   -- because opening the object may have ended expired leases.
   local owner_in_first_reply = recall(object, request_id)

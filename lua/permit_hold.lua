@@ -1,7 +1,7 @@
 -- Renews or ends a *hold*, which is a lease that outlasts its pods until a Job has ended or a barrier has opened. The
 -- controller calls this, with one of these actions:
 -- - `keep` renews the lease. After a loss of data, it lists the hold again among those that the controller tracks.
--- - `give-up` makes the hold lost.
+-- - `give-up` makes the hold *lost*: its lease ends before its Job or barrier has.
 -- - Any other action is the outcome of the hold's Job or barrier. The record then stays for `memory` ms.
 -- `seen` is from the last reply, or 0. It changes when a pod joins, and only `keep` acts if it has changed.
 -- KEY: object
@@ -9,6 +9,9 @@
 -- REPLY: code next_change_ms seen ttl granted_ms
 -- GUARANTEE: never revives a lease that has ended; never ends one while a pod or client is its member.
 --
+-- The controller *tracks* a hold from its grant until its Job or barrier has ended, and only then is `hold.seen` set.
+-- That says when the lease was last known to be held. It is negative if the hold is *superseded*: a mutex's
+-- `onConflict` has skipped or cancelled it in favour of other work.
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish
@@ -28,12 +31,12 @@ local function keep(hold, callers_seen)
     return RENEWED
   end
   local is_tracked = hold.seen
-  local has_redis_lost_it = callers_seen ~= 0 and not hold.token
+  local has_redis_lost_it = callers_seen ~= 0 and not hold.token -- the caller knows it, but no record has its token
   if not is_tracked and not has_redis_lost_it then
     return ABSENT
   end
   hold_records.track(hold, hold.seen or callers_seen)
-  local reloaded = hold_records.load(hold.object, hold.holder) -- which derives the state from that score
+  local reloaded = hold_records.load(hold.object, hold.holder) -- derives the state from the new `hold.seen`
   hold_records.save(reloaded)
   return reloaded.state == 'superseded' and SUPERSEDED or LOST
 end
@@ -45,8 +48,6 @@ operation('permit_hold', FREES, function()
   local object = object_for(USES) -- creates no missing key of a keyed object, such as `<name>/monday`
   local hold = hold_records.load(object, holder)
 
-  -- `hold.seen` says when the lease was last known to be held, and is negative for a superseded hold. It is nil unless
-  -- the hold is tracked.
   local is_tracked = hold.seen
   local code = RELEASED
   if action == 'keep' then
@@ -54,7 +55,7 @@ operation('permit_hold', FREES, function()
   elseif is_tracked and hold.seen ~= callers_seen then
     code = UNCHANGED -- a pod has joined since the controller decided to end the hold
   elseif action == 'give-up' then
-    holds.let_go(hold, 'its hold was given up')
+    holds.let_go(hold, 'its hold was given up') -- it stays tracked, so the next `load` finds it lost
   elseif is_tracked then
     holds.finish(hold, action, record_ttl)
   end

@@ -22,7 +22,7 @@ local function forget_unstarted_pod(hold, uid)
   local has_done_no_work = hold_pods.remove_unstarted(hold, uid)
   if has_done_no_work then
     holds.let_go(hold, 'its hold has never run')
-    holds.wait_again(hold, true)
+    holds.wait_again(hold, true) -- from the start
   end
   hold_records.save(hold)
 end

@@ -25,13 +25,14 @@
 --@import restore: read_lost, restore
 --@import slots: slots
 
--- Writes the spec and the state of a lost object, with its former epoch.
+-- Writes the spec and the state of a lost object, with its former epoch. `lost` has the arguments: the tables `spec`
+-- and `state`, and for a key `within`, the epoch of its keyed object.
 local function restore_hash(object, lost)
   local state = lost.state
   lifecycle.begin_epoch(object)
-  lifecycle.end_ttls(object)
+  lifecycle.end_ttls(object) -- its Redis keys had TTLs while it was missing
   object.epoch = state.epoch
-  keys.list_restored(object, lost.spec, lost.within)
+  keys.list_restored(object, lost.spec, lost.within) -- in the namespace's index, or among the keys of its object
   lifecycle.write_spec(object, lost.spec)
   pauses.begin(object, state.paused) -- stores the pause only if it has not ended meanwhile
   state.paused = nil
@@ -51,7 +52,7 @@ local function delay_grants(object, delay)
   if delay > 0 and object.slots then
     pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
   elseif delay > 0 then
-    set(object, 'resumes', text(NOW + delay)) -- only keys heed this field of their parent
+    set(object, 'resumes', text(NOW + delay)) -- its keys grant nothing until then; no other object heeds this
   end
 end
 

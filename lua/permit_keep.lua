@@ -11,7 +11,7 @@
 --@import permits: object_for
 
 operation('permit_keep', FREES, function()
-  local object = object_for(MENTIONS)
+  local object = object_for(MENTIONS) -- opens the key, but does not create a missing one
   -- `finish` renews the TTLs of a key that is `used`.
   object.used = true
   finish()

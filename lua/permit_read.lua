@@ -6,6 +6,7 @@
 --
 -- A *lease* is the permits that one holder has of one object.
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name.
+-- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- The *cap* is `maxPerNamespace`, the most permits that one namespace may use.
 -- `records.tabulate` makes a *table* for the reply: a list of the names of its columns, and then all values by row.
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
@@ -44,7 +45,7 @@ local function read_holder(object, holder, score)
   -- `weigh` returns the values as they are. It fails a call that has read too much text in all.
   local values = weigh(call('HMGET', lease_key(object, holder), unpack(LEASE_FIELDS)))
   values[AT.holder] = holder
-  values[AT.expires] = score ~= 'inf' and score
+  values[AT.expires] = score ~= 'inf' and score -- false for a lease without an end
   -- The hash names a pod from another namespace in fields of its own.
   values[AT.pod] = values[AT.guestpod] or values[AT.pod]
   values[AT.uid] = values[AT.guestuid] or values[AT.uid]
@@ -74,7 +75,7 @@ local function holders_of(object, limit)
 end
 
 -- Returns the *followers* of a queued request, one on each line: the further pods or clients of its holder that wait
--- for the same permits.
+-- for the same permits. It leaves them out once the call has used up its budget of loop iterations (`may_go_on`).
 local function followers_text(request)
   if not request.followed or not may_go_on() then
     return ''
@@ -86,7 +87,8 @@ local function followers_text(request)
   return table.concat(member_names, '\n')
 end
 
--- Returns the table of the waiters in the order in which they will be served, or nil. Dead ones leave the queue.
+-- Returns the table of the waiters in the order in which they will be served, or nil. `request_of` drops dead
+-- ones from the queue, and they get no row.
 local function waiters_of(object, limit)
   local rows = {}
   for _, holder in ipairs(members(object.queue, 0, limit)) do
@@ -100,6 +102,7 @@ local function waiters_of(object, limit)
   return records.tabulate(rows, {'holder', 'request', 'permits', 'priority', 'since', 'pod', 'followers'})
 end
 
+-- True if an object is of a kind, such as 'once'.
 local function is_kind(object, kind)
   return string.sub(object.id, 1, #kind + 1) == kind .. '/'
 end
@@ -109,6 +112,7 @@ local function permits_by_namespace(object)
   if object.cap then
     return shares.all(object)
   end
+  -- `extra` counts the permits in use beyond one per lease. The hash `weights` has those of each larger lease.
   local has_weights = object.extra > 0 and is_kind(object, 'semaphore')
   return shares.count(object.leases, has_weights and object.weights)
 end
@@ -150,11 +154,11 @@ local function namespaces_of(object)
   return records.tabulate(rows, {'namespace', 'inuse', 'waiting'})
 end
 
--- Brings the stored permits of each namespace up to date, which the functions of earlier releases do not keep. The end
--- of the call stores them.
+-- Brings the stored sum of each namespace's permits up to date: functions of earlier releases change leases, but not
+-- these sums. The end of the call stores them.
 local function refresh_shares(object)
   local has_weights = object.extra > 0
-  if has_weights and in_use(object) - object.extra <= LONGEST_ARGS then
+  if has_weights and in_use(object) - object.extra <= LONGEST_ARGS then -- the leases are few enough to count
     shares.recount(object) -- two resizes by an earlier release can cancel out, so that the sums look up to date
   else
     shares.all(object) -- counts only if the sums look outdated
@@ -187,14 +191,15 @@ operation('permit_read', FREES, function()
     refresh_shares(object)
   end
   finish()
-  if not object.epoch then
+  if not object.epoch then -- it does not exist
     return {ABSENT, -1}
   end
 
   -- Waiters and holds come first, because reading them changes things: dead waiters leave all their queues, and the
-  -- records of `hold-until` are brought up to date. Both may open further objects, which `finish` must save.
+  -- records of holds are brought up to date. Both may add further objects to OBJECTS, which `finish` must save.
   local opened_before = #OBJECTS
   local waiters = waiters_of(object, waiters_limit)
+  -- A key of a keyed object has a `parent`, whose snapshot lists the holds of all its keys.
   local holds = not object.parent and hold_records.tabulate(object, holders_limit)
   if #OBJECTS > opened_before then
     finish()

@@ -30,7 +30,8 @@ operation('permit_reset', FREES, function()
     -- There are more leases than one call may end. The client calls again.
     return {UNFINISHED, 0}
   end
-  keys.wake_waiters(object) -- of a keyed object's keys, before the new epoch empties the list of those
+  -- If the object is keyed, the waiters of its keys must ask again. Wake them now: the new epoch forgets the keys.
+  keys.wake_waiters(object)
   lifecycle.begin_epoch(object)
   remember(object, request_id, object.epoch)
   record(object, 'reset', '', '', '', detail)

@@ -38,9 +38,10 @@ local function resume(object, request_id, who, slot_list)
   if first_code then
     return first_code
   end
-  if not object.epoch then
-    local is_unused_key = object.inherited and object.inherited.version -- of a keyed object that exists
-    return is_unused_key and UNCHANGED or ABSENT
+  if not object.epoch then -- it does not exist
+    -- A missing key of an existing keyed object has no pause to end. `inherited` is what was read of the parent.
+    local has_keyed_parent = object.inherited and object.inherited.version
+    return has_keyed_parent and UNCHANGED or ABSENT
   end
   local slot_names = slots.named(object, slot_list) -- nil if the object lacks one of them
   if not slot_names then
@@ -57,7 +58,7 @@ operation('permit_resume', FREES, function()
   local code = resume(object, request_id, who, slot_list)
   finish()
   if code == RESUMED then
-    keys.wake_waiters(object) -- of a keyed object's keys, which `finish` has not opened
+    keys.wake_waiters(object) -- the keys of a keyed object have queues of their own, which `finish` has not served
   end
   local own_pause, parents_pause = pauses.both(object)
   local paused_slots = object.slots and object.slots.lines or ''

@@ -1,5 +1,5 @@
-#!lua name=konductor_3c0a57d6a2
-local LIBRARY = 'konductor_3c0a57d6a2'
+#!lua name=konductor_5d01c2b883
+local LIBRARY = 'konductor_5d01c2b883'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -2007,7 +2007,7 @@ function limits.load(object, limit, paused)
 end
 local function narrow(object)
   local slot_state = object.slots
-  local has_paused_slots = slot_state.lines ~= ''
+  local has_paused_slots = slot_state.lines ~= '' -- one line for each paused slot; `usable` lists the others
   local needs_no_narrowing = not has_paused_slots and not object.narrowed
   local is_up_to_date = object.is_narrowed and not object.changed
   if needs_no_narrowing or is_up_to_date then
@@ -2239,7 +2239,7 @@ local function end_lease(object, holder, expiry)
   if was_unconfirmed then
     call('HDEL', object.waiting, holder)
     object.waiters = object.waiters - 1
-    object.lapsed = true
+    object.lapsed = true -- further waiters may be dead too, so lib/requests checks them
     record(object, 'lapsed', holder, '', '', expiry)
   elseif not object.window then -- at a rate limit, every start ends so
     object.expiries = object.expiries + 1
@@ -3363,7 +3363,7 @@ local function forget_loss_after_reset(hold)
   if not exists then
     return
   end
-  local reset_at_us = tonumber(lifecycle.former_epoch(hold.object)) -- or when the mutex was created
+  local reset_at_us = tonumber(lifecycle.former_epoch(hold.object))
   local lost_at = superseded_at(hold)
   if reset_at_us and lost_at and lost_at < math.floor(reset_at_us / 1000) then
     hold.state = hold.outcome and 'finished' or 'waiting'
@@ -3495,7 +3495,7 @@ function holds.supersede(object, holder, run)
   hold.outcome = nil
   hold.token = hold.token or '0' -- it may never have had a lease
   hold.run = hold.run or run
-  hold_records.track(hold, legacy.superseded_score())
+  hold_records.track(hold, legacy.superseded_score()) -- sets `hold.seen` to minus NOW
   hold_records.save(hold)
 end
 local function forget_run(hold)
@@ -3537,7 +3537,7 @@ local function is_out_of_turn(hold, request)
   return is_known_step
 end
 local function needs_rerun(hold, request)
-  local is_tracked = hold.seen -- until its Job or barrier ends
+  local is_tracked = hold.seen
   if hold.state == 'active' or not is_tracked then
     return false
   end
@@ -3574,7 +3574,7 @@ local function obstacle(hold, request)
 end
 function holds.objection(request)
   for _, item in ipairs(request.items) do
-    local is_rate_limit = item.object.window -- which counts starts, and has nothing to hold
+    local is_rate_limit = item.object.window -- a rate limit counts starts, and has nothing to hold
     if not is_rate_limit then
       item.hold_record = hold_records.load(item.object, request.holder)
       local code, remarks = obstacle(item.hold_record, request)
@@ -3607,7 +3607,7 @@ function holds.queue(hold, request)
   if hold.state ~= 'waiting' then
     holds.wait_again(hold, false)
   end
-  local has_interrupted_run = hold.ended -- whose name `is_out_of_turn` still needs
+  local has_interrupted_run = hold.ended
   if not has_interrupted_run then
     hold.run = request.run
   end
@@ -3769,7 +3769,7 @@ local LISTENER_ID_LENGTH = 32
 local PROMOTED_AT_ONCE = 1000
 local function order_of(request)
   local band = 0
-  local has_aged = request.aged <= NOW
+  local has_aged = request.aged <= NOW -- the field is the moment at which it ages
   if not has_aged then
     band = 1 + HIGHEST_PRIORITY - request.priority
   end
@@ -5455,7 +5455,7 @@ local shares = lib[67]
 local slots = lib[83]
 local BATCH = 500
 local ENDLESS_KEPT = 2000 -- each pod without a sidecar has a lease without an end
-local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'} -- fields that a successor takes over
+local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'}
 local STATE_OF = {cap = 'several', conflict = 'latest', slots = 'slotpauses'}
 local function run_on_each(redis_keys, command, ...)
   for _, key in ipairs(redis_keys) do
@@ -5489,14 +5489,14 @@ function lifecycle.drop_leases(object)
     drop_lease(object, holder)
     local is_queued = call('ZSCORE', object.queue, holder)
     if not is_queued then
-      leave_queue(object, holder)
+      leave_queue(object, holder) -- if it still had to confirm this lease, it no longer counts as a waiter
     end
   end)
   if not is_drained then
     return false
   end
   if is_parent(object) then
-    return key_lists.end_endless(object) -- the other leases of keys end with the epoch
+    return key_lists.end_endless(object) -- ends its keys' leases that have no end; the others end with the epoch
   end
   return true
 end
@@ -5561,7 +5561,7 @@ local function discard_leases_and_pauses(object)
   lifecycle.drop_leases(object)
   call('UNLINK', object.leases, object.weights)
   call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses')
-  slots.define(object, object.slots and object.slots.list)
+  slots.define(object, object.slots and object.slots.list) -- reads its named permits again, now free and unpaused
   competitors.clear(object)
   pauses.load(object, false)
   object.count, object.extra = 0, 0
@@ -5630,10 +5630,10 @@ function lifecycle.write_spec(object, spec)
   object.permits, object.ttl = tonumber(spec.permits), tonumber(spec.ttl)
   object.terms = nil -- to be read again
   slots.define(object, spec.slots)
-  object.is_hidden = false
+  object.is_hidden = false -- the hash has the real `permits` again, where lib/limits may have put 0
   local gains_or_loses_cap = (not object.cap) ~= (not spec.cap)
   if gains_or_loses_cap then
-    shares.forget(object)
+    shares.forget(object) -- the permits by namespace, which are counted only under `maxPerNamespace`
   end
   object.keyttl, object.window = tonumber(spec.keyttl), tonumber(spec.window)
   object.cap, object.conflict = tonumber(spec.cap), spec.conflict
@@ -5838,7 +5838,7 @@ local function release_shortcut(meta, args)
     return nil
   end
   local reply_key = meta .. ':did:' .. request_id
-  local is_repeated_call = call('GET', reply_key)
+  local is_repeated_call = call('GET', reply_key) -- the general path answers it with the stored reply
   if is_repeated_call then
     return nil
   end
@@ -5852,7 +5852,7 @@ local function release_shortcut(meta, args)
   if call('ZREM', meta .. ':leases', holder) == 0 then
     return nil
   end
-  call('UNLINK', lease_hash, meta .. ':spare:' .. holder)
+  call('UNLINK', lease_hash, meta .. ':spare:' .. holder) -- the second is a copy of the hash, for outages
   if expiries ~= '0' then
     call('UNLINK', meta .. ':did:expired/' .. holder) -- or a later release would answer `expired`
   end
@@ -6247,12 +6247,12 @@ local function keep(hold, callers_seen)
     return 'renewed'
   end
   local is_tracked = hold.seen
-  local has_redis_lost_it = callers_seen ~= 0 and not hold.token
+  local has_redis_lost_it = callers_seen ~= 0 and not hold.token -- the caller knows it, but no record has its token
   if not is_tracked and not has_redis_lost_it then
     return 'absent'
   end
   hold_records.track(hold, hold.seen or callers_seen)
-  local reloaded = hold_records.load(hold.object, hold.holder) -- which derives the state from that score
+  local reloaded = hold_records.load(hold.object, hold.holder) -- derives the state from the new `hold.seen`
   hold_records.save(reloaded)
   return reloaded.state == 'superseded' and 'superseded' or 'lost'
 end
@@ -6269,7 +6269,7 @@ operation('permit_hold', FREES, function()
   elseif is_tracked and hold.seen ~= callers_seen then
     code = 'unchanged' -- a pod has joined since the controller decided to end the hold
   elseif action == 'give-up' then
-    holds.let_go(hold, 'its hold was given up')
+    holds.let_go(hold, 'its hold was given up') -- it stays tracked, so the next `load` finds it lost
   elseif is_tracked then
     holds.finish(hold, action, record_ttl)
   end
@@ -6291,7 +6291,7 @@ local function forget_unstarted_pod(hold, uid)
   local has_done_no_work = hold_pods.remove_unstarted(hold, uid)
   if has_done_no_work then
     holds.let_go(hold, 'its hold has never run')
-    holds.wait_again(hold, true)
+    holds.wait_again(hold, true) -- from the start
   end
   hold_records.save(hold)
 end
@@ -6373,7 +6373,7 @@ end
 local function read_holder(object, holder, score)
   local values = weigh(call('HMGET', lease_key(object, holder), unpack(LEASE_FIELDS)))
   values[AT.holder] = holder
-  values[AT.expires] = score ~= 'inf' and score
+  values[AT.expires] = score ~= 'inf' and score -- false for a lease without an end
   values[AT.pod] = values[AT.guestpod] or values[AT.pod]
   values[AT.uid] = values[AT.guestuid] or values[AT.uid]
   local may_have_several_members = values[AT.shared] or values[AT.listed]
@@ -6463,7 +6463,7 @@ local function namespaces_of(object)
 end
 local function refresh_shares(object)
   local has_weights = object.extra > 0
-  if has_weights and in_use(object) - object.extra <= LONGEST_ARGS then
+  if has_weights and in_use(object) - object.extra <= LONGEST_ARGS then -- the leases are few enough to count
     shares.recount(object) -- two resizes by an earlier release can cancel out, so that the sums look up to date
   else
     shares.all(object) -- counts only if the sums look outdated
@@ -6493,7 +6493,7 @@ operation('permit_read', FREES, function()
     refresh_shares(object)
   end
   finish()
-  if not object.epoch then
+  if not object.epoch then -- it does not exist
     return {'absent', -1}
   end
   local opened_before = #OBJECTS
@@ -6612,7 +6612,7 @@ local function is_of_predecessor(request, lease)
   return call('HGET', lease.key, 'grace')
 end
 local function has_client_ended(request, lease)
-  if not request.ended or lease.adopted then -- the process from which a lease was adopted may still work
+  if not request.ended or lease.adopted then
     return false
   end
   return string.find('\n' .. request.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
@@ -6678,7 +6678,7 @@ local function objection(request, item)
   if newest.stops(object, lease.token) then -- the mutex's `onConflict` has asked this lease to stop
     return 'superseded'
   end
-  if membership.is_crowded(lease, request.member) then
+  if membership.is_crowded(lease, request.member) then -- the lease has no room for a further member
     return 'crowded'
   end
   if change ~= 0 and (has_fixed_permits(object) or object.slots or lease.slots) then
@@ -6700,7 +6700,7 @@ local function replace_pod(request, lease)
 end
 local function take_over(request, lease, moment)
   set_expiry(lease.object, lease.holder, moment)
-  if lease.listed then -- it has had several members
+  if lease.listed then -- it has had several members, which lib/acquires lists
     acquires.clear(lease)
     call('HDEL', lease.key, 'listed')
   end
@@ -6718,7 +6718,7 @@ local function confirm_grant(request, lease)
   local waiter_id = call('HGET', lease.object.waiting, lease.holder)
   confirm(lease.object, lease.holder, waiter_id)
   if waiter_id and waiter_id ~= request.id then
-    wake(waiter_id, 'look') -- `confirm` has deleted its messages, and its grant may have been among them
+    wake(waiter_id, 'look')
   end
 end
 local function resize(request, item)
@@ -7671,7 +7671,7 @@ function lost_leases.bring_back(object, lease)
   if moment ~= math.huge then
     call('PEXPIREAT', lease_hash, text(moment))
   end
-  local is_bound = lease.grace
+  local is_bound = lease.grace -- only a bound lease has this field
   if is_bound then
     object.span = longest_lease_before
   end
@@ -7739,14 +7739,14 @@ local function differs(object, spec)
   return changes_kind(object, spec)
 end
 local function write(object, owner, spec, event)
-  keys.adapt(object, spec) -- outdates or ends the object's keys
+  keys.adapt(object, spec) -- each key will copy a keyed spec at its next use; any other spec ends all keys
   spec.owner = owner
   lifecycle.write_spec(object, spec)
   record(object, event, '', '', spec.permits, 'by ' .. owner)
 end
 local function first_kept_epoch(object, spec)
   local former = lifecycle.former_epoch(object)
-  local changes_keyed = object.epoch and keys.changes_keyed(object, spec) -- a deleted object no longer shows that
+  local changes_keyed = object.epoch and keys.changes_keyed(object, spec)
   if changes_window(object, spec) or changes_keyed then
     return false
   end
@@ -7762,7 +7762,7 @@ local function create(object, owner, spec, event)
     key_lists.keep_paused(object) -- paused keys would otherwise expire a minute after the deletion
   end
   lifecycle.begin_epoch(object, former)
-  lifecycle.end_ttls(object)
+  lifecycle.end_ttls(object) -- its Redis keys had TTLs while it was missing
   call('SADD', index_key(), object.id)
   write(object, owner, spec, event)
   return 'created', owner
@@ -7794,7 +7794,7 @@ end
 operation('permit_define', GROWS, function()
   local caller, labels = unpack(ARGV, 1, 2)
   local spec, lists = records.read(3) -- the arguments from the third on
-  lost_leases.check(lists.bound)
+  lost_leases.check(lists.bound) -- fails for an incomplete lease, before the first write
   spec.labels = labels
   local object = object_of_key()
   local code, owner = define(object, caller, spec)
@@ -7821,8 +7821,8 @@ local may_delete = lib[59]
 local lifecycle, object_for = lib[97], lib[99]
 local recall, remember = lib[43], lib[44]
 local function remove_leases(object, owner)
-  local may_get_successor = owner ~= 'cli' and not object.parent -- a whole object, which a custom resource deletes
-  if may_get_successor and lifecycle.leave_leases(object) then
+  local may_be_replaced = owner ~= 'cli' and not object.parent
+  if may_be_replaced and lifecycle.leave_leases(object) then
     return true
   end
   if not lifecycle.drop_leases(object) then
@@ -7844,15 +7844,15 @@ local function delete(object, request_id, owner)
   object.fields = {} -- unsaved changes must not bring the hash back
   record(object, 'deleted', '', '', '', 'by ' .. owner)
   call('PEXPIRE', object.events, WAITER_TTL)
-  announce(object)
-  broadcast(object, 'deleted ' .. object.epoch)
+  announce(object) -- to the controller
+  broadcast(object, 'deleted ' .. object.epoch) -- to the waiters that stand in no queue
   return true
 end
 operation('permit_delete', FREES, function()
   local request_id, owner = unpack(ARGV, 1, 2)
   local object = object_for()
   local present_owner = call('HGET', object.meta, 'owner')
-  local is_key = object.parent -- one copy of a keyed object, such as `mutex/table/orders`, which anybody may delete
+  local is_key = object.parent -- anybody may delete a key
   local owner_in_first_reply = recall(object, request_id)
   if owner_in_first_reply then
     finish()
@@ -7890,7 +7890,7 @@ operation('permit_reset', FREES, function()
   if not lifecycle.drop_leases(object) then
     return {'unfinished', 0}
   end
-  keys.wake_waiters(object) -- of a keyed object's keys, before the new epoch empties the list of those
+  keys.wake_waiters(object)
   lifecycle.begin_epoch(object)
   remember(object, request_id, object.epoch)
   record(object, 'reset', '', '', '', detail)
@@ -7965,9 +7965,9 @@ local function resume(object, request_id, who, slot_list)
   if first_code then
     return first_code
   end
-  if not object.epoch then
-    local is_unused_key = object.inherited and object.inherited.version -- of a keyed object that exists
-    return is_unused_key and 'unchanged' or 'absent'
+  if not object.epoch then -- it does not exist
+    local has_keyed_parent = object.inherited and object.inherited.version
+    return has_keyed_parent and 'unchanged' or 'absent'
   end
   local slot_names = slots.named(object, slot_list) -- nil if the object lacks one of them
   if not slot_names then
@@ -7983,7 +7983,7 @@ operation('permit_resume', FREES, function()
   local code = resume(object, request_id, who, slot_list)
   finish()
   if code == 'resumed' then
-    keys.wake_waiters(object) -- of a keyed object's keys, which `finish` has not opened
+    keys.wake_waiters(object) -- the keys of a keyed object have queues of their own, which `finish` has not served
   end
   local own_pause, parents_pause = pauses.both(object)
   local paused_slots = object.slots and object.slots.lines or ''
@@ -8005,9 +8005,9 @@ local slots = lib[83]
 local function restore_hash(object, lost)
   local state = lost.state
   lifecycle.begin_epoch(object)
-  lifecycle.end_ttls(object)
+  lifecycle.end_ttls(object) -- its Redis keys had TTLs while it was missing
   object.epoch = state.epoch
-  keys.list_restored(object, lost.spec, lost.within)
+  keys.list_restored(object, lost.spec, lost.within) -- in the namespace's index, or among the keys of its object
   lifecycle.write_spec(object, lost.spec)
   pauses.begin(object, state.paused) -- stores the pause only if it has not ended meanwhile
   state.paused = nil
@@ -8025,7 +8025,7 @@ local function delay_grants(object, delay)
   if delay > 0 and object.slots then
     pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
   elseif delay > 0 then
-    set(object, 'resumes', text(NOW + delay)) -- only keys heed this field of their parent
+    set(object, 'resumes', text(NOW + delay)) -- its keys grant nothing until then; no other object heeds this
   end
 end
 local function fill_window(object)
@@ -8090,7 +8090,7 @@ local finish = lib[166]
 local MENTIONS = lib[47]
 local object_for = lib[99]
 operation('permit_keep', FREES, function()
-  local object = object_for(MENTIONS)
+  local object = object_for(MENTIONS) -- opens the key, but does not create a missing one
   object.used = true
   finish()
   return {object.epoch and 'updated' or 'absent', -1}

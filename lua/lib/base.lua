@@ -2,7 +2,7 @@
 -- It keeps no Redis key.
 
 -- Variables of a library keep their values after a call, also after a failed one. These are all that ever change, and
--- `begin_call` sets each of them.
+-- each call sets them anew: `call` and `try` in lib/operations, and the others in `begin_call`.
 local call, try -- redis.call and redis.pcall, which do not exist while the library is loaded
 local KEY, ARGV -- the key that routes the call, and the arguments
 local PREFIX, NAMESPACE -- the beginning of all keys of the namespace, 'konductor:{ns}:', and its name

@@ -5,7 +5,7 @@
 -- - `<object>:holds`, the *index*: a zset of up to MOST_RECORDS records of an object, in the order of `index_score`.
 --   All keys of a keyed object, such as `orders` in `mutex/table/orders`, share one index.
 -- - `<namespace>:holds`, a zset of the *tracked* holds: each from its grant until its Job or barrier has ended. The
---   controller renews and ends those holds, and 0.2.0 knows only this list. `hold.seen` is the score.
+--   controller renews and ends those holds, and release 0.2.0 knows only this list. `hold.seen` is the score.
 --
 -- A record grants nothing, and may be outdated: a lease can end, and another begin, in functions that know nothing of
 -- holds. `load` brings it up to date. After that, a hold is `active` exactly if its holder has a live lease with
@@ -235,6 +235,7 @@ end
 local function overtaker_of(hold)
   local token, ended = tonumber(hold.token) or 0, tonumber(hold.ended) or 0
   for _, grant in ipairs(grants_of(hold.object)) do
+    -- `ended` may come from `hold.seen`, and so be up to SCORE_LEAD ahead of the clock.
     local is_after_hold = (tonumber(grant.token) or 0) > token and grant.at + SCORE_LEAD >= ended
     if is_after_hold and grant.holder ~= hold.holder and would_have_excluded(hold, grant) then
       return grant.holder
@@ -295,7 +296,9 @@ local function forget_loss_after_reset(hold)
   if not exists then
     return
   end
-  local reset_at_us = tonumber(lifecycle.former_epoch(hold.object)) -- or when the mutex was created
+  -- An epoch is named by the microsecond of the reset or creation that began it. A custom resource that has replaced
+  -- another and kept its leases does not count as a reset: `former_epoch` then returns the earlier epoch.
+  local reset_at_us = tonumber(lifecycle.former_epoch(hold.object))
   local lost_at = superseded_at(hold)
   if reset_at_us and lost_at and lost_at < math.floor(reset_at_us / 1000) then
     hold.state = hold.outcome and 'finished' or 'waiting'

@@ -6,7 +6,8 @@
 --
 -- A *client* is one process or pod. The *members* of a lease are the pods, or the single acquires of clients, that
 -- share it under one holder name. An *item* is what a request asks of one object. `membership.read` describes the
--- fields of `lease`; it is `claimed` if it was granted to a waiter that has not confirmed it yet.
+-- fields of `lease`; it is `claimed` if it was granted to a waiter that has not confirmed it yet with another call. Its
+-- `only_client` and `only_member` are their names if it has just one, and `request.member` is the caller's name.
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 
 --@import acquires: acquires
@@ -75,7 +76,8 @@ end
 
 -- True if a request says that the only client of a lease has ended. `request.ended` has one such client on each line.
 local function has_client_ended(request, lease)
-  if not request.ended or lease.adopted then -- the process from which a lease was adopted may still work
+  -- A lease is `adopted` once a caller that is no member has renewed it with its token. That caller may still work.
+  if not request.ended or lease.adopted then
     return false
   end
   return string.find('\n' .. request.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
@@ -158,10 +160,11 @@ local function objection(request, item)
   if newest.stops(object, lease.token) then -- the mutex's `onConflict` has asked this lease to stop
     return SUPERSEDED
   end
-  if membership.is_crowded(lease, request.member) then
+  if membership.is_crowded(lease, request.member) then -- the lease has no room for a further member
     return CROWDED
   end
-  -- A further slot, which is a named permit, would need a greater token than its last holder had.
+  -- A lease keeps its token. So it cannot get a further *slot*, a named permit, whose last holder may have had a
+  -- greater token.
   if change ~= 0 and (has_fixed_permits(object) or object.slots or lease.slots) then
     return FIXED
   end
@@ -185,7 +188,7 @@ end
 -- Makes a request the only member of its lease, which then ends at `moment`.
 local function take_over(request, lease, moment)
   set_expiry(lease.object, lease.holder, moment)
-  if lease.listed then -- it has had several members
+  if lease.listed then -- it has had several members, which lib/acquires lists
     acquires.clear(lease)
     call('HDEL', lease.key, 'listed')
   end
@@ -205,7 +208,8 @@ local function confirm_grant(request, lease)
   local waiter_id = call('HGET', lease.object.waiting, lease.holder)
   confirm(lease.object, lease.holder, waiter_id)
   if waiter_id and waiter_id ~= request.id then
-    wake(waiter_id, 'look') -- `confirm` has deleted its messages, and its grant may have been among them
+    -- Tell the waiter to ask again: `confirm` has deleted its messages, and its grant may have been among them.
+    wake(waiter_id, 'look')
   end
 end
 
@@ -232,7 +236,8 @@ local function keep_one(request, item)
   if lease.only_member == request.member or is_successor(request, lease) then
     take_over(request, lease, moment_for(request, object))
   else
-    -- The other members stay. That includes a waiter that has not confirmed its grant: it may have begun its work.
+    -- The other members stay. A waiter that has not confirmed its grant may have begun its work, so it too stays, for
+    -- the few seconds that it had left to confirm.
     local is_new_client = membership.renew(lease, request.member, moment_for(request, object))
     if is_new_client then
       record(object, 'joined', request.holder, lease.token, '', request.pod)

@@ -9,7 +9,11 @@
 --
 -- docs/holds.md has the table of what a new pod does in each state, and lib/hold_records describes the fields of
 -- `hold`. A *run* is one execution of a pipeline, such as tonight's, and its *steps* are its Jobs. A hold is *complete*
--- if it has ended and left no run to continue, as when its barrier has opened.
+-- if it has ended and left no run to continue, as when its barrier has opened. The controller *tracks* a hold from its
+-- grant until its Job or barrier has ended. Three fields matter throughout:
+--   seen          When the lease was last known to be held, negative if the hold is superseded. Nil unless tracked.
+--   ended         When the hold was last active. Nil while it is, and while it waits to begin from the start.
+--   overtakenby   The first holder that has had the lock since then, and may have changed what the lock protects.
 --
 -- Keeps the field `hold` of `<object>:lease:<holder>`, and changes the records of lib/hold_records. Nothing here ends a
 -- lease that has a living member: the end of a hold only removes `hold`, and the lease then ends with its last member.
@@ -29,7 +33,7 @@ local BARRIER_OUTCOMES = {Opened = true, Failed = true, Deleted = true}
 local holds = {}
 
 -- Turns the lease of an active hold into an ordinary one, which ends with its last member. If no member is left, the
--- lease ends now, and the history gives `reason` for that. The caller sets the hold's next state.
+-- lease ends now, and the history gives `reason` for that. It does not change `hold.state`.
 function holds.let_go(hold, reason)
   hold.object.changed = true
   if hold.state ~= 'active' then
@@ -73,7 +77,7 @@ function holds.supersede(object, holder, run)
   hold.token = hold.token or '0' -- it may never have had a lease
   hold.run = hold.run or run
   -- The controller tracks it until its Job or barrier ends, so that its later pods are superseded too.
-  hold_records.track(hold, legacy.superseded_score())
+  hold_records.track(hold, legacy.superseded_score()) -- sets `hold.seen` to minus NOW
   hold_records.save(hold)
 end
 
@@ -127,8 +131,9 @@ local function is_out_of_turn(hold, request)
 end
 
 -- True if a hold is lost or superseded, and the request is from no `koncli rerun` that came after that.
+-- `request.rerun_at` is when that command made the pod's Job, or 0.
 local function needs_rerun(hold, request)
-  local is_tracked = hold.seen -- until its Job or barrier ends
+  local is_tracked = hold.seen
   if hold.state == 'active' or not is_tracked then
     return false
   end
@@ -173,12 +178,12 @@ local function obstacle(hold, request)
   return nil
 end
 
--- Loads the hold at each object that a request names, as `item.hold_record`. Returns nil if the request may go on.
--- Otherwise returns the code of the reply, the object that is the cause, and for PROBING the ms after which to ask
--- again; further fields for the reply are then in `request.remarks`.
+-- Gives each *item* of a request, which is what it asks of one object, the hold at that object as `hold_record`.
+-- Returns nil if the request may go on. Otherwise returns the code of the reply, the object that is the cause, and for
+-- PROBING the ms after which to ask again; further fields for the reply are then in `request.remarks`.
 function holds.objection(request)
   for _, item in ipairs(request.items) do
-    local is_rate_limit = item.object.window -- which counts starts, and has nothing to hold
+    local is_rate_limit = item.object.window -- a rate limit counts starts, and has nothing to hold
     if not is_rate_limit then
       item.hold_record = hold_records.load(item.object, request.holder)
       local code, remarks = obstacle(item.hold_record, request)
@@ -216,7 +221,8 @@ function holds.queue(hold, request)
   if hold.state ~= 'waiting' then
     holds.wait_again(hold, false)
   end
-  local has_interrupted_run = hold.ended -- whose name `is_out_of_turn` still needs
+  -- An interrupted run keeps its name, which `is_out_of_turn` still needs.
+  local has_interrupted_run = hold.ended
   if not has_interrupted_run then
     hold.run = request.run
   end
@@ -256,8 +262,8 @@ function holds.join(hold, request)
   hold_records.save(hold)
 end
 
--- Returns the holder of a hold at an object of which the pod of a request is a member, or nil. It serves a hint, and
--- reads only the first PAGE leases.
+-- Returns the holder of a hold at an object of which the pod of a request is a member, or nil. The reply to a
+-- blocked pod names that hold only as a hint, so this reads only the first PAGE leases.
 function holds.of_pod(object, request)
   local namespace_has_holds = call('ZCARD', holds_key()) > 0
   if not namespace_has_holds then

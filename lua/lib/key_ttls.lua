@@ -5,7 +5,9 @@
 -- Keeps the field `kept` of the key's hash. These fields of the opened key, `object`, matter here:
 --   keyttl     for how many ms an unused key is kept
 --   kept       the moment at which its Redis keys expire, or 0
---   wanted     until when a request needs the key that waits for several objects at once, in the queue of another one
+--   wanted     until when a request for several objects needs the key, even from the queue of another object; or 0
+--   count      the number of its leases
+--   waiters    the number of its waiters
 --   own_pause  its pause, if it has one, with the moment `ends`
 --   span       the longest TTL that this call has given one of its leases, or nil
 -- A *moment* is a time in ms since 1970, and math.huge means never.

@@ -52,9 +52,10 @@ local function note_span(object, moment)
   end
 end
 
--- Keeps a Redis key of a lease without an end. After the deletion of a custom resource, that Redis key gets a TTL,
--- which a resource that replaces the deleted one removes. A key of a deleted object still has its epoch, and gets no
--- such TTL: the new resource does not visit the leases of its keys, so they would expire while they are held.
+-- Removes the TTL of `redis_key`, which belongs to a lease without an end. If the object's custom resource was deleted,
+-- it sets a TTL of a minute instead, which a resource that replaces the deleted one removes.
+-- The keys of a deleted keyed object still count as existing, and their leases get no such TTL: the new resource does
+-- not visit those leases, so they would expire while they are held.
 local function keep_endless(object, redis_key)
   local exists = object.epoch
   if exists then

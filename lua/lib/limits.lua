@@ -35,7 +35,8 @@ local function override_of(overrides, key)
   return string.match(overrides, '^%d+', equals_sign + 1)
 end
 
--- Returns `object.inherited`: what a key depends on in the hash of its parent.
+-- Returns `object.inherited`: what a key depends on in the hash of its parent. `version` changes with the parent's
+-- spec, and `features` has the optional fields of its hash by name.
 local function read_parent(object)
   local values, features = read_hash(object.parent)
   local version, permits = unpack(weigh(values))
@@ -82,7 +83,7 @@ end
 -- Stores a spec without the paused slots, or the whole spec again if no slot is paused any more.
 local function narrow(object)
   local slot_state = object.slots
-  local has_paused_slots = slot_state.lines ~= ''
+  local has_paused_slots = slot_state.lines ~= '' -- one line for each paused slot; `usable` lists the others
   local needs_no_narrowing = not has_paused_slots and not object.narrowed
   local is_up_to_date = object.is_narrowed and not object.changed
   if needs_no_narrowing or is_up_to_date then

@@ -93,6 +93,7 @@ end
 
 -- Writes the hash of a restored lease that ends at `moment`, without a TTL.
 local function write_hash(lease_hash, lease, moment)
+  -- With an empty `request`, cancelling a request cannot end the lease. A `shared` lease has a field for each member.
   local fields = {request = '', shared = lease.remaining_members and '1'}
   for _, field in ipairs(FIELDS.holder) do
     fields[field] = lease[field]
@@ -124,10 +125,10 @@ function lost_leases.bring_back(object, lease)
   if moment ~= math.huge then
     call('PEXPIREAT', lease_hash, text(moment))
   end
-  local is_bound = lease.grace
+  local is_bound = lease.grace -- only a bound lease has this field
   if is_bound then
-    -- `span` says for how long a keyed object must grant nothing after a loss of data. A bound lease needs no such
-    -- wait, because it is restored from its pod.
+    -- `add_lease` has raised `span`, which says for how long a keyed object must grant nothing after a loss of data. A
+    -- bound lease needs no such wait, because it is restored from its pod.
     object.span = longest_lease_before
   end
   object.token = math.max(object.token, tonumber(lease.token))

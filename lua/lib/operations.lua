@@ -70,7 +70,7 @@ local function provide(name, flags, commands, run, shortcut)
   }
 end
 
--- What each operation does, by its name.
+-- What each operation does, by its name, so that keys_read can run the one that reads an object.
 local OPERATIONS = {}
 
 -- Registers an operation. `frees` is FREES or GROWS. `shortcut` may answer a common case first: see lib/shortcuts.

@@ -27,7 +27,9 @@
 
 local BATCH = 500
 local ENDLESS_KEPT = 2000 -- each pod without a sidecar has a lease without an end
-local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'} -- fields that a successor takes over
+-- The fields that a successor takes over: whether another namespace has used the object, the newest request for
+-- `onConflict`, the pauses, and the longest TTL that a lease of a key has had.
+local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'}
 -- For a field of the spec, the field of the state that is deleted with it.
 local STATE_OF = {cap = 'several', conflict = 'latest', slots = 'slotpauses'}
 
@@ -75,14 +77,14 @@ function lifecycle.drop_leases(object)
     drop_lease(object, holder)
     local is_queued = call('ZSCORE', object.queue, holder)
     if not is_queued then
-      leave_queue(object, holder)
+      leave_queue(object, holder) -- if it still had to confirm this lease, it no longer counts as a waiter
     end
   end)
   if not is_drained then
     return false
   end
   if is_parent(object) then
-    return key_lists.end_endless(object) -- the other leases of keys end with the epoch
+    return key_lists.end_endless(object) -- ends its keys' leases that have no end; the others end with the epoch
   end
   return true
 end
@@ -160,12 +162,12 @@ local function take_over_leases(object, former)
   call('HSET', object.meta, 'former', former)
 end
 
--- Ends the leases and pauses of earlier epochs, and forgets their competitors.
+-- Ends the leases and pauses of earlier epochs, and forgets who has asked for the mutex under `onConflict`.
 local function discard_leases_and_pauses(object)
   lifecycle.drop_leases(object)
   call('UNLINK', object.leases, object.weights)
   call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses')
-  slots.define(object, object.slots and object.slots.list)
+  slots.define(object, object.slots and object.slots.list) -- reads its named permits again, now free and unpaused
   competitors.clear(object)
   pauses.load(object, false)
   object.count, object.extra = 0, 0
@@ -249,17 +251,18 @@ function lifecycle.write_spec(object, spec)
   object.permits, object.ttl = tonumber(spec.permits), tonumber(spec.ttl)
   object.terms = nil -- to be read again
   slots.define(object, spec.slots)
-  object.is_hidden = false
+  object.is_hidden = false -- the hash has the real `permits` again, where lib/limits may have put 0
   local gains_or_loses_cap = (not object.cap) ~= (not spec.cap)
   if gains_or_loses_cap then
-    shares.forget(object)
+    shares.forget(object) -- the permits by namespace, which are counted only under `maxPerNamespace`
   end
   object.keyttl, object.window = tonumber(spec.keyttl), tonumber(spec.window)
   object.cap, object.conflict = tonumber(spec.cap), spec.conflict
   object.has_new_spec = true -- for `serve`: ejecting waiters here would open objects while this one is being opened
 end
 
--- With `fields`, `update`, `create` and `clear`, `lifecycle` is the `kind` that `keys.follow` takes.
+-- `keys.follow` keeps a key in step with its parent: it copies these `fields` of the parent's spec, and calls
+-- `lifecycle.update`, `create` or `clear`.
 lifecycle.fields = {}
 for i = 1, #FIELDS.permit_spec do -- `ipairs` does not exist while the library is loaded
   local field = FIELDS.permit_spec[i]

@@ -153,14 +153,14 @@ local function return_lease(object, holder)
 end
 
 -- Ends an expired lease. If it was a grant that its waiter never confirmed, the waiter leaves the queue. Its request
--- keeps the sequence number, in case the waiter returns.
+-- stays stored, so that the waiter gets its place back if it returns.
 local function end_lease(object, holder, expiry)
   drop_lease(object, holder)
   local was_unconfirmed = object.waiters > 0 and call('HGET', object.waiting, holder)
   if was_unconfirmed then
     call('HDEL', object.waiting, holder)
     object.waiters = object.waiters - 1
-    object.lapsed = true
+    object.lapsed = true -- further waiters may be dead too, so lib/requests checks them
     record(object, 'lapsed', holder, '', '', expiry)
   elseif not object.window then -- at a rate limit, every start ends so
     object.expiries = object.expiries + 1
@@ -225,7 +225,8 @@ end
 -- Saves what the call has changed of an object that exists.
 local function conclude_existing(object)
   local has_pause_or_slots = object.pause or object.slots
-  -- The hash has the fields `limit` and `paused` for those. They must be removed once the pause or the slots are gone.
+  -- `limits.save` stores those, in the hash's fields `paused` and `limit` among others. It must also run while these
+  -- fields are left, to remove them once the pause or the slots are gone.
   local has_their_fields = object.limit or object.paused
   if has_pause_or_slots or has_their_fields then
     limits.save(object)

@@ -11,6 +11,7 @@
 -- outlast its request, so `request_of` checks it before any grant.
 --
 -- A waiter has *aged* once it has waited for `maxBypass`, and then goes ahead of all priorities.
+-- A waiter blocks on a Redis list of its own, to which `wake` adds *messages*. The message 'look' makes it ask again.
 -- A *guest* is a holder from another namespace, which this one has invited.
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
@@ -34,7 +35,7 @@ local PROMOTED_AT_ONCE = 1000
 -- after that. Within a band, the namespace's sequence decides.
 local function order_of(request)
   local band = 0
-  local has_aged = request.aged <= NOW
+  local has_aged = request.aged <= NOW -- the field is the moment at which it ages
   if not has_aged then
     band = 1 + HIGHEST_PRIORITY - request.priority
   end
@@ -152,8 +153,9 @@ local function confirm(object, holder, request_id)
   call('UNLINK', request_key(request_id), wake_key(request_id))
 end
 
--- True unless the subscription of a listener (see permit_listen) is known to be gone. The Redis users of namespaces may
--- not call PUBSUB, but PUBLISH also counts the subscribers.
+-- True unless the subscription of a listener is known to be gone. A *listener* blocks for all waiters of a client that
+-- has many, and subscribes to a channel while it lives. The Redis users of namespaces may not call PUBSUB, but PUBLISH
+-- also counts the subscribers. LISTENING keeps the answers for this call.
 local function is_listening(listener)
   LISTENING = LISTENING or {}
   if LISTENING[listener] == nil then
@@ -176,13 +178,14 @@ end
 
 -- Returns the moment from which an unread message proves that its waiter is gone, or math.huge if it never will.
 -- Returns nil for the caller, and for a waiter without an unread message from an earlier call. `told_at` is when the
--- waiter got the message before.
+-- waiter was last given a time to ask again, or 0.
 -- Redis serves a blocked client as soon as the function that woke it has ended. So a message that a later function
--- still finds shows that the waiter's connection is gone, unless the waiter is just about to block.
+-- still finds shows that the waiter's connection is gone, unless the waiter is just about to block. A living one does
+-- that within BLOCKED_AFTER ms of its last call or message.
 local function gone_from(id, told_at)
   local message_ttl = call('PTTL', wake_key(id))
   local has_message = message_ttl >= 0
-  -- The TTL alone may miss a message of this call, because the clock may tick during a call.
+  -- A message of this call still has its full TTL, unless the clock has ticked since. So check WOKEN too.
   local is_message_new = message_ttl >= WAITER_TTL or (WOKEN and WOKEN[id])
   if id == CALLER or not has_message or is_message_new then
     return nil
@@ -195,8 +198,9 @@ local function gone_from(id, told_at)
   return math.max(called_at, told_at) + BLOCKED_AFTER
 end
 
--- True if a waiter's connection is gone, or if it is a claim window late with its next look or its heartbeat. Waiters
--- are checked only once a grant of the object was not confirmed, but then all: they often die together with their node.
+-- True if a waiter's connection is gone, or if it is CLAIM_WINDOW, a few seconds, late with its heartbeat or its
+-- `look`, the moment at which it has planned to ask again. Waiters are checked only once a grant of the object has
+-- `lapsed`, which means that it was not confirmed. Then all are checked: they often die together with their node.
 local function is_dead(object, id)
   if not object.lapsed or id == CALLER or is_parked(id) then
     return false
@@ -212,14 +216,16 @@ local function is_dead(object, id)
   return gone_at ~= nil and gone_at <= NOW
 end
 
--- Tells a skipped waiter to ask again. If it is alive after all, it then returns to its place.
+-- Tells a skipped waiter to ask again. If it is alive after all, it then returns to its place. Being marked as
+-- `slow` keeps it from being skipped again for an unread message: see `may_read_late`.
 local function invite_back(id)
   wake(id, 'look')
   call('HDEL', request_key(id), 'listener')
   try('HSET', request_key(id), 'slow', '1')
 end
 
--- True if a client of an earlier release asks for slots, which are named permits. It could not read their names.
+-- True if a client of an earlier release asks for slots, which are named permits. It could not read their names. Only
+-- the requests of later releases have a `format`.
 local function is_too_old(object, request)
   return object.slots and not request.format and not is_parked(request.id)
 end
@@ -287,6 +293,7 @@ local function request_of(object, holder)
     drop_everywhere(object, holder, request, 'its client is too old for slots: upgrade it')
     return nil
   end
+  -- A request that others follow keeps its place even if its own waiter is dead, because they can use the grant.
   local is_abandoned = not request.followed and is_dead(object, id)
   if is_abandoned or is_uninvited(holder) then
     drop_everywhere(object, holder, request)

@@ -85,6 +85,7 @@ local function read_counters(meta)
 end
 
 -- Returns the TTL of a new lease, as a number and as text. Returns nil unless it is from 1 to LONGEST_TTL.
+-- Both -1 and -2 ask for the object's TTL. They differ only if that has no end, which the general path handles.
 local function choose_ttl(asked_ttl, object_ttl)
   local ttl_text
   local asks_for_default = asked_ttl == '-1' or asked_ttl == '-2'
@@ -230,6 +231,7 @@ local function release_shortcut(meta, args)
   local request_id, holder, asked_token, event, detail, member, scope, result = unpack(args, 1, 8)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
   local lacks_arguments = not detail
+  -- Only the general path records the `result` of the work, and checks that a `retry` undoes no other caller's acquire.
   if not prefix or lacks_arguments or result or scope == 'retry' then
     return nil
   end
@@ -239,7 +241,7 @@ local function release_shortcut(meta, args)
     return nil
   end
   local reply_key = meta .. ':did:' .. request_id
-  local is_repeated_call = call('GET', reply_key)
+  local is_repeated_call = call('GET', reply_key) -- the general path answers it with the stored reply
   if is_repeated_call then
     return nil
   end
@@ -256,7 +258,7 @@ local function release_shortcut(meta, args)
   if call('ZREM', meta .. ':leases', holder) == 0 then
     return nil
   end
-  call('UNLINK', lease_hash, meta .. ':spare:' .. holder)
+  call('UNLINK', lease_hash, meta .. ':spare:' .. holder) -- the second is a copy of the hash, for outages
   if expiries ~= '0' then
     call('UNLINK', meta .. ':did:expired/' .. holder) -- or a later release would answer `expired`
   end
