@@ -1,5 +1,5 @@
-#!lua name=konductor_5d01c2b883
-local LIBRARY = 'konductor_5d01c2b883'
+#!lua name=konductor_028fbae426
+local LIBRARY = 'konductor_028fbae426'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -2025,13 +2025,12 @@ local function narrow(object)
 end
 local function hide_or_show(object)
   local must_hide = object.slots or object.pause
-  local permits = text(object.permits)
-  local is_up_to_date = not object.limit
-  if must_hide then
-    is_up_to_date = object.is_hidden and object.limit == permits
+  if not must_hide and not object.limit then
+    return -- they are shown already
   end
-  if is_up_to_date then
-    return
+  local permits = text(object.permits)
+  if must_hide and object.is_hidden and object.limit == permits then
+    return -- this number is hidden already
   end
   if not object.slots then
     call('HDEL', object.meta, 'limit', 'slots', 'idle', 'slotpauses', 'alllimit', 'allslots')

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_5d01c2b883"
+NAME: Final = "konductor_028fbae426"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -104,13 +104,12 @@ end
 -- already.
 local function hide_or_show(object)
   local must_hide = object.slots or object.pause
-  local permits = text(object.permits)
-  local is_up_to_date = not object.limit
-  if must_hide then
-    is_up_to_date = object.is_hidden and object.limit == permits
+  if not must_hide and not object.limit then
+    return -- they are shown already
   end
-  if is_up_to_date then
-    return
+  local permits = text(object.permits)
+  if must_hide and object.is_hidden and object.limit == permits then
+    return -- this number is hidden already
   end
   if not object.slots then
     call('HDEL', object.meta, 'limit', 'slots', 'idle', 'slotpauses', 'alllimit', 'allslots')
