@@ -8,6 +8,7 @@
 -- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
 -- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
 -- `change` sets a field of the object's hash, which `object.state` has.
+-- A *note* is a fact about a participant, stored under a topic for the current cycle.
 -- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
 --@import barrier: BARRIER, add_arrival, arrival_count, deadline, fail_if_overdue, open_if_complete, progress, target
@@ -25,10 +26,10 @@
 --   attempt   the uid of its Job or pod, or '' for any other caller
 --   uid       the id of this one attempt
 --   pod       the uid of a running pod, which takes the arrival back if it leaves; or nil
---   ended     'keep' or 'rename' if the call reports a pod that has ended; or nil
+--   ended     nil unless the call reports a pod that has ended: then 'rename' to ask for `rename_arrival`, or 'keep'
 
--- Moves an arrival that is stored under the uid of its Job or pod to the id of its work. Earlier releases compare only
--- that id.
+-- Moves an arrival that is stored under the uid of its Job or pod to the id of its work. Clients of earlier releases
+-- look for it only under that id.
 local function rename_arrival(object, participant)
   local arrived_at = call('ZSCORE', object.arrivals, participant.uid)
   if arrived_at and call('ZADD', object.arrivals, 'NX', arrived_at, participant.id) == 1 then
@@ -38,8 +39,8 @@ local function rename_arrival(object, participant)
 end
 
 -- True if a pod that has ended was counted before: it counts in only one cycle, however often it is reported. The zset
--- `cycles` has that cycle. If an earlier release has counted the pod in the current one, it lacks the note `tried`, and
--- the result is false, so that its work gets noted.
+-- `cycles` has that cycle, and the note `tried` marks a reported attempt. A pod that an earlier release has counted in
+-- the current cycle lacks that note. The result is then false, so that the caller writes the notes on its work.
 local function was_reported_before(object, participant)
   local counted_cycle = tonumber(call('ZSCORE', object.cycles, participant.uid) or '')
   if not counted_cycle then
@@ -55,6 +56,7 @@ local function count_arrival(object, participant)
     return ALREADY
   end
   local is_new = participants.is_new(object, object.arrivals, participant) -- no attempt at its work counts yet
+  -- Late arrivals count up to `expected`, as when a quorum has opened the barrier early.
   local is_late = is_new and object.state.phase ~= 'Waiting'
   if is_late and arrival_count(object) >= number(object, 'expected') then
     return OPEN
@@ -63,7 +65,7 @@ local function count_arrival(object, participant)
   -- Remember the attempt, also if its work counts already.
   participants.note(object, participant, is_new)
   if participant.attempt ~= '' then
-    -- The controller of any release looks there to see whether a pod has arrived.
+    -- The controller of any release looks in `cycles` to see whether a pod has arrived.
     call('ZADD', object.cycles, object.state.cycle, participant.uid)
   end
   if participant.pod then
@@ -74,7 +76,7 @@ local function count_arrival(object, participant)
     if participant.ended == 'rename' then
       rename_arrival(object, participant)
     end
-    change(object, 'repeats', text(number(object, 'repeats') + 1))
+    change(object, 'repeats', text(number(object, 'repeats') + 1)) -- only for the status
     return ALREADY
   end
   local arrival_id = participants.unused_row(object.arrivals, participant.id) -- the id, made unique if it is taken

@@ -17,7 +17,7 @@ local function revive(object, lost)
   for _, arrival in ipairs(lost.lists.arrivals or {}) do
     call('ZADD', object.arrivals, arrival.at, arrival.id)
     store_name(object, arrival.id, arrival.name)
-    if is_cyclic(object) then
+    if is_cyclic(object) then -- `cycles` has the last cycle in which each id has arrived
       call('ZADD', object.cycles, object.state.cycle, arrival.id)
     end
   end

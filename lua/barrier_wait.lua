@@ -4,6 +4,7 @@
 -- REPLY: code next_change_ms epoch cycle arrived target deadline_ms|open_for_ms reason
 -- GUARANTEE: a waiter that subscribed before misses nothing; one that names an epoch repeats an arrival that was lost.
 --
+-- `holder` is the id under which the waiter has arrived, if it has.
 -- A *cycle* lasts until the barrier opens; only a cyclic barrier has more than one.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
@@ -73,7 +74,7 @@ operation('barrier_wait', GROWS, function()
   else
     unregister_waiter(object, request)
   end
-  local count, needed, missing_note = progress(object)
+  local count, needed, missing_note = progress(object) -- the note says who is missing or has failed, or is nil
   publish_progress(object, count, needed, missing_note)
   save_and_announce(object)
 

@@ -42,7 +42,7 @@ end
 
 operation('gate_evaluate', GROWS, function()
   -- `met` counts the conditions that are met, and `checks` has the result of each as JSON. The last two arguments are
-  -- about conditions on Jobs that a mutex's `onConflict` has skipped or cancelled. All four are only stored.
+  -- about conditions on Jobs that a mutex's `onConflict` has skipped or cancelled. These four decide nothing here.
   local epoch, conditions, verdict, _, reason, checks, superseded, superseded_checks = unpack(ARGV, 1, 8)
   local met = text(whole(4, 'met', 0))
   local object = load_latch(GATE, USES)

@@ -60,7 +60,7 @@ operation('gate_wait', GROWS, function()
   else
     unregister_waiter(object, request)
   end
-  local met, total = number(object, 'met'), number(object, 'total') -- conditions
+  local met, total = number(object, 'met'), number(object, 'total') -- both count conditions
   publish_progress(object, met, total, object.state.reason)
   save_and_announce(object)
   return {

@@ -37,7 +37,7 @@ end
 local function add_key(page, read, parent, key)
   -- `read` finds its object in these globals, as if a client had called it for this key.
   KEY = parent .. '/' .. key
-  OBJECTS = {}
+  OBJECTS = {} -- the objects that the call has opened
   local reply = read()
   local code, next_change = unpack(reply, 1, 2)
   page.value_count = page.value_count + count_values(reply)
@@ -61,7 +61,7 @@ operation('keys_read', FREES, function()
   ARGV = {unpack(ARGV, 4)} -- the arguments for `read`
 
   local listed_keys = key_lists.page(parent, of_busy, rank, math.min(limit, KEYS_AT_ONCE))
-  -- The first page of `latest` begins with the key that was made last.
+  -- The first page of `latest` begins with the key that was made last, which the custom resource shows.
   local is_first_of_latest = not of_busy and rank == 0 and #listed_keys > 0
   local newest_key = is_first_of_latest and call('HGET', parent, 'newest')
   -- `reach` is the longest TTL that a lease of a key has had, if that exceeds the spec's.

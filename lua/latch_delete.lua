@@ -32,12 +32,12 @@ operation('latch_delete', FREES, function()
   end
   call('UNLINK', object.meta, unpack(object.parts)) -- the hash, and the arrivals or members
   drop_listeners(object.meta)
-  keys.unlist(object) -- from the namespace's index, or from the lists of its parent
+  keys.unlist(object) -- removes it from the namespace's index, or a key from the lists of its parent
   remember(object, request, current_owner)
   -- So that the next epoch is greater, and no restore brings this one back.
   remember(object, 'last-epoch', object.epoch)
   record(object, 'deleted', '', '', '', 'by ' .. owner)
-  call('PEXPIRE', object.events, WAITER_TTL)
+  call('PEXPIRE', object.events, WAITER_TTL) -- the history outlasts the latch only briefly
   announce(object)
   broadcast(object, 'deleted ' .. object.epoch)
   return {DELETED, -1, current_owner}

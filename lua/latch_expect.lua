@@ -16,6 +16,7 @@
 -- A *key* is one independent copy of a keyed object, its *parent*: `barrier/etl/monday` is a key of `barrier/etl`.
 -- `change` sets a field of the object's hash, which `object.state` has. The parameter `counted` is the Redis key of the
 -- zset of what has arrived or is done, and `kind` has the functions in which barriers and wait groups differ.
+-- The zset `coming` lists the participants that the latch waits for. A *note* is a stored fact about one of them.
 
 --@import coming: coming
 --@import failing: failing
@@ -31,10 +32,11 @@ local RECORDED = 50 -- failures of one report that the history gets
 local SECOND = 1000 -- Kubernetes rounds the time of a failure down to this
 local SCORE_AT_WORK = 1 -- in the zset `coming`
 
--- Returns the reported participants, and whether one has failed. Each has its `id` and `name`, and `gone` if it is to
--- be removed. A failed one also has:
+-- Returns the reported participants, and whether one has failed. Each has its `id` and `name`, and `gone` if the latch
+-- is no longer to list it. A failed one also has:
 --   at            the moment of the failure
---   lost          the field `owed`, the number of arrivals that it will not make; with a leading 0 unless `final` is 1
+--   lost          the number of arrivals that it will not make, from the argument `owed`, as text. A leading 0 says
+--                 that the failure may still be repaired: the argument `final` is not 1.
 --   sentence      the failure for people; `json` has it for programs
 --   description   both of those, as they are stored
 local function read_report()
@@ -53,7 +55,7 @@ local function read_report()
 end
 
 -- Stores the failure of a reported participant, unless it is known. If it has not failed, removes a former failure.
--- `rank` is its position in the report.
+-- `rank` is its position in the report, which has the failed participants first.
 local function update_failure(object, participant, rank)
   local known = coming.failure(object, participant.id)
   if not participant.at then
@@ -163,7 +165,8 @@ local function summarize(object, kind, unlisted)
   return summary
 end
 
--- True if the latch has failed or cannot open only because of superseded work.
+-- True if the latch has failed or cannot open only because of superseded work. `kind.is_blocked` is true if it cannot
+-- open with so many arrivals lost and so many participants at work.
 local function is_superseded(object, kind, summary)
   if summary.needs_action then
     return false
@@ -196,7 +199,8 @@ local function check_can_open(object, kind, unlisted)
   return summary.lost_to_failure
 end
 
--- Stores what the report says about the run as a whole: when that of a key began, and whether a Job is suspended.
+-- Stores what the report says about all Jobs together. A key keeps the first `began`, by which it is compared with the
+-- keys of later runs. A barrier has no deadline while a Job is suspended.
 local function note_run(object, kind, began, is_queued)
   if object.parent and began > 0 and not object.state.began then
     change(object, 'began', text(began))
@@ -212,6 +216,7 @@ operation('latch_expect', GROWS, function()
   local is_queued = ARGV[3] == '1'
   local began = whole(4, 'began', 0)
   local reported, has_failure = read_report()
+  -- Only the report of a failure that names no epoch creates a missing key.
   local creates_missing_key = has_failure and epoch == ''
   local object, kind = failing.load(creates_missing_key and MAKES or USES)
   local is_of_other_epoch = epoch ~= '' and epoch ~= object.epoch
@@ -223,12 +228,13 @@ operation('latch_expect', GROWS, function()
   local lost = check_can_open(object, kind, unlisted)
   note_run(object, kind, began, is_queued)
   if has_failure and object.changed then
-    change(object, 'progress', '0') -- when progress was last published: with 0, waiters hear of the failure at once
+    -- `progress` is when the waiters were last told. With 0, they hear of the failure at once.
+    change(object, 'progress', '0')
     publish_progress(object, kind.progress(object))
   end
   save_and_announce(object)
   if object.parent and not object.changed then
-    -- `coming` was written anew, and has no TTL. `save_and_announce` has given it that of its key only after a change.
+    -- `coming` was written anew, and has no TTL. Without a change, `save_and_announce` may not have renewed the TTLs.
     call('PEXPIRE', object.coming, math.max(1, call('PTTL', object.meta)))
   end
   return {UPDATED, -1, lost}

@@ -20,6 +20,7 @@
 -- Answers a caller of a Once that is done: ALREADY for the runner that has completed it, and DONE for any other caller,
 -- which is too late. The second result is the executor. An empty `token` matches any run of the holder.
 local function answer_when_done(object, holder, token)
+  -- The field `sealed` has the fencing token of the run that has completed.
   local executor, executor_token = unpack(call('HMGET', object.meta, 'executor', 'sealed'), 1, 2)
   local is_same_run = executor == holder and (token == '' or token == executor_token)
   if not is_same_run then
@@ -32,13 +33,13 @@ end
 -- Ends the run and stores its result, if the caller still has the lease. Returns the code of the reply, and the
 -- executor.
 local function complete(object, request, holder, token, result)
-  local lease_token, refusal = lease_to_run(object, holder, token)
+  local lease_token, refusal = lease_to_run(object, holder, token) -- the refusal is LOST or NOT_HELD
   if not lease_token then
     return refusal, ''
   end
-  stop_running(object, holder)
+  stop_running(object, holder) -- ends the lease
   lifecycle.dismiss_queue(object, 'look') -- those who are queued to run ask again, and find the Once done
-  end_waits(object) -- of those who only wait for the result
+  end_waits(object) -- removes those who only wait for the result
   object.done = text(NOW)
   call('HSET', object.meta, 'done', object.done, 'executor', holder, 'sealed', lease_token, 'result', result)
   remember(object, request, holder) -- for a retry

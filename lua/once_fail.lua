@@ -23,11 +23,11 @@ local function decide(object, request, holder, token, reason)
   elseif object.done then
     return DONE
   end
-  local lease_token, refusal = lease_to_run(object, holder, token)
+  local lease_token, refusal = lease_to_run(object, holder, token) -- the refusal is LOST or NOT_HELD
   if not lease_token then
     return refusal
   end
-  stop_running(object, holder)
+  stop_running(object, holder) -- ends the lease
   call('HINCRBY', object.meta, 'failures', 1)
   call('HSET', object.meta, 'failed', text(NOW), 'failer', holder, 'reason', reason)
   remember(object, request, FAILED)

@@ -33,7 +33,8 @@ local function was_finished(object, participant)
   if object.state.phase == 'Done' then
     return false
   end
-  -- The note `withdrawn` marks work that had counted, and is being done again.
+  -- *Notes* are facts about the participants of this round. `counted` marks work that counts, and `withdrawn` work that
+  -- had counted, and is being done again.
   return notes.get(object, 'counted', participant.id) or notes.get(object, 'withdrawn', participant.id)
 end
 

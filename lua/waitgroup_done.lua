@@ -8,6 +8,7 @@
 -- A *round*, stored as `cycle`, lasts until all members are done.
 -- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
 -- A *pool* is work whose pieces have no names, such as the pods of a Job without indexes.
+-- A *note* is a stored fact about a participant, such as `added`: the unnamed members that an attempt has added.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
@@ -45,12 +46,12 @@ local function finish_unnamed(object, participant, count)
   end
   local own_count = math.min(count, notes.count(object, 'added', participant.attempt))
   local other_count = count - own_count
-  local new_count = participants.new_pieces(object, participant, other_count)
+  local new_count = participants.new_pieces(object, participant, other_count) -- those beyond earlier attempts
   if not take_unnamed(object, own_count + new_count) then
     return nil
   end
   notes.add(object, 'added', participant.attempt, -own_count)
-  participants.add_pieces(object, participant, other_count, new_count)
+  participants.add_pieces(object, participant, other_count, new_count) -- remembers them for later attempts
   return own_count + new_count
 end
 
@@ -95,7 +96,7 @@ local function finish_members(object, participant, count)
   end
   if finished_count == 0 then
     if is_named and participant.attempt ~= '' then
-      -- The score 0 lists the attempt without counting it.
+      -- The score 0 lists the attempt without counting it, so that no release of Konductor counts it later.
       call('ZADD', object.finished, 'NX', 0, participant.uid)
     end
     count_repeat(object)

@@ -17,7 +17,8 @@ operation('waitgroup_read', FREES, function()
   if not object.epoch then -- the wait group does not exist
     return {ABSENT, -1}
   end
-  -- A Job that has only repeated finished work is in `finished` with the score 0. Those come first, and are left out.
+  -- A Job that has only repeated finished work, or whose work is being done again, is in `finished` with the score 0.
+  -- Those come first, and are left out.
   local uncounted = call('ZCOUNT', object.finished, 0, 0)
   -- `snapshot` adds the hash, the waiters and the expected participants. `named_rows` lists ids, times and names.
   return snapshot(object, WAITGROUP, waiters_limit, {

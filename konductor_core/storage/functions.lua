@@ -1,5 +1,5 @@
-#!lua name=konductor_028fbae426
-local LIBRARY = 'konductor_028fbae426'
+#!lua name=konductor_78503e8c0e
+local LIBRARY = 'konductor_78503e8c0e'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -427,7 +427,7 @@ do
 local BATCH = 100
 local GRANTS_OF_FLOWING_QUEUE = 75 -- with so many grants in a batch, it is leases that push older leases out
 local LENGTH = '500'
-local EVENTS_READ = 1000 -- more than `o:events` has
+local EVENTS_READ = 1000 -- more than `<object>:events` has
 local WEEK = 604800000
 local TYPE_INDEX, HOLDER_INDEX, TOKEN_INDEX = 2, 4, 6
 local OF_REQUESTS = {
@@ -535,10 +535,10 @@ local function record_in_keyed_history(object, kind, holder, token, permits, det
   local keyed_meta = object.parent or object.meta
   local history = keyed_meta .. ':history'
   local limit, ttl = '', KEYED_HISTORY_TTL
-  if kind == 'granted' then -- only an object that exists grants
+  if kind == 'granted' then -- a grant records the key's number of permits, and proves that the object exists
     limit = text(object.permits)
   elseif not call('HGET', keyed_meta, 'epoch') then
-    ttl = WAITER_TTL
+    ttl = WAITER_TTL -- the keyed object is missing, so its history ends soon
   end
   if kind == 'completed' then
     detail = '' -- this is the result of a Once, which says nothing about its lease
@@ -787,7 +787,7 @@ local function evict(object, key)
   local meta = meta_of(id)
   local token, wanted_until, done_at, failures, paused =
     unpack(call('HMGET', meta, 'token', 'wanted', 'done', 'failures', 'paused'), 1, 5)
-  local is_opened_by_call = OBJECTS[id]
+  local is_opened_by_call = OBJECTS[id] -- OBJECTS has the objects that this call works on
   local has_run_once = done_at or failures
   local needed_until = math.max(tonumber(wanted_until) or 0, end_of_pause(paused) or 0)
   if is_opened_by_call or has_run_once or is_in_use(meta, needed_until) then
@@ -816,7 +816,7 @@ local function evict_one(object)
     if evict(object, key) then
       return true
     end
-    call('ZREM', ends_list, key)
+    call('ZREM', ends_list, key) -- it must stay, so the next round tries another key
   end
   for _, key in ipairs(members(keys_key(object.parent), 0, PAGE)) do
     if evict(object, key) then
@@ -886,7 +886,7 @@ local function end_leases(meta, holders)
     local expiry = is_bound_to_pod and NOW + WAITER_TTL or NOW
     call('ZADD', meta .. ':leases', text(expiry), holder)
     call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
-    call('UNLINK', acquire_keys(meta, holder))
+    call('UNLINK', acquire_keys(meta, holder)) -- the lists of the pods and clients that share the lease
   end
   call('HDEL', meta, 'calm')
 end
@@ -1027,16 +1027,16 @@ local function catch_up(object, use, kind, version)
     object.permits, object.is_orphan = 0, true
     return
   elseif newest_key then
-    return -- the parent is being restored, and its keys come first
+    return -- a parent with a key but no epoch is being restored: its keys come first
   end
   object.resumes = moment_if_ahead(grants_resume_at)
   local lives_on = object.epoch and parent_epoch and version and keeps_state
   if lives_on then
     update_key(object, kind, not is_of_this_epoch)
-  elseif parent_epoch and object.used then
+  elseif parent_epoch and object.used then -- the call MAKES the key
     count_key(object)
     kind.create(object, inherited_spec(object, kind.fields))
-  elseif object.epoch then
+  elseif object.epoch then -- the key has ended with its parent's epoch, and this call makes no new one
     kind.clear(object)
   end
 end
@@ -1187,7 +1187,7 @@ local function end_waits(object)
   for i = 1, math.min(#names, ENDED_RECORDED) do
     local since, pod, holder = string.match(names[i], '^(%d+) (%S+) (.+)$')
     if since then
-      local is_in_pod = pod ~= '-' and string.sub(pod, 1, 1) ~= '/' -- a waiter outside pods has one of these forms
+      local is_in_pod = pod ~= '-' and string.sub(pod, 1, 1) ~= '/' -- outside pods, it is '-' or begins with '/'
       local shows_pod = is_in_pod and pod ~= holder
       record(object, 'waited', holder, '', '', since, shows_pod and pod or '')
     end
@@ -8147,13 +8147,13 @@ local function answer_when_done(object, holder, token)
   return 'already', holder
 end
 local function complete(object, request, holder, token, result)
-  local lease_token, refusal = lease_to_run(object, holder, token)
+  local lease_token, refusal = lease_to_run(object, holder, token) -- the refusal is 'lost' or 'not-held'
   if not lease_token then
     return refusal, ''
   end
-  stop_running(object, holder)
+  stop_running(object, holder) -- ends the lease
   lifecycle.dismiss_queue(object, 'look') -- those who are queued to run ask again, and find the Once done
-  end_waits(object) -- of those who only wait for the result
+  end_waits(object) -- removes those who only wait for the result
   object.done = text(NOW)
   call('HSET', object.meta, 'done', object.done, 'executor', holder, 'sealed', lease_token, 'result', result)
   remember(object, request, holder) -- for a retry
@@ -8198,11 +8198,11 @@ local function decide(object, request, holder, token, reason)
   elseif object.done then
     return 'done'
   end
-  local lease_token, refusal = lease_to_run(object, holder, token)
+  local lease_token, refusal = lease_to_run(object, holder, token) -- the refusal is 'lost' or 'not-held'
   if not lease_token then
     return refusal
   end
-  stop_running(object, holder)
+  stop_running(object, holder) -- ends the lease
   call('HINCRBY', object.meta, 'failures', 1)
   call('HSET', object.meta, 'failed', text(NOW), 'failer', holder, 'reason', reason)
   remember(object, request, 'failed')
@@ -8586,7 +8586,7 @@ local function import(kind, revive_kind)
     end
     local count = revive_kind(object, lost)
     record(object, 'restored', '', '', count, 'for ' .. lost.spec.owner)
-    kind.after_new_spec(object, lost.spec)
+    kind.after_new_spec(object, lost.spec) -- may open the latch, or fail it if its deadline has passed meanwhile
   end
   local code = restore(object, lost, revive, save_and_announce)
   return {code, until_moment(kind.deadline(object))}
@@ -9050,11 +9050,11 @@ operation('latch_delete', FREES, function()
   end
   call('UNLINK', object.meta, unpack(object.parts)) -- the hash, and the arrivals or members
   drop_listeners(object.meta)
-  keys.unlist(object) -- from the namespace's index, or from the lists of its parent
+  keys.unlist(object) -- removes it from the namespace's index, or a key from the lists of its parent
   remember(object, request, current_owner)
   remember(object, 'last-epoch', object.epoch)
   record(object, 'deleted', '', '', '', 'by ' .. owner)
-  call('PEXPIRE', object.events, WAITER_TTL)
+  call('PEXPIRE', object.events, WAITER_TTL) -- the history outlasts the latch only briefly
   announce(object)
   broadcast(object, 'deleted ' .. object.epoch)
   return {'deleted', -1, current_owner}
@@ -9227,7 +9227,7 @@ operation('latch_expect', GROWS, function()
   local lost = check_can_open(object, kind, unlisted)
   note_run(object, kind, began, is_queued)
   if has_failure and object.changed then
-    change(object, 'progress', '0') -- when progress was last published: with 0, waiters hear of the failure at once
+    change(object, 'progress', '0')
     publish_progress(object, kind.progress(object))
   end
   save_and_announce(object)
@@ -9622,7 +9622,7 @@ local function count_arrival(object, participant)
     if participant.ended == 'rename' then
       rename_arrival(object, participant)
     end
-    change(object, 'repeats', text(number(object, 'repeats') + 1))
+    change(object, 'repeats', text(number(object, 'repeats') + 1)) -- only for the status
     return 'already'
   end
   local arrival_id = participants.unused_row(object.arrivals, participant.id) -- the id, made unique if it is taken
@@ -9727,7 +9727,7 @@ operation('barrier_wait', GROWS, function()
   else
     unregister_waiter(object, request)
   end
-  local count, needed, missing_note = progress(object)
+  local count, needed, missing_note = progress(object) -- the note says who is missing or has failed, or is nil
   publish_progress(object, count, needed, missing_note)
   save_and_announce(object)
   local next_change = -1
@@ -9834,7 +9834,7 @@ local function revive(object, lost)
   for _, arrival in ipairs(lost.lists.arrivals or {}) do
     call('ZADD', object.arrivals, arrival.at, arrival.id)
     store_name(object, arrival.id, arrival.name)
-    if is_cyclic(object) then
+    if is_cyclic(object) then -- `cycles` has the last cycle in which each id has arrived
       call('ZADD', object.cycles, object.state.cycle, arrival.id)
     end
   end
@@ -10033,12 +10033,12 @@ local function finish_unnamed(object, participant, count)
   end
   local own_count = math.min(count, notes.count(object, 'added', participant.attempt))
   local other_count = count - own_count
-  local new_count = participants.new_pieces(object, participant, other_count)
+  local new_count = participants.new_pieces(object, participant, other_count) -- those beyond earlier attempts
   if not take_unnamed(object, own_count + new_count) then
     return nil
   end
   notes.add(object, 'added', participant.attempt, -own_count)
-  participants.add_pieces(object, participant, other_count, new_count)
+  participants.add_pieces(object, participant, other_count, new_count) -- remembers them for later attempts
   return own_count + new_count
 end
 local function finish_named(object, participant)
@@ -10229,7 +10229,7 @@ local function begin_epoch(object)
   clear_fields(object, EVALUATION)
   clear_fields(object, DECISION)
   local parent = parent_fields(object)
-  for _, field in ipairs({'total', 'revised'}) do -- an outdated key has had the total of earlier conditions
+  for _, field in ipairs({'total', 'revised'}) do
     if parent[field] then
       change(object, field, parent[field])
     end
@@ -10536,7 +10536,7 @@ operation('gate_wait', GROWS, function()
   else
     unregister_waiter(object, request)
   end
-  local met, total = number(object, 'met'), number(object, 'total') -- conditions
+  local met, total = number(object, 'met'), number(object, 'total') -- both count conditions
   publish_progress(object, met, total, object.state.reason)
   save_and_announce(object)
   return {
@@ -10617,7 +10617,7 @@ local function count_values(reply)
 end
 local function add_key(page, read, parent, key)
   KEY = parent .. '/' .. key
-  OBJECTS = {}
+  OBJECTS = {} -- the objects that the call has opened
   local reply = read()
   local code, next_change = unpack(reply, 1, 2)
   page.value_count = page.value_count + count_values(reply)

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_028fbae426"
+NAME: Final = "konductor_78503e8c0e"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

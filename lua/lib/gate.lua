@@ -67,7 +67,8 @@ local function begin_epoch(object)
   clear_fields(object, EVALUATION)
   clear_fields(object, DECISION)
   local parent = parent_fields(object)
-  for _, field in ipairs({'total', 'revised'}) do -- an outdated key has had the total of earlier conditions
+  -- A key takes these from its parent: if it was `outdated`, its own `total` is that of earlier conditions.
+  for _, field in ipairs({'total', 'revised'}) do
     if parent[field] then
       change(object, field, parent[field])
     end
@@ -225,7 +226,8 @@ local function request_evaluation(object)
   if NOW - evaluated_at < EVALUATION_REST then
     return math.huge
   end
-  -- A waiter's heartbeat changes nothing and only tests that gates are evaluated, so any gate's evaluation answers it.
+  -- A waiter that is already counted leaves `object.changed` unset. Its heartbeat only tests that gates are evaluated
+  -- at all, so a recent evaluation of another gate answers it.
   local is_only_heartbeat = evaluated_at > 0 and not object.changed
   if is_only_heartbeat and is_another_evaluated(object) then
     return math.huge

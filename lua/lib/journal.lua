@@ -91,10 +91,10 @@ local function record_in_keyed_history(object, kind, holder, token, permits, det
   local keyed_meta = object.parent or object.meta
   local history = keyed_meta .. ':history'
   local limit, ttl = '', KEYED_HISTORY_TTL
-  if kind == 'granted' then -- only an object that exists grants
+  if kind == 'granted' then -- a grant records the key's number of permits, and proves that the object exists
     limit = text(object.permits)
   elseif not call('HGET', keyed_meta, 'epoch') then
-    ttl = WAITER_TTL
+    ttl = WAITER_TTL -- the keyed object is missing, so its history ends soon
   end
   if kind == 'completed' then
     detail = '' -- this is the result of a Once, which says nothing about its lease

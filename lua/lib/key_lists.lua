@@ -10,7 +10,7 @@
 --
 -- A *latch* is a barrier, wait group or gate. A *successor* is a custom resource that replaces one of the same name.
 -- The parameters `parent` and `meta` are the Redis keys of the hashes of a parent and of a key. A *moment* is a time in
--- milliseconds, or math.huge for never.
+-- milliseconds, or math.huge for never; `score_of` reads one from a score, and `end_of` writes one.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import journal: drop_past, set
@@ -18,7 +18,8 @@
 --@export key_lists
 
 local KEYS_LIMIT = 10000
--- The keys of kinds that open keep their results for a week by default, and make no room. A run a minute needs 12,600.
+-- The limit for the kinds in OPENS, whose keys keep their results for a week by default, and make no room. A key may
+-- last a quarter longer, so a pipeline that runs once a minute needs 12,600.
 local RUNS_LIMIT = 20000
 local OPENS = {barrier = true, waitgroup = true, gate = true, once = true}
 local ENDLESS_BATCH = 100
@@ -38,8 +39,8 @@ local function busy_key(parent)
   return parent .. ':busy'
 end
 
--- The zset of the keys that may make room. A key in use has the moment at which its use ends unless a call comes. An
--- idle key has the negative of the moment since which it is idle.
+-- The zset in which idle keys are found. A key in use has the moment at which its use ends unless a call comes. An idle
+-- key has the negative of the moment since which it is idle.
 local function ends_key(parent)
   return parent .. ':ends'
 end
@@ -154,7 +155,7 @@ function key_lists.want(object, request_id)
   end
 end
 
--- Undoes `want`.
+-- Undoes `want`. Once the moment `object.wanted` has passed, no request is left to remove.
 function key_lists.unwant(object, request_id)
   if object.wanted > NOW and call('ZREM', wanted_key(object), request_id) == 1 then
     object.changed = true
@@ -198,7 +199,7 @@ local function evict(object, key)
   local meta = meta_of(id)
   local token, wanted_until, done_at, failures, paused =
     unpack(call('HMGET', meta, 'token', 'wanted', 'done', 'failures', 'paused'), 1, 5)
-  local is_opened_by_call = OBJECTS[id]
+  local is_opened_by_call = OBJECTS[id] -- OBJECTS has the objects that this call works on
   local has_run_once = done_at or failures
   local needed_until = math.max(tonumber(wanted_until) or 0, end_of_pause(paused) or 0)
   if is_opened_by_call or has_run_once or is_in_use(meta, needed_until) then
@@ -231,7 +232,7 @@ local function evict_one(object)
     if evict(object, key) then
       return true
     end
-    call('ZREM', ends_list, key)
+    call('ZREM', ends_list, key) -- it must stay, so the next round tries another key
   end
   -- Keys that an earlier release has used last are only in the list of all keys.
   for _, key in ipairs(members(keys_key(object.parent), 0, PAGE)) do
@@ -261,7 +262,7 @@ function key_lists.make_room(object)
   local limit = OPENS[kind_name] and RUNS_LIMIT or KEYS_LIMIT
   local is_full = call('ZCOUNT', keys_key(parent), text(NOW), '+inf') >= limit
   if is_full then
-    -- Keys of latches remember arrivals and verdicts, so only keys with leases are removed.
+    -- Keys of latches remember arrivals and verdicts, so only keys with permits, which have `leases`, are removed.
     local has_made_room = object.leases and evict_one(object)
     if not has_made_room then
       return false
@@ -270,7 +271,7 @@ function key_lists.make_room(object)
   call('HSET', parent, 'newest', object.key) -- a server at maxmemory refuses this, unless a key has made room
   unlist_expired(parent)
   if object.token then
-    -- An evicted key of the same name may have handed out tokens up to the parent's.
+    -- An evicted key of the same name may have handed out fencing tokens up to the parent's.
     local parent_token = tonumber(call('HGET', parent, 'token')) or 0
     object.token = math.max(object.token, parent_token)
   end
@@ -314,7 +315,7 @@ function key_lists.keep_paused(object)
   end
 end
 
--- Ends the leases of some `holders` of a key. These leases had no end.
+-- Gives an expiry to the leases of some `holders` of a key, which had none.
 local function end_leases(meta, holders)
   for _, holder in ipairs(holders) do
     -- A lease with the field `grace` lasts as long as its pod. It stays for a minute, for a successor.
@@ -322,7 +323,7 @@ local function end_leases(meta, holders)
     local expiry = is_bound_to_pod and NOW + WAITER_TTL or NOW
     call('ZADD', meta .. ':leases', text(expiry), holder)
     call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
-    call('UNLINK', acquire_keys(meta, holder))
+    call('UNLINK', acquire_keys(meta, holder)) -- the lists of the pods and clients that share the lease
   end
   -- Until the moment `calm`, no call would look for expired leases, and these would still count as held.
   call('HDEL', meta, 'calm')

@@ -7,6 +7,8 @@
 -- the longest TTL that a lease of a key has had, if that exceeds the spec's. This file also adds restored objects to
 -- the set `<namespace>:index`, and removes deleted ones. That set lists no keys.
 --
+-- `object.meta` is the Redis key of an object's hash, and `object.parent` that of its parent's if it is a key. A key
+-- with permits also has `object.inherited`, what the call has read of the parent: `version`, `permits` and `features`.
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
@@ -58,6 +60,7 @@ end
 -- Ends all keys of a keyed object that begins a new epoch. Each of them notices at its next use.
 function keys.end_all(object)
   key_lists.clear(object.meta)
+  -- `newest` is the key that was made last, and `resumes` is when keys may grant again after a loss of data.
   call('HDEL', object.meta, 'newest', 'reach', 'resumes')
   keys.renew_version(object)
 end
@@ -88,8 +91,8 @@ local function count_key(object)
 end
 
 -- Returns the spec that a key gets from its parent, with its version. `fields` are the names of the spec's fields.
--- While grants are suspended because Redis has lost leases, the copy has no permits. It has no version either, so that
--- the next use replaces it.
+-- After Redis has lost leases, grants are suspended until the moment `object.resumes`, and the copy has no permits. It
+-- has no version either, so that the next use replaces it.
 local function inherited_spec(object, fields)
   local spec = records.load(object.parent, {'owner', 'labels', 'keyed', unpack(fields)})
   -- Only some kinds have permits. Their parent may give this key a number of its own.
@@ -103,7 +106,7 @@ local function inherited_spec(object, fields)
 end
 
 -- True unless a key with permits lacks a part of its parent's spec. Earlier releases copy only the fields they know.
--- `object.inherited` is what the call has read of the parent, and `features` has the spec's optional fields.
+-- `features` has the spec's optional fields.
 local function has_whole_spec(object, fields)
   local parent = object.inherited
   if not parent then
@@ -126,7 +129,8 @@ local function parent_version(object)
   return call('HGET', object.parent, 'keyed')
 end
 
--- True if a parent still counts the leases of an earlier epoch. `first_kept_epoch` is the parent's field `former`.
+-- True if the leases of an earlier `epoch` still count, as they may after the parent's custom resource was deleted or
+-- replaced. The parent's field `former` then has the `first_kept_epoch`.
 local function is_taken_over(epoch, first_kept_epoch)
   return epoch and first_kept_epoch and tonumber(first_kept_epoch) <= tonumber(epoch)
 end
@@ -163,17 +167,17 @@ local function catch_up(object, use, kind, version)
     object.permits, object.is_orphan = 0, true
     return
   elseif newest_key then
-    return -- the parent is being restored, and its keys come first
+    return -- a parent with a key but no epoch is being restored: its keys come first
   end
 
   object.resumes = moment_if_ahead(grants_resume_at)
   local lives_on = object.epoch and parent_epoch and version and keeps_state
   if lives_on then
     update_key(object, kind, not is_of_this_epoch)
-  elseif parent_epoch and object.used then
+  elseif parent_epoch and object.used then -- the call MAKES the key
     count_key(object)
     kind.create(object, inherited_spec(object, kind.fields))
-  elseif object.epoch then
+  elseif object.epoch then -- the key has ended with its parent's epoch, and this call makes no new one
     kind.clear(object)
   end
 end
@@ -200,6 +204,7 @@ function keys.follow(object, use, kind)
 end
 
 -- Raises the parent's `reach` to `span`, the TTL of a lease of a key, if that is longer than the TTL of the spec.
+-- After a loss of data, holders may work for that long. `score_of` and `end_of` convert between '+inf' and math.huge.
 function keys.note_longest(object, span)
   local exceeds_spec = span > object.ttl
   if not exceeds_spec then
@@ -233,7 +238,7 @@ function keys.unlist(object)
   end
 end
 
--- Lets the first `count` waiters of an object or key ask again. `meta` is the Redis key of its hash.
+-- Lets the first `count` waiters of an object or key ask again, with the message 'look'. `meta` names its hash.
 local function wake_queue(meta, count)
   for _, holder in ipairs(members(meta .. ':queue', 0, count)) do
     local request_id = may_go_on() and call('HGET', meta .. ':waiting', holder)

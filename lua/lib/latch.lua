@@ -269,7 +269,8 @@ local function parent_number(object, field)
 end
 
 -- Notes in the parent the newest epoch, and the newest `began`, of its keys that have opened. `began` is the creation
--- of a key's oldest Job or pod. A read does so too, for the keys that the functions of an earlier release have opened.
+-- of a key's oldest Job or pod. They show whether a later run has succeeded since a key has failed. A read notes them
+-- too, for the keys that the functions of an earlier release have opened.
 local function note_success(object)
   local has_opened = object.state.phase == 'Open' or number(object, 'lastcycle') > 0
   if not has_opened then

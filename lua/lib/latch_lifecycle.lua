@@ -169,7 +169,7 @@ local function import(kind, revive_kind)
     end
     local count = revive_kind(object, lost)
     record(object, 'restored', '', '', count, 'for ' .. lost.spec.owner)
-    kind.after_new_spec(object, lost.spec)
+    kind.after_new_spec(object, lost.spec) -- may open the latch, or fail it if its deadline has passed meanwhile
   end
 
   -- `restore` calls `revive` unless the latch exists, or was deleted since that status.

@@ -41,8 +41,8 @@ function legacy.read_hold_score(score)
   return math.abs(score), score < 0
 end
 
--- True if a request's time in milliseconds is that of a Job. Kubernetes stores only whole seconds, and all other
--- requests avoid those.
+-- True if the time in milliseconds by which `onConflict` compares a request is when a Job was scheduled or created.
+-- Kubernetes stores only whole seconds, and all other requests avoid those.
 function legacy.is_from_kubernetes(time)
   return time % 1000 == 0
 end

@@ -88,7 +88,7 @@ local function end_waits(object)
   for i = 1, math.min(#names, ENDED_RECORDED) do
     local since, pod, holder = string.match(names[i], '^(%d+) (%S+) (.+)$')
     if since then
-      local is_in_pod = pod ~= '-' and string.sub(pod, 1, 1) ~= '/' -- a waiter outside pods has one of these forms
+      local is_in_pod = pod ~= '-' and string.sub(pod, 1, 1) ~= '/' -- outside pods, it is '-' or begins with '/'
       local shows_pod = is_in_pod and pod ~= holder
       record(object, 'waited', holder, '', '', since, shows_pod and pod or '')
     end

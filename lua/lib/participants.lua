@@ -141,7 +141,7 @@ end
 
 -- Returns the rows that stand for some work in the current cycle.
 local function rows_of(object, counted, work)
-  -- Most work has one row: its own id, or the uid in its note.
+  -- Most work has one row: its own id, or the uid in its note. That note may also be nil, or 'adopted'.
   local noted_uid = notes.get(object, 'counted', work)
   for _, row in ipairs({work, noted_uid}) do
     if counted_at(counted, row) > cycle_start(object) then
@@ -232,7 +232,7 @@ local function is_new_piece(object, counted, participant)
   if notes.get(object, 'tried', participant.uid) then
     return false
   end
-  -- The pod may have a row that `adopt` could not assign to this pool by its name.
+  -- The pod may have a row that `adopt` could not assign to this pool by its name. The pool counts that row first.
   local is_missing_in_pool = call('ZSCORE', counted, pod_uid) and notes.get(object, 'counted', pod_uid) ~= pool
   if is_missing_in_pool then
     notes.put(object, 'counted', pod_uid, pool)
@@ -265,6 +265,7 @@ function participants.note(object, participant, is_new)
     notes.put(object, 'counted', participant.id, participant.pool)
   else
     notes.put(object, 'tried', participant.uid, '')
+    -- The note keeps the attempt that counts: a repeat does not replace it.
     if is_new or not notes.get(object, 'counted', participant.id) then
       notes.put(object, 'counted', participant.id, participant.uid)
     end
@@ -281,8 +282,9 @@ function participants.forget(object, participant, was_counted)
   notes.drop(object, 'counted', participant.id)
 end
 
--- Returns the row for new work: its id, with a '+' before it if that row is taken. A pod whose row was adopted may
--- still be a new piece, if another pod of its Job has meanwhile been credited with that row.
+-- Returns the row for new work: its id, with a '+' before it if that row is taken. Example: `adopt` has found the
+-- row of pod A, which is a pool's one piece. Pod B of that Job is reported first, and passes for that piece. Pod A is
+-- then the second piece, and needs a second row.
 function participants.unused_row(counted, id)
   local is_taken = call('ZSCORE', counted, id)
   return is_taken and '+' .. id or id

@@ -14,7 +14,7 @@
 local BATCH = 100
 local GRANTS_OF_FLOWING_QUEUE = 75 -- with so many grants in a batch, it is leases that push older leases out
 local LENGTH = '500'
-local EVENTS_READ = 1000 -- more than `o:events` has
+local EVENTS_READ = 1000 -- more than `<object>:events` has
 local WEEK = 604800000
 -- The indexes of the values in an event, which begins 'type', <type>, 'holder', <holder>, 'token', <token>.
 local TYPE_INDEX, HOLDER_INDEX, TOKEN_INDEX = 2, 4, 6

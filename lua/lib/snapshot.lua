@@ -53,7 +53,8 @@ local function snapshot(object, kind, waiters_limit, fields)
   fields.hash = hash
   fields.now = text(NOW)
   if object.parent then
-    -- The latch is one key of a keyed latch, whose hash says which of its keys is the newest that has opened.
+    -- The latch is one key of a keyed latch. These two times are the newest among its keys that have opened: the start
+    -- of a key, and the creation of its oldest Job or pod. They show whether a later run has succeeded.
     fields.succeeded = call('HGET', object.parent, 'succeeded') or '0'
     fields.succeededbegan = call('HGET', object.parent, 'succeededbegan') or '0'
   end

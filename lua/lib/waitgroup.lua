@@ -7,7 +7,7 @@
 -- - An attempt that does not count is in `finished` with the score 0, so that no release counts it later.
 --
 -- `object.state` has the fields of the hash as text. `number` reads one as a number or 0, and `change` sets one.
--- `added` counts all members that were ever added, `lastcycle` is the last round that has ended, and `done` is when.
+-- `added` counts the members added in this epoch, `lastcycle` is the last round that has ended, and `done` is when.
 --
 -- A *member* is a task that the wait group counts.
 -- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
