@@ -135,16 +135,17 @@ def start(namespace: Namespace, make: Callable[[], Document], pods: int) -> floa
     return median([times[0] for times in run(namespace, [make() for _ in range(pods)])])
 
 
-def in_turns(namespace: Namespace, pods: int, rounds: int) -> list[Sequence[float]]:
+def in_turns(
+    namespace: Namespace, kinds: Sequence[Callable[[], Document]], pods: int, rounds: int
+) -> list[Sequence[float]]:
     """Return the start times of each kind of pod, after one round that is not counted."""
-    kinds = (plain, floor, annotated, without_sidecar)
     seconds = [[start(namespace, make, pods) for make in kinds] for _ in range(rounds + 1)]
     return list(zip(*seconds[1:], strict=True))
 
 
 def starts(namespace: Namespace, rounds: int) -> list[Line]:
     """Return what two more containers add to the start of a single pod."""
-    plains, floors, annotateds, bare = in_turns(namespace, 1, rounds)
+    plains, floors, annotateds, bare = in_turns(namespace, (plain, floor, annotated, without_sidecar), 1, rounds)
 
     def added(seconds: Sequence[float]) -> list[float]:
         return [later - earlier for later, earlier in zip(seconds, plains, strict=True)]
@@ -157,17 +158,28 @@ def starts(namespace: Namespace, rounds: int) -> list[Line]:
     ]
 
 
-def stage_starts(namespace: Namespace, rounds: int) -> list[Line]:
-    """Return when the median pod of a stage runs."""
-    plains, floors, annotateds, bare = in_turns(namespace, PODS_IN_STAGE, rounds)
+def stages_without_sidecar(namespace: Namespace, rounds: int) -> list[Line]:
+    """Return when the median pod of a stage runs if Konductor adds no containers.
+
+    The difference from plain pods is smaller than that between two rounds, so this needs many rounds.
+    """
+    plains, bare = in_turns(namespace, (plain, without_sidecar), PODS_IN_STAGE, rounds)
+    return [
+        line("plain pods", plains, "s"),
+        line("with both, without a sidecar", bare, "s"),
+        line("without a sidecar / plain pods", ratios(bare, plains), target=at_most(1.4)),
+    ]
+
+
+def stages_with_sidecar(namespace: Namespace, rounds: int) -> list[Line]:
+    """Return when the median pod of a stage runs if it has two more containers."""
+    plains, floors, annotateds = in_turns(namespace, (plain, floor, annotated), PODS_IN_STAGE, rounds)
     return [
         line("plain pods", plains, "s"),
         line("with two containers that do nothing", floors, "s"),
         line("with a wait and an acquire", annotateds, "s"),
-        line("with both, without a sidecar", bare, "s"),
         line("two containers that do nothing / plain pods", ratios(floors, plains)),
         line("a wait and an acquire / plain pods", ratios(annotateds, plains), target=at_most(3)),
-        line("without a sidecar / plain pods", ratios(bare, plains), target=at_most(1.4)),
     ]
 
 
@@ -178,12 +190,15 @@ def main() -> int:
         "idle time": lambda: idle_times(namespace),
         "readiness": lambda: after_readiness(namespace),
         "pod start": lambda: starts(namespace, given.rounds),
-        "stage start": lambda: stage_starts(namespace, given.stages),
+        "stage start": lambda: stages_without_sidecar(namespace, given.rounds),
+        "stage with a sidecar": lambda: stages_with_sidecar(namespace, given.stages),
         "running holders": lambda: holding_cost(namespace),
     }
     parser = argparse.ArgumentParser(prog="python -m benchmarks.pod_start", description=__doc__.partition("\n")[0])
-    parser.add_argument("--rounds", type=int, default=15, help="starts of each kind of single pod (15)")
-    parser.add_argument("--stages", type=int, default=3, help="starts of each kind of stage (3)")
+    parser.add_argument(
+        "--rounds", type=int, default=15, help="starts of single pods, and of stages without a sidecar (15)"
+    )
+    parser.add_argument("--stages", type=int, default=3, help="starts of stages with a sidecar, which take longer (3)")
     parser.add_argument("--only", action="append", choices=parts, help="run this part; may be given several times")
     parser.add_argument("--docs", action="store_true", help="put the results into docs/performance.md, too")
     given = parser.parse_args()
