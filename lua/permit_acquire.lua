@@ -297,7 +297,8 @@ local function displace_rivals(request)
       -- The code is DUPLICATE if the rival lives, PROBING while it has time to answer, and nil once it is replaced.
       local code, next_change = challenge(request, object, waiting_id)
       if code == DUPLICATE and request.is_hold then
-        return PROBING, object, PROBE_WINDOW -- ask again until the hold has what the other pod asks for
+        -- All pods of a hold have one holder name, so the rival is another of them. Ask again until it has its grant.
+        return PROBING, object, PROBE_WINDOW
       elseif code then
         return code, object, next_change
       end
@@ -511,6 +512,7 @@ local function decide_for_hold(request)
   ages.identify(request) -- dates the request for `onConflict`
 
   -- `decide` sees only the objects that the hold lacks. After their grant, `continue` joins the leases of all objects.
+  -- If the hold lacks none, `decide` sees all, and joins them itself.
   local all_items = request.items
   request.items = holds.lacking(request)
   drop_outdated(request) -- an earlier call may have stored the request with other items
@@ -524,7 +526,8 @@ local function decide_for_hold(request)
   if code == QUEUED then
     change_holds(all_items, holds.queue, request)
   elseif code == GRANTED and not is_parked(request.id) then
-    -- This call may have given the hold's slot to a waiter ahead of it. The client then returns its grant.
+    -- A run that continues after a failure needs the slot that it had, such as its test database. This very call may
+    -- have given that to a waiter ahead of it, and the hold another one. The client then returns its grant.
     local refusal, refusing_object, retry_in = holds.objection(request)
     if refusal then
       return refusal, refusing_object, retry_in
@@ -558,7 +561,9 @@ end
 -- Returns the rank in `leases` of the last start that must leave the window to free `lacking` permits, for an object
 -- whose starts differ in size. If more must leave than one call may read, the result is a lower bound.
 local function rank_that_frees(object, lacking)
-  local rank = math.max(0, lacking - 1 - object.extra) -- right if the earliest starts have all the extra permits
+  -- Begin with a lower bound, which matters if the loop cannot read far enough. `extra` is the permits in use beyond
+  -- one per start, and at best the earliest starts have them all.
+  local rank = math.max(0, lacking - 1 - object.extra)
   for i, start in ipairs(members(object.leases, 0, math.min(lacking, LONGEST_ARGS))) do
     lacking = lacking - permits_of_start(object, start)
     rank = math.max(rank, i - 1)
@@ -607,7 +612,7 @@ local function room_within_cap_at(object, namespace, permits)
   return moment
 end
 
--- Returns when an object's window has room for a request, and for one start of each waiter that goes before it.
+-- Returns when an object's window has room for a request, and for one start of each waiter, whatever its priority.
 local function turn_at(object, holder, permits)
   if not object.cap then
     return room_at(object, permits + call('ZCARD', object.queue))

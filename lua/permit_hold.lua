@@ -3,7 +3,8 @@
 -- - `keep` renews the lease. After a loss of data, it lists the hold again among those that the controller tracks.
 -- - `give-up` makes the hold *lost*: its lease ends before its Job or barrier has.
 -- - Any other action is the outcome of the hold's Job or barrier. The record then stays for `memory` ms.
--- `seen` is from the last reply, or 0. It changes when a pod joins, and only `keep` acts if it has changed.
+-- `seen` is from the last reply, or 0. `keep` renews it, and so does a pod that joins. If a tracked hold has another
+-- value, only `keep` acts.
 -- KEY: object
 -- ARGV: holder action seen memory
 -- REPLY: code next_change_ms seen ttl granted_ms
@@ -55,7 +56,7 @@ operation('permit_hold', FREES, function()
   elseif is_tracked and hold.seen ~= callers_seen then
     code = UNCHANGED -- a pod has joined since the controller decided to end the hold
   elseif action == 'give-up' then
-    holds.let_go(hold, 'its hold was given up') -- it stays tracked, so the next `load` finds it lost
+    holds.let_go(hold, 'its hold was given up') -- a tracked hold stays so, and the next `load` finds it lost
   elseif is_tracked then
     holds.finish(hold, action, record_ttl)
   end

@@ -1,5 +1,5 @@
-#!lua name=konductor_78503e8c0e
-local LIBRARY = 'konductor_78503e8c0e'
+#!lua name=konductor_9db758ee92
+local LIBRARY = 'konductor_9db758ee92'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1009,7 +1009,7 @@ local function moment_if_ahead(stored)
 end
 local function update_key(object, kind, has_new_parent)
   if has_new_parent or not object.kept then
-    object.kept = 0 -- when Redis forgets the key: with 0, this call renews the TTLs and lists the key in the parent
+    object.kept = 0
   end
   kind.update(object, inherited_spec(object, kind.fields))
 end
@@ -1027,7 +1027,7 @@ local function catch_up(object, use, kind, version)
     object.permits, object.is_orphan = 0, true
     return
   elseif newest_key then
-    return -- a parent with a key but no epoch is being restored: its keys come first
+    return -- the parent is being restored
   end
   object.resumes = moment_if_ahead(grants_resume_at)
   local lives_on = object.epoch and parent_epoch and version and keeps_state
@@ -2126,8 +2126,8 @@ local function conclude_key(object, holders)
   if ends == math.huge then
     users = users + WEIGHT_OF_ENDLESS
   end
-  local in_use_until = not object.done and ends
-  key_lists.note_use(object, users, in_use_until)
+  local deletable_at = not object.done and ends
+  key_lists.note_use(object, users, deletable_at)
 end
 lib[85] = conclude_key
 end
@@ -6268,7 +6268,7 @@ operation('permit_hold', FREES, function()
   elseif is_tracked and hold.seen ~= callers_seen then
     code = 'unchanged' -- a pod has joined since the controller decided to end the hold
   elseif action == 'give-up' then
-    holds.let_go(hold, 'its hold was given up') -- it stays tracked, so the next `load` finds it lost
+    holds.let_go(hold, 'its hold was given up') -- a tracked hold stays so, and the next `load` finds it lost
   elseif is_tracked then
     holds.finish(hold, action, record_ttl)
   end
@@ -6941,7 +6941,7 @@ local function displace_rivals(request)
     elseif waiting_id and waiting_id ~= request.id then
       local code, next_change = challenge(request, object, waiting_id)
       if code == 'duplicate' and request.is_hold then
-        return 'probing', object, PROBE_WINDOW -- ask again until the hold has what the other pod asks for
+        return 'probing', object, PROBE_WINDOW
       elseif code then
         return code, object, next_change
       end
@@ -7150,7 +7150,7 @@ local function permits_of_start(object, start)
   return tonumber(weight or 1)
 end
 local function rank_that_frees(object, lacking)
-  local rank = math.max(0, lacking - 1 - object.extra) -- right if the earliest starts have all the extra permits
+  local rank = math.max(0, lacking - 1 - object.extra)
   for i, start in ipairs(members(object.leases, 0, math.min(lacking, LONGEST_ARGS))) do
     lacking = lacking - permits_of_start(object, start)
     rank = math.max(rank, i - 1)

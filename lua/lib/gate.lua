@@ -198,6 +198,7 @@ local function after_new_spec(object, former_spec)
   if object.state.verdict ~= 'Waiting' then
     return
   end
+  -- Unlike `before_new_spec`, this also acts on conditions that are only spelled differently.
   if former_spec.conditions and former_spec.conditions ~= object.state.conditions then
     for _, field in ipairs(EVALUATION) do
       change(object, field, '')

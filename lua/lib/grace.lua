@@ -17,7 +17,7 @@ local GRACE_PERIOD = 30000 -- ms
 local LONGEST_OUTAGE = 86400000 -- ms for which the pulse and the spare copies are kept
 
 -- Returns two moments, each 0 for none: the end of the grace period, and, after a change of Redis' address, until when
--- pods may still use the old one. Leases of pods do not expire before either.
+-- pods may still use the old one. `prolong_for_grace` extends the expired leases of pods until then.
 local function read_pulse()
   local pulse = try('GET', pulse_key())
   if type(pulse) ~= 'string' then -- it is missing, or the result is an error

@@ -9,6 +9,7 @@
 --   count      the number of its leases
 --   waiters    the number of its waiters
 --   own_pause  its pause, if it has one, with the moment `ends`
+--   count      the number of its leases
 --   span       the longest TTL that this call has given one of its leases, or nil
 -- A *moment* is a time in ms since 1970, and math.huge means never.
 
@@ -42,8 +43,9 @@ local function used_until(object)
   end
   local is_parent_deleted = object.is_orphan
   if ends == math.huge and is_parent_deleted then
-    -- A pause without an end would keep the key for ever. One minute, MEMORY_TTL, is enough: a custom resource that
-    -- is recreated in that time removes the TTL, and a later one takes nothing over.
+    -- A pause without an end would keep the key for ever. One minute, MEMORY_TTL, is enough: if the parent is created
+    -- again in that time, it adopts the key with its pause, and after that nobody can. A lease without an end is in
+    -- `busy_until`, and still keeps the key.
     return ends, math.max(busy_until, NOW + MEMORY_TTL)
   end
   return ends, ends
@@ -95,7 +97,8 @@ local function conclude_key(object, holders)
   if ends == math.huge then
     users = users + WEIGHT_OF_ENDLESS
   end
-  -- A parent with too many keys deletes unused ones. It must keep a Once that is done, or the task would run again.
-  local in_use_until = not object.done and ends
-  key_lists.note_use(object, users, in_use_until)
+  -- A parent with too many keys deletes unused ones; false forbids that. A Once resource runs a task once for each key,
+  -- and must keep a key that is `done`, or the task would run again.
+  local deletable_at = not object.done and ends
+  key_lists.note_use(object, users, deletable_at)
 end

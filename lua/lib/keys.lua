@@ -143,14 +143,21 @@ end
 
 -- Gives an existing key the present spec of its parent. `has_new_parent` is true if the parent has replaced another.
 local function update_key(object, kind, has_new_parent)
+  -- `kept` is when Redis forgets the key. With 0, this call renews the TTLs and lists the key in the parent. Only
+  -- objects with permits are opened with that field.
   if has_new_parent or not object.kept then
-    object.kept = 0 -- when Redis forgets the key: with 0, this call renews the TTLs and lists the key in the parent
+    object.kept = 0
   end
   kind.update(object, inherited_spec(object, kind.fields))
 end
 
 -- Updates, creates or ends a key that is new, or whose copy of the spec is not of its parent's `version`.
--- `keys.follow` describes `use` and `kind`.
+-- `keys.follow` describes `use` and `kind`. The parent is in one of five states:
+--   keyed            The key is updated if it is of this epoch or was taken over. Otherwise it is made anew, or ends.
+--   not keyed        The call is refused, unless it only MENTIONS the key, which then ends.
+--   just deleted     It has no epoch, but still has `former`. The key waits for a parent that takes it over.
+--   being restored   It has no epoch yet, but lists keys, which are restored first. The key stays as it was restored.
+--   absent           The key ends.
 local function catch_up(object, use, kind, version)
   local parent_epoch, grants_resume_at, newest_key, first_kept_epoch =
     unpack(call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former'), 1, 4)
@@ -167,7 +174,7 @@ local function catch_up(object, use, kind, version)
     object.permits, object.is_orphan = 0, true
     return
   elseif newest_key then
-    return -- a parent with a key but no epoch is being restored: its keys come first
+    return -- the parent is being restored
   end
 
   object.resumes = moment_if_ahead(grants_resume_at)
