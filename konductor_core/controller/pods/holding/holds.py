@@ -194,10 +194,13 @@ class HoldManager:
             if await self._awaits_restore(end.ref.namespace):
                 return "keep"
             verdict = await self._store.run(judge_hold(hold, end.ref))
+            if verdict != "Deleted":
+                return verdict
             # Redis may have lost the barrier just after the first look at the marker.
-            if verdict == "Deleted" and await self._awaits_restore(end.ref.namespace):
+            if await self._awaits_restore(end.ref.namespace):
                 return "keep"
-            return verdict
+            # The restore may also have ended before the second look. The barrier is then back.
+            return await self._store.run(judge_hold(hold, end.ref))
 
         # A Job ends the hold. The watch may be behind, so the API must confirm that the Job is over.
         self._attempt_cache.watch(end.ref.namespace)

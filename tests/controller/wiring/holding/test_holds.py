@@ -260,6 +260,25 @@ async def test_a_barrier_that_redis_loses_after_the_look_at_its_marker_ends_no_h
     assert state(world, "@etl/barrier/b", SHARED) == "held"
 
 
+async def test_a_barrier_that_is_lost_and_restored_between_the_looks_at_its_marker_ends_no_hold(world, attempt_cache):
+    def lose_then_restore(flow):
+        if not steps and "judge" in getattr(flow, "__name__", ""):
+            world.redis.delete(*world.redis.keys("konductor:{etl}:*"))
+            steps.append("lost")
+        elif steps == ["lost"]:
+            world.handle("barrier/b").define(2, timeout="1h")
+            world.k.driver.run(namespace_markers.mark(world.store.system, "etl"))
+            steps.append("restored")
+
+    steps = []
+    world.handle("barrier/b").define(2, timeout="1h")
+    pod_runs(world, "@etl/barrier/b", SHARED)
+    world.store.before_flow = lose_then_restore
+    await started(world, attempt_cache)
+    assert steps == ["lost", "restored"]
+    assert state(world, "@etl/barrier/b", SHARED) == "held"
+
+
 async def test_nothing_is_judged_in_a_namespace_until_it_is_restored(world, attempt_cache):
     world.k.driver.run(namespace_markers.unmark(world.store.system, "etl"))
     pod_runs(world, OF_JOB)
