@@ -39,6 +39,7 @@ CONTROLLER_REVISIONS: Final = kmock.resource("apps", "v1", "controllerrevisions"
 CRON_JOBS: Final = kmock.resource("batch", "v1", "cronjobs")
 WAIT_RECORDS: Final = kmock.resource(GROUP, VERSION, "waitrecords")
 _SERVED: ContextVar[tuple[kmock.Request, ...]] = ContextVar("served", default=())
+REMEMBERED_LISTS: Final = 200
 WRITES: Final = {kmock.action.CREATE, kmock.action.UPDATE, kmock.action.DELETE}
 
 
@@ -60,6 +61,8 @@ class Api(kmock.KubernetesEmulator):
         self.writes: list[kmock.Request] = []
         self.continues = False
         self._versions = itertools.count(1)
+        self._listed: dict[str, list[dict[str, Any]]] = {}
+        """The objects of the latest lists, by the version of the list, for the watch that follows each."""
         for kind in SPECS:
             self.resources[resource_of(kind)] = kmock.ResourceInfo(
                 kind=str(kind),
@@ -137,8 +140,11 @@ class Api(kmock.KubernetesEmulator):
 
     async def _serve_list(self, request: kmock.Request) -> Any:
         page: Any = await super()._serve_list(request)
-        metadata = {"resourceVersion": str(next(self._versions))} if self.continues else page["metadata"]
-        return {"metadata": metadata, "items": [each for each in page["items"] if selects(request, each)]}
+        version = str(next(self._versions))
+        self._listed[version] = [each for each in page["items"] if selects(request, each)]
+        if len(self._listed) > REMEMBERED_LISTS:
+            del self._listed[next(iter(self._listed))]
+        return {"metadata": {"resourceVersion": version}, "items": self._listed[version]}
 
     async def _serve_watch(self, request: kmock.Request) -> AsyncIterator[Any]:
         """Serve a watch as kmock does, but with selectors, and without a gap between the first objects and the rest."""
@@ -152,6 +158,11 @@ class Api(kmock.KubernetesEmulator):
             for (resource, namespace, _), found in tuple(self.objects.items())
             if resource == request.resource and request.namespace in {None, namespace} and not found.deleted
         ]
+        # A server also reports what was deleted between the list and this watch.
+        selected = {event["object"]["metadata"]["uid"] for event in present if selects(request, event["object"])}
+        for listed in self._listed.pop(request.params.get("resourceVersion", ""), []):
+            if listed["metadata"]["uid"] not in selected:
+                yield {"type": "DELETED", "object": listed}
         for event in present:
             if selects(request, event["object"]):
                 shown.add(event["object"]["metadata"]["uid"])

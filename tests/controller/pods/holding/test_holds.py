@@ -11,7 +11,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.values.process import Owner
 from tests.controller.emulation import pods
-from tests.controller.emulation.api import PODS
+from tests.controller.emulation.api import JOBS, PODS, Api
 from tests.controller.pods.holders import M, holding, member
 from tests.controller.stage import Stage, eventually
 
@@ -45,6 +45,28 @@ async def test_a_job_keeps_its_lease_between_pods_until_it_makes_no_more(any_ser
         await pods.end(stage, "a")
         await holding(stage, {holder: []})
         await stage.api._send(method, JOB, change)
+        await holding(stage, {})
+
+
+async def test_a_hold_ends_if_its_job_is_deleted_between_the_list_of_jobs_and_their_watch(any_server, monkeypatch):
+    async def watch_after_the_deletion(api, request):
+        if request.resource == JOBS:
+            has_listed.set()
+            await is_deleted.wait()
+        async for event in serve_watch(api, request):
+            yield event
+
+    has_listed, is_deleted, serve_watch = asyncio.Event(), asyncio.Event(), Api._serve_watch
+    monkeypatch.setattr(Api, "_serve_watch", watch_after_the_deletion)
+    async with Stage(any_server.url) as stage, stage.controller():
+        await stage.konductor.mutex("m").define()
+        holder = job_holder("load", (await pods.job(stage, "load", 2))["uid"])
+        await member(stage, "a", holder, is_hold=True)
+        await pods.end(stage, "a")
+        await holding(stage, {holder: []})
+        await eventually(has_listed.is_set, "the controller has listed the Jobs")
+        await stage.api._send("DELETE", JOB, None)
+        is_deleted.set()
         await holding(stage, {})
 
 
