@@ -1,5 +1,5 @@
-#!lua name=konductor_9db758ee92
-local LIBRARY = 'konductor_9db758ee92'
+#!lua name=konductor_9f2a01e5f8
+local LIBRARY = 'konductor_9f2a01e5f8'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -2028,8 +2028,8 @@ local function hide_or_show(object)
   if not must_hide and not object.limit then
     return -- they are shown already
   end
-  local permits = text(object.permits)
-  if must_hide and object.is_hidden and object.limit == permits then
+  local limit = must_hide and text(object.permits)
+  if must_hide and object.is_hidden and object.limit == limit then
     return -- this number is hidden already
   end
   if not object.slots then
@@ -2037,10 +2037,10 @@ local function hide_or_show(object)
   end
   if must_hide then
     set(object, 'permits', '0')
-    set(object, 'limit', permits)
-    object.limit, object.is_hidden = permits, true
+    set(object, 'limit', limit)
+    object.limit, object.is_hidden = limit, true
   else
-    set(object, 'permits', permits)
+    set(object, 'permits', text(object.permits))
     set(object, 'limit', nil)
     object.limit, object.is_hidden = false, false
   end

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_9db758ee92"
+NAME: Final = "konductor_9f2a01e5f8"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -107,8 +107,8 @@ local function hide_or_show(object)
   if not must_hide and not object.limit then
     return -- they are shown already
   end
-  local permits = text(object.permits)
-  if must_hide and object.is_hidden and object.limit == permits then
+  local limit = must_hide and text(object.permits)
+  if must_hide and object.is_hidden and object.limit == limit then
     return -- this number is hidden already
   end
   if not object.slots then
@@ -116,10 +116,10 @@ local function hide_or_show(object)
   end
   if must_hide then
     set(object, 'permits', '0')
-    set(object, 'limit', permits)
-    object.limit, object.is_hidden = permits, true
+    set(object, 'limit', limit)
+    object.limit, object.is_hidden = limit, true
   else
-    set(object, 'permits', permits)
+    set(object, 'permits', text(object.permits))
     set(object, 'limit', nil)
     object.limit, object.is_hidden = false, false
   end
