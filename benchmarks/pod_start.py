@@ -161,7 +161,7 @@ def starts(namespace: Namespace, rounds: int) -> list[Line]:
 def stages_without_sidecar(namespace: Namespace, rounds: int) -> list[Line]:
     """Return when the median pod of a stage runs if Konductor adds no containers.
 
-    The difference from plain pods is smaller than that between two rounds, so this needs many rounds.
+    The difference from plain pods can be smaller than that between two rounds, so this needs many rounds.
     """
     plains, bare = in_turns(namespace, (plain, without_sidecar), PODS_IN_STAGE, rounds)
     return [
