@@ -314,7 +314,8 @@ def _unpickle(*values: Any) -> Caller:  # noqa: ANN401 - the fields of a caller
     if caller.owner == present_owner:
         return caller
 
-    # This is another pod. With the original's names, its leases would end when the original's pod does.
+    # This process runs in another pod, or under another `koncli exec`. With the original's names, its leases would end
+    # when the original's pod does.
     env = ExecHolders.read(os.environ).hide(os.environ)  # the holder of a `koncli exec` is not this pod's default
     base = process.base_holder(env)
     former_redis_user = USER_PREFIX + caller.home
